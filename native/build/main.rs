@@ -1,9 +1,11 @@
-//! Checks the system, and makes the page.
+//! Checks the target system, records the version and provides the web UI.
 
 mod page;
 mod system;
+mod version;
 
 fn main() {
     system::main();
+    version::main();
     page::main();
 }

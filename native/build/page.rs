@@ -1,11 +1,10 @@
-//! Finds the page that the program carries, or builds it.
+//! Finds or builds the web UI that the binary serves.
 //!
-//! In a checkout the page lies in `dist/`, where `cargo xtask` puts it, `index.html` last. Where that
-//! is missing, as after `cargo install --git`, a release build makes the page here: it is a program of
-//! its own for WebAssembly, so another cargo builds it, with the toolchain of `rust-toolchain.toml`.
+//! A debug build reads `dist-dev/` at run time. A release build embeds `dist/`, where `cargo xtask ui`
+//! writes `index.html` last. If that is missing, as with `cargo install --git`, this script builds the
+//! UI with a nested cargo, because it is a separate WebAssembly binary.
 //!
-//! `RAFTWERK_NO_PAGE=1` gives a release build without a page, for those who only work on the server.
-//! `RAFTWERK_PAGE` names another folder than `dist/`; `cargo xtask play` gives that of the quick page.
+//! `RAFTWERK_NO_PAGE=1` omits the UI from a release build. `RAFTWERK_PAGE` names another directory.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, exit};
@@ -43,7 +42,7 @@ pub fn main() {
     let other = given(PAGE).map(|folder| root.join(folder));
     let page = if variable("PROFILE") != "release" {
         // It is read when the program runs.
-        other.unwrap_or(dist)
+        other.unwrap_or_else(|| root.join("dist-dev"))
     } else if given(NO_PAGE).is_some() {
         out.join("no-page")
     } else if let Some(other) = other {
@@ -67,26 +66,23 @@ pub fn main() {
 /// Builds the page; returns its folder.
 fn build(root: &Path, out: &Path) -> PathBuf {
     let page = out.join("page");
-    // The one of rustup reads `rust-toolchain.toml`, and fetches what is missing.
-    let built = run("cargo".as_ref(), root, out, &page)
-        .or_else(|_| run(variable("CARGO").as_ref(), root, out, &page));
-    let why = match built {
+    let why = match run(root, out, &page) {
         Ok(true) => return page,
         Ok(false) => "see above".to_string(),
         Err(error) => error.to_string(),
     };
     println!(
-        "cargo::error=the page that the program carries could not be built: {why}. It needs the target \
-         wasm32-unknown-unknown (`rustup target add wasm32-unknown-unknown`). For a server without a \
-         page, set {NO_PAGE}=1"
+        "cargo::error=the web UI could not be built: {why}. It needs the target \
+         wasm32-unknown-unknown (`rustup target add wasm32-unknown-unknown`). For a server without the \
+         UI, set {NO_PAGE}=1"
     );
     exit(1);
 }
 
 /// Runs `cargo xtask ui` in a target folder of its own: this build holds the lock of the other one, and
 /// in a folder that several checkouts share, cargo can take the crates of one for those of another.
-fn run(cargo: &Path, root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
-    let mut command = Command::new(cargo);
+fn run(root: &Path, out: &Path, page: &Path) -> std::io::Result<bool> {
+    let mut command = Command::new(variable("CARGO"));
     for (name, _) in env::vars_os() {
         if is_of_this_build(&name.to_string_lossy()) {
             command.env_remove(name);
@@ -100,11 +96,11 @@ fn run(cargo: &Path, root: &Path, out: &Path, page: &Path) -> std::io::Result<bo
     Ok(command.status()?.success())
 }
 
-/// What cargo and rustup set for the build of the server, and flags that are meant for this machine.
+/// What cargo sets for the build of the server, and flags that are meant for this machine.
 fn is_of_this_build(name: &str) -> bool {
     const KEPT: [&str; 4] = ["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTR"];
     let cargo = name.starts_with("CARGO") && !KEPT.iter().any(|kept| name.starts_with(kept));
-    cargo || name.starts_with("RUSTC") || ["RUSTFLAGS", "RUSTUP_TOOLCHAIN"].contains(&name)
+    cargo || name.starts_with("RUSTC") || name == "RUSTFLAGS"
 }
 
 fn variable(name: &str) -> String {

@@ -1,6 +1,6 @@
 //! The page inside the program: what `cargo xtask ui` made, served by a node and by `play`.
 //!
-//! A release build carries the files of `dist/`; a debug build reads them from there. Files are
+//! A release build embeds the files of `dist/`; a debug build reads those of `dist-dev/`. Files are
 //! sent compressed when the browser takes that, because they were compressed at build time.
 //! Names with a hash in them never change, so browsers may keep them; all else is asked for
 //! again each time and answered with 304 when it is the same.
@@ -39,8 +39,9 @@ const NODE: &str = "live";
 const PLAY: &str = "play";
 
 const MISSING: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
-<title>Raftwerk</title><p>The page is not part of this build. Run <code>cargo xtask ui</code>, \
-then build the server again. The API under <code>/v1/</code> works without it.</p></html>\n";
+<title>Raftwerk</title><p>This build has no web UI. For a debug build, run \
+<code>cargo xtask ui --dev</code> and reload. For a release build, run <code>cargo xtask ui</code> and \
+rebuild the server. The API under <code>/v1/</code> works without it.</p></html>\n";
 
 /// Routes of the page at `play`: every path that no other route matches.
 pub fn routes() -> Router {

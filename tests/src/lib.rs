@@ -4,7 +4,7 @@
 //! measures time: waiting is done by polling with a generous bound, so a slow machine makes a test
 //! slow and not red.
 //!
-//! What must exist before: `dist/` (made by `cargo xtask ui`), the server (`cargo build
+//! What must exist before: `dist-dev/` (made by `cargo xtask ui --dev`), the server (`cargo build
 //! -p raftwerk-native`), Chromium and chromedriver. What is missing is named in the error.
 
 mod browser;
@@ -28,9 +28,9 @@ pub fn root() -> PathBuf {
     here.parent().unwrap_or(here).to_path_buf()
 }
 
-/// The bundled page: the folder that `RAFTWERK_DIST` names, else `dist/`.
+/// The bundled page: the folder that `RAFTWERK_DIST` names, else `dist-dev/`.
 pub fn dist() -> PathBuf {
-    root().join(std::env::var_os("RAFTWERK_DIST").unwrap_or_else(|| "dist".into()))
+    root().join(std::env::var_os("RAFTWERK_DIST").unwrap_or_else(|| "dist-dev".into()))
 }
 
 /// Cargo's target folder, found from where the test program lies.

@@ -12,7 +12,7 @@ use crate::{root, target};
 /// The built server: `RAFTWERK_BIN` if set, else the debug build in the target folder of this test.
 pub fn binary() -> Result<PathBuf> {
     if let Some(set) = std::env::var_os("RAFTWERK_BIN") {
-        return Ok(PathBuf::from(set));
+        return Ok(root().join(set));
     }
     let name = format!("raftwerk{}", std::env::consts::EXE_SUFFIX);
     let path = target().join("debug").join(name);
@@ -71,7 +71,7 @@ impl Raftwerk {
 
 fn spawn(args: &[String], folder: &Path) -> Result<Process> {
     let mut command = Command::new(binary()?);
-    command.args(args).current_dir(root());
+    command.args(args).current_dir(folder);
     Process::start(command, &folder.join("output.log"))
 }
 

@@ -1,6 +1,6 @@
 //! `cargo xtask bench`: what all benchmarks share, and the one of the core.
 //!
-//! Each writes its tables into docs/measurements.md. With `--quick` nothing is written, because the rounds
+//! Each writes its tables into docs/internals/benchmarks.md. With `--quick` nothing is written, because the rounds
 //! are too short to publish. `bench core` runs `cargo bench -p raftwerk-core` and `storm`, which both end
 //! with one line of JSON.
 
@@ -71,6 +71,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         program = Some(fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?);
         args.drain(at..at + 2);
     }
+    if let Some(program) = &program {
+        require_optimized(&said_by(&program.to_string_lossy(), &["--version"]))?;
+    }
     crate::only(&args, &["--json", "--quick"])?;
     let (quick, load) = (crate::has(&args, "--quick"), load());
     ensure!(
@@ -92,11 +95,21 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     })
 }
 
+/// Rejects a binary whose `--version` output marks it as a debug build.
+fn require_optimized(version: &str) -> Result<()> {
+    ensure!(
+        !version.contains("debug"),
+        "--program names an unoptimized build ({version}), whose speed is not representative. Omit \
+         the flag to build and measure a release binary"
+    );
+    Ok(())
+}
+
 impl Run<'_> {
     /// The server that is measured.
     fn raftwerk(&self) -> Result<PathBuf> {
         let named = self.program.clone();
-        named.map_or_else(|| crate::server::build(self.workspace), Ok)
+        named.map_or_else(|| crate::server::release(self.workspace, None), Ok)
     }
 
     /// Prints the result, and writes its text below this heading of the page. The text continues the
@@ -104,7 +117,7 @@ impl Run<'_> {
     fn publish(&self, heading: &str, text: &str, mut result: Value) -> Result<()> {
         let text = format!("{}{text}", describe(&self.machine));
         if !self.quick {
-            let page = self.workspace.root.join("docs/measurements.md");
+            let page = self.workspace.root.join("docs/internals/benchmarks.md");
             page::fill_section(&page, heading, &text)?;
         }
         if self.as_json {
@@ -150,7 +163,7 @@ fn core(run: &Run) -> Result<()> {
     if !run.quick {
         draw(workspace, &result)?;
     }
-    run.publish("## The core", &table(&result)?, result)
+    run.publish("## Raft core", &table(&result)?, result)
 }
 
 /// Runs a program, shows its standard error, and parses its last line as JSON.
@@ -347,4 +360,15 @@ pub fn list(value: &Value) -> Result<&[Value]> {
 /// The value as a number.
 pub fn number(value: &Value) -> Result<f64> {
     value.as_f64().context("a number was expected")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_debug_build_is_not_measured() {
+        require_optimized("raftwerk 0.4.0+1a2b3c4d (feature level 6)").unwrap();
+        require_optimized("raftwerk 0.4.0+1a2b3c4d.debug (feature level 6)").unwrap_err();
+    }
 }

@@ -1,10 +1,9 @@
-//! Builds the files of the page in `dist/` from a compiled program and `web/index.html`.
+//! Bundles the web UI from the compiled WebAssembly and `web/index.html`.
 //!
-//! File names contain a hash of the content, except for `index.html` and files that the page asks
-//! to copy. All addresses are relative, so the page works under any path. Next to every
-//! compressible file are a `.gz` and a `.br`, unless functions keep their names. Unchanged files are
-//! not written again, so their times show when the page changed; files that do not belong to the page
-//! are removed.
+//! File names contain a content hash, except for `index.html` and copied files. All URLs are relative,
+//! so the UI works under any path. Every compressible file gets a `.gz`, and in a release also a `.br`.
+//! Unchanged files are not rewritten, so their times show when the UI changed. Any other file in the
+//! output directory is removed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,12 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use wasm_bindgen_cli_support::{Bindgen, Output};
+use wasm_bindgen_cli_support::Bindgen;
 
 use crate::html::{self, Directive, Kind};
-use crate::pack::Packer;
-use crate::reorder;
-use crate::shrink;
+use crate::pack;
 use crate::workspace::Workspace;
 
 /// The first part of the file names of the program.
@@ -28,8 +25,7 @@ const BUNDLER: &str = concat!(
     include_str!("../pack/src/main.rs"),
     include_str!("bundle.rs"),
     include_str!("html.rs"),
-    include_str!("reorder.rs"),
-    include_str!("shrink.rs")
+    include_str!("pack.rs")
 );
 
 /// The inputs of a page, and where it goes.
@@ -42,8 +38,8 @@ pub struct Bundle<'a> {
     pub dist: &'a Path,
     /// Records what the last bundle was built from.
     pub stamp: &'a Path,
-    /// Whether functions keep their names, for readable stack traces.
-    pub names: bool,
+    /// Whether to add Brotli files, which is slow.
+    pub brotli: bool,
 }
 
 /// The files of the page: the name below `dist/`, and the content.
@@ -54,24 +50,34 @@ impl Bundle<'_> {
     pub fn run(&self, workspace: &Workspace) -> Result<bool> {
         let page = read_text(self.index)?;
         let directives = html::directives(&page)?;
-        let mut sources = self.sources(&directives)?;
+        let sources = self.sources(&directives)?;
         let program = read(self.wasm)?;
-        let key = format!("{} {}", key(&page, &program, &sources), self.names);
+        let key = key(&page, &program, &sources);
         if fs::read_to_string(self.stamp).is_ok_and(|stamp| stamp == stamp_of(&key, self.dist)) {
             return Ok(false);
         }
-        if !self.names {
-            shrink_sheets(&mut sources)?;
-        }
-        let mut files = program_files(&program, self.names)?;
+        let mut files = program_files(&program)?;
         let page = finish(&page, &directives, &sources, &mut files)?;
         files.insert("index.html".to_owned(), page.into_bytes());
-        if !self.names {
-            pack(&Packer::build(workspace)?, &mut files)?;
-        }
+        self.compress(workspace, &mut files)?;
         write_all(self.dist, &files)?;
         write_changed(self.stamp, stamp_of(&key, self.dist).as_bytes())?;
         Ok(true)
+    }
+
+    /// Adds the compressed forms of the files, where they are smaller.
+    fn compress(&self, workspace: &Workspace, files: &mut Files) -> Result<()> {
+        let mut compressed = Files::new();
+        for (name, content) in files.iter().filter(|(name, _)| is_compressible(name)) {
+            let mut forms = vec![(format!("{name}.gz"), pack::gzip(content)?)];
+            if self.brotli {
+                forms.push((format!("{name}.br"), pack::brotli(workspace, content)?));
+            }
+            forms.retain(|(_, form)| form.len() < content.len());
+            compressed.extend(forms);
+        }
+        files.append(&mut compressed);
+        Ok(())
     }
 
     /// The files named by the directives, by path as written; the program is not among them.
@@ -93,29 +99,20 @@ impl Bundle<'_> {
 }
 
 /// The program as the browser loads it: one JavaScript module, the wasm, and possibly snippets.
-fn program_files(program: &[u8], names: bool) -> Result<Files> {
+fn program_files(program: &[u8]) -> Result<Files> {
     let mut bindgen = Bindgen::new();
     bindgen
         .input_bytes(NAME, program.to_vec())
         .web(true)?
         .typescript(false);
     bindgen
-        .remove_name_section(!names)
+        .demangle(false)
+        .remove_name_section(true)
         .remove_producers_section(true);
     let mut output = bindgen.generate_output().context("wasm-bindgen")?;
-    let js = if names {
-        output.js().to_owned()
-    } else {
-        shorten(&mut output)?
-    };
     let wasm = output.wasm_mut().emit_wasm();
-    let wasm = if names {
-        wasm
-    } else {
-        reorder::functions(&wasm)?
-    };
     let wasm_name = hashed(&format!("{NAME}_bg"), "wasm", &wasm);
-    let js = js.replace(&format!("{NAME}_bg.wasm"), &wasm_name);
+    let js = output.js().replace(&format!("{NAME}_bg.wasm"), &wasm_name);
     let mut files = Files::new();
     for (module, content) in output.local_modules() {
         files.insert(format!("snippets/{module}"), content.clone().into_bytes());
@@ -133,39 +130,6 @@ fn program_files(program: &[u8], names: bool) -> Result<Files> {
     files.insert(hashed(NAME, "js", js.as_bytes()), js.into_bytes());
     files.insert(wasm_name, wasm);
     Ok(files)
-}
-
-/// Shortens the names of the program's imports, and returns JavaScript that uses them.
-fn shorten(output: &mut Output) -> Result<String> {
-    let mut js = output.js().to_owned();
-    let imports = || output.wasm().imports.iter();
-    let long: Vec<String> = imports().map(|import| import.name.clone()).collect();
-    let short = shrink::names(&long);
-    for (long, short) in long
-        .iter()
-        .zip(&short)
-        .filter(|(long, short)| long != short)
-    {
-        let found = js.matches(long.as_str()).count();
-        ensure!(found == 1, "{long} stands in the JavaScript {found} times");
-        js = js.replace(long.as_str(), short);
-    }
-    let imports = output.wasm_mut().imports.iter_mut();
-    for (import, short) in imports.zip(short) {
-        import.name = short;
-    }
-    shrink::js(&js)
-}
-
-/// Removes everything superfluous from the style sheets.
-fn shrink_sheets(sources: &mut Files) -> Result<()> {
-    for (path, content) in sources {
-        if path.ends_with(".css") {
-            let text = std::str::from_utf8(content).with_context(|| path.clone())?;
-            *content = shrink::css(text).into_bytes();
-        }
-    }
-    Ok(())
 }
 
 /// Replaces the directives with the finished tags, and adds their files.
@@ -245,20 +209,6 @@ fn start_tags(js: &str, wasm: &str) -> String {
 /// Whether a file is the packed form of another.
 pub fn is_packed(name: &str) -> bool {
     name.ends_with(".gz") || name.ends_with(".br")
-}
-
-/// Adds the packed forms of the files, where they are smaller.
-fn pack(packer: &Packer, files: &mut Files) -> Result<()> {
-    let mut packed = Files::new();
-    for (name, content) in files.iter().filter(|(name, _)| is_compressible(name)) {
-        for (ending, small) in packer.pack(content)? {
-            if small.len() < content.len() {
-                packed.insert(format!("{name}.{ending}"), small);
-            }
-        }
-    }
-    files.append(&mut packed);
-    Ok(())
 }
 
 /// Writes the files, the page last; removes all other files.

@@ -6,12 +6,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::server;
+use crate::setup::{self, Need};
 use crate::steps::Outcome;
 use crate::tools;
-use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
 
 /// Default name of the image.
@@ -62,14 +62,9 @@ fn libraries(workspace: &Workspace, program: &Path) -> Vec<String> {
 /// Builds the static program with the embedded page; returns its path.
 pub fn program(workspace: &Workspace) -> Result<PathBuf> {
     let target = target()?;
-    ensure!(
-        tools::find("musl-gcc").is_some(),
-        "TLS and the allocator contain C, which needs `musl-gcc` here: install it (Debian: musl-tools)"
-    );
-    // Has no effect if the target is already installed.
-    must(workspace.command("rustup").args(["target", "add", &target]))?;
-    ui::run(workspace, Profile::Small)?;
-    server::embed(workspace, Profile::Small, Some(&target))
+    // TLS and the allocator contain C code.
+    setup::require(workspace, &[setup::MUSL, Need::Target(target)])?;
+    server::release(workspace, Some(target))
 }
 
 /// The user that the image runs as: the `USER` of the Dockerfile.
@@ -99,13 +94,12 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
 }
 
 /// A Linux target for this machine's processor that needs no system libraries.
-fn target() -> Result<String> {
-    let arch = std::env::consts::ARCH;
-    ensure!(
-        matches!(arch, "x86_64" | "aarch64"),
-        "images are built on x86_64 and aarch64, this is {arch}"
-    );
-    Ok(format!("{arch}-unknown-linux-musl"))
+fn target() -> Result<&'static str> {
+    match std::env::consts::ARCH {
+        "x86_64" => Ok("x86_64-unknown-linux-musl"),
+        "aarch64" => Ok("aarch64-unknown-linux-musl"),
+        arch => bail!("static binaries can be built on x86_64 and aarch64, but not on {arch}"),
+    }
 }
 
 /// Fills the folder that Docker sees: Dockerfile, program, and the folder that becomes `/data`. The image

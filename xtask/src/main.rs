@@ -1,11 +1,10 @@
-//! Build and test commands of Raftwerk: `cargo xtask <command>`.
+//! Build, test, benchmark and packaging commands: `cargo xtask <command>`.
 //!
-//! Building and running needs only the pinned Rust toolchain and a C compiler. Every command exits
+//! Building and running needs only stable Rust and a C compiler. Every command exits
 //! with status 0 on success and 1 on failure, and explains a failure in one line.
 
 mod bench;
 mod bundle;
-mod changes;
 mod chart;
 mod compose;
 mod deb;
@@ -19,11 +18,9 @@ mod package;
 mod page;
 mod pictures;
 mod play;
-mod reorder;
 mod sabotage;
 mod server;
 mod setup;
-mod shrink;
 mod site;
 mod size;
 mod steps;
@@ -40,44 +37,42 @@ use anyhow::{Result, bail};
 use workspace::Workspace;
 
 const HELP: &str = "\
-Build and test commands of Raftwerk
+Build and test commands for Raftwerk
 
-  cargo xtask play [flags]     open the playground, then build and start a cluster on this machine;
+  cargo xtask play [FLAGS]     open the playground, then build and start a local cluster;
                                `cargo xtask play --help` lists the flags
-  cargo xtask test [--fast | --all | --soak | step...]
-                               install what the checks need, and run them, or the named ones;
-                               --fast runs only lints, unit tests and a few storms; --all also those
-                               whose files have not changed; --soak the weekly ones
-  cargo xtask judges [judge...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
-                               run other people's suites and programs on Raftwerk and on etcd:
+  cargo xtask test [--fast | --all | --soak | --list | STEP...]
+                               run the default checks, installing the tools they need; --fast runs
+                               only lints and unit tests, --all adds the slower suites, --soak runs
+                               the weekly ones, and --list describes every step
+  cargo xtask judges [SUITE...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
+                               run third-party conformance suites against Raftwerk and etcd:
                                e2e, etcd-client, etcd3gw, patroni, juicefs, traefik
   cargo xtask ui [--dev | --into DIR]
-                               build the small page into dist/, or into DIR; --dev builds the quick
-                               page, which is bigger, into target/quick-page
-  cargo xtask site [address]   build target/site, the page for any web server, without a cluster;
-                               with the address of the site, shared links get a preview picture
-  cargo xtask pictures         film the page for the README, and take the preview picture of links
-  cargo xtask size [--json] [--check]
-                               print the size of the page; --check fails above the budget
+                               build the release web UI into dist/ or DIR; --dev builds a larger
+                               one more quickly, into dist-dev/
+  cargo xtask site [URL]       build the static playground into target/site; given the site's URL,
+                               shared links get a preview image
+  cargo xtask pictures         regenerate the README animation and the link preview image
+  cargo xtask size [--json]    print the size of the release web UI
   cargo xtask bench NAME [--quick] [--json] [--program FILE]
-                               measure, and write docs/measurements.md unless --quick; --program
-                               names a server that is built already. NAME is one of:
-                                 core     the core beside other Raft crates, and the simulator
-                                 server   the server beside etcd 3.5 or newer
-                                 rude     a polite client beside rude ones, in etcd and in Raftwerk
+                               run a benchmark and, unless --quick, update the benchmarks page;
+                               --program names an existing release binary. NAME is one of:
+                                 core     the core compared with other Raft crates; the simulator
+                                 server   the server compared with etcd 3.5 or newer
+                                 rude     a well-behaved client during overload, compared with etcd
                                  ranges   up to 64 ranges on three and five nodes
-                                 size     a node with ten million keys; needs 13 GiB of memory and of disk
-                                 watched  the writes of a cluster that a page watches
-                                 page     Live under load: the age of its picture, its idle time
-  cargo xtask image [tag]      build a Docker image of the server, named `raftwerk` by default;
-                               --program builds only the static program that goes into it
+                                 size     a node with ten million keys; needs 13 GiB of RAM and disk
+                                 watched  write throughput while a console is open
+                                 page     the console's lag and idle time under load
+  cargo xtask image [TAG]      build a Docker image of the server, named `raftwerk` by default;
+                               --program builds only the static binary
   cargo xtask compose [--program FILE]
                                split, grow, back up, break, recover and merge a cluster in Docker
-                               Compose while a client writes; --program names a server that is built
-  cargo xtask package          build target/package/raftwerk-VERSION-ARCH-linux.tar.gz, a server
-                               that runs on every Linux
-  cargo xtask deb [program]    build a Debian package in target/package, of that server or this program
-  cargo xtask figures [--json] repeat the paper's experiment; writes lab/FIGURES.md
+                               Compose while a client writes; --program names an existing binary
+  cargo xtask package          build target/package/raftwerk-VERSION-ARCH-OS.tar.gz for this system
+  cargo xtask deb [BINARY]     build a Debian package in target/package
+  cargo xtask figures [--json] repeat the Raft paper's election experiment; writes lab/FIGURES.md
 ";
 
 fn main() -> ExitCode {
@@ -147,11 +142,11 @@ fn run(args: &[String]) -> Result<()> {
             Ok(())
         }
         "ui" => match rest {
-            [] => ui::run(&workspace, ui::Profile::Small),
+            [] => ui::run(&workspace, ui::Profile::Release),
             [flag] if flag == "--dev" => ui::run(&workspace, ui::Profile::Quick),
             [flag, dist] if flag == "--into" => {
                 workspace.dist = dist.into();
-                ui::run(&workspace, ui::Profile::Small)
+                ui::run(&workspace, ui::Profile::Release)
             }
             _ => bail!("`cargo xtask ui` takes --dev or --into DIR"),
         },
@@ -169,8 +164,9 @@ fn run(args: &[String]) -> Result<()> {
             Ok(())
         }
         "size" => {
+            // There is no size limit to check, but existing scripts may still pass `--check`.
             only(rest, &["--json", "--check"])?;
-            size::run(&workspace, has(rest, "--json"), has(rest, "--check"))
+            size::run(&workspace, has(rest, "--json"))
         }
         other => bail!("unknown command {other:?}; `cargo xtask help` lists them"),
     }

@@ -1,51 +1,29 @@
-//! Compresses files with the program in `xtask/pack`, which is compiled only when it is needed.
+//! Compresses the web UI's files.
 
 use std::io::Write;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use flate2::Compression;
+use flate2::write::GzEncoder;
 
-use crate::workspace::{Workspace, must};
+use crate::workspace::Workspace;
 
-const NAME: &str = "raftwerk-pack";
+pub fn gzip(content: &[u8]) -> Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(content)?;
+    Ok(encoder.finish()?)
+}
 
-/// The endings of packed files, which the program takes as its argument.
-const ENDINGS: [&str; 2] = ["gz", "br"];
-
-/// The compiled program.
-pub struct Packer(PathBuf);
-
-impl Packer {
-    /// Compiles the program unless it is up to date.
-    pub fn build(workspace: &Workspace) -> Result<Self> {
-        must(workspace.cargo().args(["build", "--package", NAME]))?;
-        let file = format!("{NAME}{}", std::env::consts::EXE_SUFFIX);
-        Ok(Self(workspace.target.join("debug").join(file)))
-    }
-
-    /// Compresses the content in all ways at the same time; returns each with its ending.
-    pub fn pack(&self, content: &[u8]) -> Result<Vec<(&'static str, Vec<u8>)>> {
-        let started = ENDINGS.map(|ending| self.start(ending, content));
-        let mut packed = Vec::new();
-        for (ending, child) in ENDINGS.into_iter().zip(started) {
-            let output = child?.wait_with_output()?;
-            let status = output.status;
-            ensure!(status.success(), "`{NAME} {ending}` failed ({status})");
-            packed.push((ending, output.stdout));
-        }
-        Ok(packed)
-    }
-
-    fn start(&self, ending: &str, content: &[u8]) -> Result<Child> {
-        let mut child = Command::new(&self.0)
-            .arg(ending)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .with_context(|| format!("cannot start {}", self.0.display()))?;
-        let mut input = child.stdin.take().context("no pipe to the compressor")?;
-        input.write_all(content)?;
-        Ok(child)
-    }
+/// Runs `xtask/pack`, which is compiled on first use.
+pub fn brotli(workspace: &Workspace, content: &[u8]) -> Result<Vec<u8>> {
+    let mut cargo = workspace.cargo();
+    cargo.args(["run", "--quiet", "--package", "raftwerk-pack"]);
+    let mut child = cargo.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let input = child.stdin.as_mut().context("no pipe to the compressor")?;
+    input.write_all(content)?;
+    let output = child.wait_with_output()?;
+    let status = output.status;
+    ensure!(status.success(), "raftwerk-pack failed ({status})");
+    Ok(output.stdout)
 }

@@ -1,15 +1,15 @@
 //! `cargo xtask package`: the server as an archive for machines without Rust.
 //!
-//! It contains the static program with the embedded page, which needs no system libraries, the
-//! documentation with working relative links, and the licenses.
+//! It contains the binary with the embedded web UI, the documentation and the licenses. On Linux the
+//! binary is statically linked.
 
 use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-use crate::image;
 use crate::workspace::{Workspace, must};
+use crate::{bundle, image, server};
 
 /// Files and whole folders next to the program.
 pub const CONTENT: [&str; 12] = [
@@ -29,27 +29,54 @@ pub const CONTENT: [&str; 12] = [
 
 /// Builds the archive; returns its path.
 pub fn run(workspace: &Workspace) -> Result<PathBuf> {
-    let program = image::program(workspace)?;
+    let is_macos = cfg!(target_os = "macos");
+    let (binary, system) = if is_macos {
+        (server::release(workspace, None)?, "macos")
+    } else {
+        (image::program(workspace)?, "linux")
+    };
     let (version, arch) = (env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
-    let name = format!("raftwerk-{version}-{arch}-linux");
-    let folder = workspace.target.join("package");
-    fs::create_dir_all(&folder)?;
-    let archive = folder.join(format!("{name}.tar.gz"));
+    let name = format!("raftwerk-{version}-{arch}-{system}");
+    let staging = workspace.target.join("xtask/package");
+    if staging.exists() {
+        fs::remove_dir_all(&staging)?;
+    }
+    let mut files = vec![("raftwerk".to_string(), binary)];
+    for entry in CONTENT {
+        let path = workspace.root.join(entry);
+        if path.is_dir() {
+            let inside = bundle::list(&path)?.into_iter();
+            files.extend(inside.map(|(file, path)| (format!("{entry}/{file}"), path)));
+        } else {
+            files.push((entry.to_string(), path));
+        }
+    }
+    for (file, from) in files {
+        let to = staging.join(&name).join(file);
+        fs::create_dir_all(to.parent().context("the file has no directory")?)?;
+        fs::copy(from, to)?;
+    }
+    // Readable by all users, whatever the umask was.
+    let mut chmod = workspace.command("chmod");
+    must(chmod.args(["-R", "u+rwX,go+rX,go-w"]).arg(&staging))?;
+    let directory = workspace.target.join("package");
+    fs::create_dir_all(&directory)?;
+    let archive = directory.join(format!("{name}.tar.gz"));
     let mut tar = workspace.command("tar");
     tar.args(["--create", "--gzip", "--file"]).arg(&archive);
-    // Readable for all users, whatever the umask was.
-    tar.args(["--owner=0", "--group=0", "--mode=u+rwX,go+rX,go-w"]);
-    tar.arg(format!("--transform=s,^,{name}/,"));
-    tar.arg("--directory").arg(&workspace.root).args(CONTENT);
-    let place = program.parent().context("the program lies in a folder")?;
-    must(tar.arg("--directory").arg(place).arg("raftwerk"))?;
+    // BSD tar and GNU tar name these options differently.
+    tar.args(if is_macos {
+        ["--uid=0", "--gid=0"]
+    } else {
+        ["--owner=0", "--group=0"]
+    });
+    must(tar.arg("--directory").arg(&staging).arg(&name))?;
     Ok(archive)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bundle;
     use std::path::Path;
 
     /// Every link on a page of the archive leads to another file in it.

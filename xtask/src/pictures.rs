@@ -3,7 +3,7 @@
 
 use anyhow::Result;
 
-use crate::setup::{self, Missing};
+use crate::setup;
 use crate::steps::browser;
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
@@ -11,9 +11,8 @@ use crate::workspace::{Workspace, must};
 /// Writes `docs/leader-dies.gif` and `static/social.png`.
 pub fn run(workspace: &Workspace) -> Result<()> {
     let needs = [browser::NEEDS, &[setup::FFMPEG]].concat();
-    Missing::find(workspace, &needs)?.install(workspace)?;
+    setup::require(workspace, &needs)?;
     ui::build(workspace, Profile::Quick)?;
     let mut cargo = workspace.cargo();
-    cargo.env("RAFTWERK_DIST", Profile::Quick.folder(workspace));
     must(cargo.args("run -p raftwerk-tests --bin pictures".split(' ')))
 }

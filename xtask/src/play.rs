@@ -1,8 +1,8 @@
 //! `cargo xtask play`: shows the playground as soon as it can, then starts a cluster on the same port.
 //!
-//! The quick page is built first, with all processors. This program serves it while the server is
-//! compiled, and then becomes `raftwerk play`. That server carries the same page, so an open tab still
-//! finds its files.
+//! The web UI is built first, on all cores. xtask serves it while the server compiles, and then replaces
+//! itself with `raftwerk play`. The server reads the same UI files, so an open tab keeps working. Both
+//! builds favor compile time over speed.
 
 mod playground;
 
@@ -106,7 +106,7 @@ fn build_server(
 ) -> Result<PathBuf> {
     let (done, built) = channel();
     std::thread::scope(|scope| {
-        scope.spawn(move || done.send(server::embed(workspace, Profile::Quick, None)));
+        scope.spawn(move || done.send(server::quick(workspace)));
         built.recv_timeout(patience).or_else(|_| {
             meanwhile();
             built.recv()

@@ -1,4 +1,4 @@
-//! Builds the release program of the server, with a page inside.
+//! Builds the server binary.
 
 use std::path::PathBuf;
 
@@ -7,27 +7,25 @@ use anyhow::Result;
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
 
-/// Builds the small page and the server that embeds it; returns the path of the server.
-pub fn build(workspace: &Workspace) -> Result<PathBuf> {
-    ui::run(workspace, Profile::Small)?;
-    embed(workspace, Profile::Small, None)
+/// Builds the unoptimized server, which reads the quick web UI from disk. Returns its path.
+pub fn quick(workspace: &Workspace) -> Result<PathBuf> {
+    must(workspace.cargo().args(["build", "-p", "raftwerk-native"]))?;
+    Ok(workspace.target.join("debug/raftwerk"))
 }
 
-/// Builds the server with a page that is built already, for this machine or a given target; returns
-/// its path.
-pub fn embed(workspace: &Workspace, page: Profile, target: Option<&str>) -> Result<PathBuf> {
+/// Builds the optimized server with the web UI embedded, for the host or another target. Returns its
+/// path.
+pub fn release(workspace: &Workspace, target: Option<&str>) -> Result<PathBuf> {
+    ui::run(workspace, Profile::Release)?;
     let mut build = workspace.cargo();
     build.args(["build", "--release", "-p", "raftwerk-native"]);
     // See `native/build/page.rs`.
-    match page {
-        Profile::Small => build.env_remove("RAFTWERK_PAGE"),
-        Profile::Quick => build.env("RAFTWERK_PAGE", page.folder(workspace)),
-    };
-    let mut folder = workspace.target.clone();
+    build.env_remove("RAFTWERK_PAGE");
+    let mut directory = workspace.target.clone();
     if let Some(target) = target {
         build.args(["--target", target]);
-        folder.push(target);
+        directory.push(target);
     }
     must(&mut build)?;
-    Ok(folder.join("release/raftwerk"))
+    Ok(directory.join("release/raftwerk"))
 }

@@ -1,19 +1,22 @@
-//! What the checks need beyond Rust and a C compiler, and how it is installed.
+//! What builds and tests need beyond Rust and a C compiler, and how it is installed.
 //!
-//! This is the only list of it: `.ci/run` relies on `cargo xtask test`, which installs what the chosen
-//! steps lack. Only the packages of the machine's own Debian go into the system; etcd and programs from
-//! crates.io, conda-forge and PyPI stay below `target/`, so they replace nothing of the user's.
+//! Only Debian packages and rustup components are installed system-wide. etcd and tools from crates.io,
+//! conda-forge and PyPI go below `target/`, so they never replace the user's own.
 
 mod debian;
 mod etcd;
 mod python;
+mod rust;
+mod system;
 
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
-use crate::tools;
 use crate::workspace::{Workspace, must};
+use crate::{tools, ui};
+use system::System;
 
 pub use etcd::{command as command_with_etcd, program as etcd_program};
 pub use python::folder as python_folder;
@@ -31,6 +34,12 @@ pub enum Need {
     Etcd,
     /// The Python packages that `tests/NAME/requirements.txt` pins.
     Python(&'static str),
+    /// Rust's standard library for a target.
+    Target(&'static str),
+    /// A rustup component, and the cargo subcommand it provides.
+    Component(&'static str, &'static str),
+    /// An operating system feature.
+    System(System),
 }
 
 /// What shows that something is installed.
@@ -49,6 +58,15 @@ pub enum Sign {
 const fn program(name: &'static str, packages: &'static [&'static str]) -> Need {
     Need::Debian(Sign::Program(name), packages)
 }
+
+pub const UNIX: Need = Need::System(System::Unix);
+pub const LINUX: Need = Need::System(System::Linux);
+pub const NAMESPACES: Need = Need::System(System::Namespaces);
+pub const DEBIAN_12: Need = Need::System(System::Debian12);
+
+pub const CLIPPY: Need = Need::Component("clippy", "clippy");
+pub const RUSTFMT: Need = Need::Component("rustfmt", "fmt");
+pub const WASM: Need = Need::Target(ui::TARGET);
 
 /// A machine may have no font at all, so one comes with the browser.
 pub const CHROMIUM: Need = Need::Debian(
@@ -109,71 +127,52 @@ pub const KUBERNETES: Need = Need::Conda(
 pub const TRAEFIK: Need = Need::Conda("traefik", "3.7.1", &["traefik"]);
 pub const VAULT: Need = Need::Conda("vault", "2.0.1", &["vault"]);
 
-/// What is needed and not there, and can be installed.
-pub struct Missing {
-    needs: Vec<Need>,
-    installer: Option<debian::Installer>,
-}
-
-impl Missing {
-    /// Looks, and changes nothing. If something cannot be installed, the error has the command for it.
-    pub fn find(workspace: &Workspace, wanted: &[Need]) -> Result<Self> {
-        let mut needs = Vec::new();
-        let python = wanted.iter().any(|need| matches!(need, Need::Python(_)));
-        for need in python.then_some(&PYTHON).into_iter().chain(wanted) {
-            if !needs.contains(need) {
-                needs.push(*need);
+/// Installs whatever is missing. The error names everything that is still unavailable, and how to get it.
+pub fn require(workspace: &Workspace, needs: &[Need]) -> Result<()> {
+    // Steps run in parallel, but package managers do not.
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    let mut unavailable = Vec::new();
+    for need in needs.iter().filter(|need| !need.is_there(workspace)) {
+        let _guard = INSTALLING.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Err(error) = need.provide(workspace) {
+            unavailable.push(format!("needs {}: {error:#}", need.name()));
+            // Installing the remaining tools would not help on this system.
+            if matches!(need, Need::System(_)) {
+                break;
             }
         }
-        needs.retain(|need| !need.is_there(workspace));
-        if needs.contains(&Need::Etcd) {
-            etcd::mirrors(workspace)?;
-        }
-        let wants_apt = !packages(&needs).is_empty();
-        let installer = wants_apt.then(debian::Installer::find).flatten();
-        let micromamba = tools::find("micromamba").is_some();
-        let commands = left_to_the_user(&needs, installer.is_some(), micromamba);
-        if !commands.is_empty() {
-            let names: Vec<&str> = needs.iter().filter_map(Need::name_in_system).collect();
-            bail!(
-                "the checks need {}, which cannot be installed from here. Nothing was built or \
-                 checked; `cargo xtask test --fast` needs none of it. Run this, or what does the same \
-                 on your system, and try again:\n\n  {}",
-                names.join(", "),
-                commands.join(" && ")
-            );
-        }
-        Ok(Self { needs, installer })
     }
-
-    pub fn contains(&self, need: Need) -> bool {
-        self.needs.contains(&need)
-    }
-
-    pub fn install(&self, workspace: &Workspace) -> Result<()> {
-        if let Some(installer) = &self.installer {
-            installer.install(workspace, &packages(&self.needs))?;
-        }
-        for need in &self.needs {
-            match *need {
-                Need::Debian(..) => {}
-                Need::Crate(name, version, _) => from_crates_io(workspace, name, version)?,
-                Need::Conda(name, version, programs) => {
-                    from_conda_forge(workspace, name, version, programs)?;
-                }
-                Need::Etcd => etcd::install(workspace)?,
-                Need::Python(name) => python::install(workspace, name)?,
-            }
-            ensure!(
-                need.is_there(workspace),
-                "{need:?} was installed, but is still missing"
-            );
-        }
-        Ok(())
-    }
+    ensure!(unavailable.is_empty(), "{}", unavailable.join("; "));
+    Ok(())
 }
 
 impl Need {
+    fn provide(&self, workspace: &Workspace) -> Result<()> {
+        if self.is_there(workspace) {
+            return Ok(());
+        }
+        match *self {
+            Need::Debian(_, packages) => debian::install(workspace, packages)?,
+            Need::Crate(name, version, _) => from_crates_io(workspace, name, version)?,
+            Need::Conda(name, version, programs) => {
+                from_conda_forge(workspace, name, version, programs)?;
+            }
+            Need::Etcd => etcd::install(workspace)?,
+            Need::Python(name) => {
+                PYTHON.provide(workspace)?;
+                python::install(workspace, name)?;
+            }
+            Need::Target(name) => rust::add(workspace, "target", name)?,
+            Need::Component(name, _) => rust::add(workspace, "component", name)?,
+            Need::System(system) => bail!(system.remedy()),
+        }
+        ensure!(
+            self.is_there(workspace),
+            "it was installed, but still cannot be found"
+        );
+        Ok(())
+    }
+
     fn is_there(&self, workspace: &Workspace) -> bool {
         match *self {
             Need::Debian(Sign::Program(name), _) => tools::find(name).is_some(),
@@ -195,38 +194,30 @@ impl Need {
             }),
             Need::Etcd => etcd::is_installed(workspace),
             Need::Python(name) => python::is_installed(workspace, name),
+            Need::Target(name) => rust::has_target(workspace, name),
+            Need::Component(_, subcommand) => {
+                printed(workspace, &["cargo", subcommand, "--version"]).is_some()
+            }
+            Need::System(system) => system.is_available(workspace),
         }
     }
 
-    /// Its name, if it takes more than cargo and pip to install it.
-    fn name_in_system(&self) -> Option<&'static str> {
+    fn name(&self) -> String {
         match *self {
-            Need::Debian(_, packages) => Some(packages[0]),
-            Need::Conda(name, ..) => Some(name),
-            Need::Crate(..) | Need::Etcd | Need::Python(_) => None,
+            Need::Debian(Sign::Named(variable, names), _) => {
+                format!("{} on the PATH or in ${variable}", names[0])
+            }
+            Need::Debian(Sign::Program(name) | Sign::Path(name) | Sign::Module(name), _)
+            | Need::Target(name)
+            | Need::Component(name, _) => name.into(),
+            Need::Crate(name, version, _) | Need::Conda(name, version, _) => {
+                format!("{name} {version}")
+            }
+            Need::Etcd => "etcd 3.5 or newer".into(),
+            Need::Python(name) => format!("Python with tests/{name}/requirements.txt"),
+            Need::System(system) => system.name().into(),
         }
     }
-}
-
-/// The commands that the user must run, given what this program can do.
-fn left_to_the_user(missing: &[Need], apt: bool, micromamba: bool) -> Vec<String> {
-    let mut commands = Vec::new();
-    let packages = packages(missing);
-    if !apt && !packages.is_empty() {
-        commands.push(debian::command(&packages));
-    }
-    if !micromamba && missing.iter().any(|need| matches!(need, Need::Conda(..))) {
-        commands.push("conda install --channel conda-forge micromamba".to_string());
-    }
-    commands
-}
-
-fn packages(needs: &[Need]) -> Vec<&'static str> {
-    let lists = needs.iter().map(|need| match need {
-        Need::Debian(_, packages) => *packages,
-        _ => &[],
-    });
-    lists.flatten().copied().collect()
 }
 
 /// Without optimisation, which would take longer than it saves.
@@ -246,6 +237,8 @@ fn from_conda_forge(
     version: &str,
     programs: &[&str],
 ) -> Result<()> {
+    tools::find("micromamba")
+        .context("put it on the PATH, or install micromamba (https://mamba.readthedocs.io)")?;
     eprintln!("installing {name} {version} from conda-forge");
     let prefix = workspace.tools().join(name);
     let mut micromamba = workspace.command("micromamba");
@@ -281,21 +274,6 @@ mod tests {
     fn a_version_is_found_before_a_comma_but_not_inside_another() {
         assert!(has_word("Vault v2.0.1, built 2025-12-26", "2.0.1"));
         assert!(!has_word("Vault v2.0.10, built 2025-12-26", "2.0.1"));
-    }
-
-    #[test]
-    fn one_command_brings_all_packages() {
-        let missing = [CHROMIUM, GO, TRUNK, Need::Python("etcd")];
-        assert_eq!(
-            left_to_the_user(&missing, false, false),
-            [
-                "sudo apt-get update && sudo apt-get install --no-install-recommends \
-              chromium fonts-dejavu-core golang-go"
-            ]
-        );
-        assert!(left_to_the_user(&missing, true, false).is_empty());
-        assert!(left_to_the_user(&[TRUNK], false, false).is_empty());
-        assert!(left_to_the_user(&[TRAEFIK], true, false)[0].contains("micromamba"));
     }
 
     #[test]

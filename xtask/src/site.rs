@@ -16,7 +16,7 @@ const PREVIEW: &str = "<meta property=\"og:image\" content=\"";
 /// Builds the page and makes the folder anew; returns its path. `address` is where it will be published.
 pub fn run(workspace: &Workspace, address: Option<&str>) -> Result<PathBuf> {
     let address = address.map(folder_address).transpose()?;
-    ui::build(workspace, Profile::Small)?;
+    ui::build(workspace, Profile::Release)?;
     let site = workspace.target.join("site");
     if site.exists() {
         fs::remove_dir_all(&site)?;

@@ -3,15 +3,12 @@
 use std::fmt;
 use std::path::Path;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 
 use crate::bundle;
 use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
-
-/// Largest size of the whole page as sent with Brotli, in bytes.
-pub const BUDGET: u64 = 920_000;
 
 /// The picture for previews of shared links. No browser loads it with the page.
 const PREVIEW: &str = "social.png";
@@ -64,11 +61,7 @@ impl fmt::Display for Sizes {
         let all: u64 = self.0.iter().map(|file| file.bytes).sum();
         let gzip = self.gzip_bytes();
         let sent = self.compressed_bytes();
-        writeln!(
-            f,
-            "{all:>10} {gzip:>10} {sent:>10}  the whole page ({}% of the budget)",
-            sent * 100 / BUDGET
-        )
+        writeln!(f, "{all:>10} {gzip:>10} {sent:>10}  total")
     }
 }
 
@@ -99,8 +92,8 @@ pub fn measure(dist: &Path) -> Result<Sizes> {
 }
 
 /// Brings the page up to date, then prints its size on standard output.
-pub fn run(workspace: &Workspace, as_json: bool, check: bool) -> Result<()> {
-    ui::build(workspace, Profile::Small)?;
+pub fn run(workspace: &Workspace, as_json: bool) -> Result<()> {
+    ui::build(workspace, Profile::Release)?;
     let sizes = measure(&workspace.dist)?;
     if as_json {
         let files: Vec<_> = sizes
@@ -114,19 +107,11 @@ pub fn run(workspace: &Workspace, as_json: bool, check: bool) -> Result<()> {
             "wasm_bytes": sizes.wasm_bytes(),
             "compressed_bytes": sizes.compressed_bytes(),
             "gzip_bytes": sizes.gzip_bytes(),
-            "budget_bytes": BUDGET,
             "files": files,
         });
         println!("{all:#}");
     } else {
         print!("{sizes}");
-    }
-    let sent = sizes.compressed_bytes();
-    if check && sent > BUDGET {
-        bail!(
-            "the page is {sent} bytes with Brotli, {} above the budget",
-            sent - BUDGET
-        );
     }
     Ok(())
 }

@@ -7,6 +7,9 @@ pub mod browser;
 mod etcd;
 pub mod judges;
 mod mutants;
+mod proto;
+mod python;
+mod rust;
 mod schemathesis;
 mod systems;
 mod trunk;
@@ -18,20 +21,18 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{compose, image, installed, sabotage, size, tidy};
+use crate::{compose, image, installed, sabotage, tidy, tools};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// With and without `--fast`.
-    Always,
-    /// Not with `--fast`.
-    Full,
-    /// Like `Full` if files below these paths have changed, and with `--all`.
-    Changed(&'static [&'static str]),
-    /// Only with `--fast`.
+    /// In the default set, and with `--fast`.
     Fast,
-    /// Only with `--soak`, or by name: they take long, and what they look at changes seldom.
+    /// In the default set.
+    Default,
+    /// With `--all`.
+    All,
+    /// With `--soak`, which CI runs weekly.
     Soak,
 }
 
@@ -53,8 +54,9 @@ pub struct Step {
     /// When it runs.
     pub when: When,
     /// It has no time limits, so it leaves the cores to a step beside it that has.
-    pub is_patient: bool,
-    needs: &'static [&'static [Need]],
+    pub low_priority: bool,
+    /// What must be available before it runs.
+    pub needs: &'static [&'static [Need]],
     check: fn(&Workspace) -> Result<Outcome>,
 }
 
@@ -63,16 +65,11 @@ impl Step {
         Step { needs, ..self }
     }
 
-    const fn patient(self) -> Step {
+    const fn low_priority(self) -> Step {
         Step {
-            is_patient: true,
+            low_priority: true,
             ..self
         }
-    }
-
-    /// What must be installed before it runs.
-    pub fn needs(&self) -> impl Iterator<Item = Need> {
-        self.needs.iter().copied().flatten().copied()
     }
 
     /// Runs it.
@@ -91,7 +88,7 @@ const fn step(
         name,
         about,
         when,
-        is_patient: false,
+        low_priority: false,
         needs: &[],
         check,
     }
@@ -99,184 +96,68 @@ const fn step(
 
 /// All checks.
 pub const STEPS: &[Step] = &[
-    step("format", When::Always, "formatting", |workspace| {
+    step("format", When::Fast, "rustfmt", |workspace| {
         cargo(workspace, "fmt --all --check")
-    }),
-    step(
-        "tidy",
-        When::Always,
-        "source files start with a description, and the guides name what exists",
-        |workspace| passed(tidy::run(workspace)),
-    ),
-    step("lint", When::Always, "lints", |workspace| {
-        cargo(
-            workspace,
-            &format!("clippy {AS_SHIPPED} --all-targets {STRICT}"),
-        )
     })
-    .patient(),
-    step(
-        "unit-fast",
-        When::Fast,
-        "the tests inside the crates",
-        |workspace| {
-            cargo(
-                workspace,
-                &format!("test --no-fail-fast {AS_SHIPPED} --lib --bins"),
-            )
-        },
-    ),
-    step(
-        "storm-small",
-        When::Fast,
-        "20 seeds in the simulator",
-        |workspace| {
-            // With a test among the targets, the build of `unit-fast` is reused.
-            let targets = "--bin storm --test bounded";
-            cargo(workspace, &format!("build {AS_SHIPPED} {targets}"))?;
-            storm(workspace, "--seeds 20")
-        },
-    ),
-    step(
-        "page",
-        When::Full,
-        "the published page builds, and is small enough",
-        |workspace| passed(size::run(workspace, false, true)),
-    )
-    .patient(),
-    step(
-        "simulator",
-        When::Full,
-        "the tests of simulator and lab, and of the core with its switches",
-        |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests())),
-    )
-    .patient(),
-    step(
-        "unit",
-        When::Full,
-        "the tests of the other crates, and of real processes",
-        |workspace| cargo(workspace, &format!("test --no-fail-fast {SERVER}")),
-    )
-    .needing(&[&[
-        setup::CURL,
-        setup::DIG,
-        setup::ETCDCTL,
-        setup::IPROUTE,
-        setup::UNSHARE,
-    ]]),
-    step(
-        "browser",
-        When::Full,
-        "a real browser: the start of the page, the story, and Live on real processes",
-        |workspace| browser::run(workspace, &PANELS.map(|tests| ["--skip", tests]).concat()),
-    )
-    .needing(&[browser::NEEDS]),
-    step(
-        "playground",
-        When::Changed(&[
-            "web/",
-            "static/",
-            "node/",
-            "sim/",
-            "tests/src/",
-            "tests/tests/",
-        ]),
-        "a real browser: every panel of the page, every lesson, and a Live that falls behind",
-        |workspace| browser::run(workspace, &PANELS),
-    )
-    .needing(&[browser::NEEDS]),
-    step(
-        "lint-sabotage",
-        When::Full,
-        "lints with the feature that can break rules",
-        |workspace| {
-            cargo(
-                workspace,
-                &format!("clippy {SABOTAGE} --all-targets {STRICT}"),
-            )
-        },
-    )
-    .patient(),
-    step(
-        "sabotage",
-        When::Full,
-        "a test of the core and the simulator notice every missing rule",
+    .needing(&[&[setup::RUSTFMT]]),
+    step("tidy", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
+    step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
+    step("unit", When::Fast, "the tests that start no server", rust::unit).low_priority(),
+    step("cluster", When::Default, "in-process clusters", rust::cluster).needing(&[&[setup::UNIX]]),
+    step("processes", When::Default, "the CLI, real nodes, and compatibility with released versions", rust::processes).needing(&[&[setup::LINUX]]),
+    step("lint", When::Fast, "Clippy", |workspace| lint(workspace, CRATES)).needing(&[&[setup::CLIPPY]]).low_priority(),
+    step("clients", When::Default, "real nodes with curl and etcdctl, including the tutorials", rust::clients)
+        .needing(&[&[setup::LINUX, setup::CURL, setup::ETCDCTL, setup::IPROUTE]]),
+    step("network", When::Default, "DNS and discovery, in network namespaces", rust::network)
+        .needing(&[&[setup::LINUX, setup::UNSHARE, setup::NAMESPACES, setup::CURL, setup::DIG, setup::ETCDCTL, setup::IPROUTE]]),
+    step("browser", When::Default, "each view of the web UI, in Chromium", browser::views).needing(&[browser::NEEDS]),
+    step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[])).needing(&[etcd::NEEDS]),
+    step("storm-small", When::Default, "20 simulation runs", |workspace| storm(workspace, "--seeds 20")).needing(&[&[setup::UNIX]]).low_priority(),
+    step("playground", When::All, "the remaining browser tests: every panel and lesson", browser::details).needing(&[browser::NEEDS]),
+    step("page", When::All, "the release web UI builds and starts", browser::release).needing(&[browser::NEEDS]),
+    step("simulator", When::All, "the core, simulator and lab tests, built with mutants",
+        |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests()))).needing(&[&[setup::UNIX]]).low_priority(),
+    step("sabotage", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
         |workspace| {
             sabotage::run(workspace)?;
             passed(must(sabotage::table(workspace).args(["--check", "--json"])))
         },
-    )
-    .patient(),
-    step(
-        "storm",
-        When::Full,
-        "200 seeds with ranges, 50 with hand-overs, 30 with leases, locks and watches, and 20 over the real log",
+    ).needing(&[&[setup::UNIX]]).low_priority(),
+    step("lint-sabotage", When::All, "Clippy on the mutants and the build tools", |workspace| {
+        lint(workspace, SABOTAGE)?;
+        lint(workspace, "-p raftwerk-pack -p raftwerk-proto")
+    }).needing(&[&[setup::UNIX, setup::CLIPPY]]).low_priority(),
+    step("storm", When::All, "300 simulation runs with ranges, leases, locks, watches and the real WAL",
         |workspace| {
-            cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
             storm(workspace, "--seeds 200 --order 10 --hand-overs 4")?;
             storm(workspace, "--course service --seeds 30 --order 10")?;
             storm(workspace, "--course real-log --seeds 20 --order 10")
         },
-    )
-    .patient(),
-    step(
-        "etcd",
-        When::Full,
-        "the corner cases of the etcd API, and random programs beside etcd",
-        |workspace| etcd::run(workspace, &[]),
-    )
-    .needing(&[etcd::NEEDS]),
-    step(
-        "axe",
-        When::Changed(&["web/", "static/", "tests/axe/", "tests/tests/"]),
-        "nothing on the page shuts people out",
-        browser::axe,
-    )
-    .needing(&[browser::NEEDS, &[Need::Python("axe")]]),
-    step(
-        "schemathesis",
-        When::Changed(&[
-            "native/api/",
-            "wire/",
-            "schemathesis",
-            "tests/schemathesis/",
-        ]),
-        "requests generated from the description of the HTTP API",
-        schemathesis::run,
-    )
-    .needing(&[&[Need::Python("schemathesis")]]),
-    step(
-        "systems",
-        When::Changed(&["native/", "xtask/"]),
-        "the server compiles for macOS, and xtask for Windows",
-        systems::run,
-    )
-    .patient(),
-    step(
-        "judges",
-        When::Changed(&["native/", "kv/", "node/", "tests/judges/", "tests/launcher/"]),
-        "a part of etcd's own suite, and Patroni's driver",
-        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
-    )
-    .needing(&[judges::QUICK]),
+    ).needing(&[&[setup::UNIX]]).low_priority(),
+    step("axe", When::All, "accessibility of the web UI", browser::axe).needing(&[browser::NEEDS, &[Need::Python("axe")]]),
+    step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run).needing(&[&[setup::UNIX, Need::Python("schemathesis")]]),
+    step("proto", When::All, "the generated etcd API types are current", proto::run).low_priority(),
+    step("systems", When::All, "the server compiles for macOS, and xtask for Windows", systems::run).needing(&[systems::NEEDS]).low_priority(),
+    step("judges", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
+        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[judges::QUICK]),
     step(
         "mutants",
         When::Soak,
-        "the tests of the core notice small changes to it",
+        "the core's tests catch random mutants from cargo-mutants",
         mutants::run,
     )
     .needing(&[&[setup::MUTANTS]]),
     step(
         "explore",
         When::Soak,
-        "every schedule of small clusters",
+        "model checking of small clusters",
         |workspace| cargo(workspace, &format!("{OPTIMISED_LAB} explore -- --json")),
     )
-    .patient(),
+    .low_priority(),
     step(
         "storm-long",
         When::Soak,
-        "3,000 other seeds, 300 with leases, locks and watches, and 1,000 over the real log",
+        "4,300 more simulation runs",
         |workspace| {
             let storm = format!("{OPTIMISED_LAB} storm -- --json --first 3000");
             cargo(workspace, &format!("{storm} --seeds 3000"))?;
@@ -287,13 +168,13 @@ pub const STEPS: &[Step] = &[
             )
         },
     )
-    .patient(),
+    .low_priority(),
     step(
         "storm-real",
         When::Soak,
-        "five real nodes under faults for an hour, as one group and then with ranges that come and go",
+        "five real nodes under faults for an hour, with and without ranges",
         |workspace| {
-            let line = format!("test {SERVER} --test processes storm::five_nodes");
+            let line = format!("test {CRATES} --test processes storm::five_nodes");
             let mut tests = workspace.cargo();
             tests.args(line.split(' ')).env("RAFTWERK_SECONDS", "3600");
             passed(must(&mut tests))
@@ -302,13 +183,13 @@ pub const STEPS: &[Step] = &[
     step(
         "upgrade",
         When::Soak,
-        "upgrade a cluster from each released program to this build, node by node",
+        "a rolling upgrade from each release",
         upgrade::run,
     ),
     step(
         "etcd-random",
         When::Soak,
-        "30 random programs beside etcd",
+        "30 random programs compared with etcd",
         |workspace| etcd::run(workspace, &["-k=random", "--seeds=30", "--dist=load"]),
     )
     .needing(&[etcd::NEEDS]),
@@ -330,14 +211,11 @@ pub const STEPS: &[Step] = &[
                 workspace,
                 "fmt --all --check --manifest-path bench/Cargo.toml",
             )?;
-            cargo(
-                workspace,
-                &format!("clippy {bench} {all} --all-targets {STRICT}"),
-            )?;
+            lint(workspace, &format!("{bench} {all}"))?;
             cargo(workspace, &format!("test {bench} {all}"))
         },
     )
-    .needing(&[&[setup::PROTOC]]),
+    .needing(&[&[setup::PROTOC, setup::RUSTFMT, setup::CLIPPY]]),
     step(
         "core-package",
         When::Soak,
@@ -351,7 +229,7 @@ pub const STEPS: &[Step] = &[
     step(
         "installed",
         When::Soak,
-        "the page of the server that is installed without a checkout",
+        "`raftwerk play` from `cargo install`, the archive and the Debian package",
         |workspace| passed(installed::check(workspace)),
     )
     .needing(&[browser::NEEDS, &[setup::MUSL]]),
@@ -360,7 +238,7 @@ pub const STEPS: &[Step] = &[
     step(
         "image",
         When::Soak,
-        "the program of the Docker image needs no other file",
+        "the Docker image's binary is self-contained",
         image::check,
     )
     .needing(&[&[setup::MUSL]]),
@@ -374,31 +252,25 @@ pub const STEPS: &[Step] = &[
     step(
         "workflow",
         When::Soak,
-        "actionlint accepts the GitHub workflow",
+        "actionlint accepts the GitHub workflows",
         |workspace| passed(must(&mut workspace.command("actionlint"))),
     )
     .needing(&[&[setup::ACTIONLINT]]),
 ];
 
-/// The browser tests that look at single parts of the page.
-const PANELS: [&str; 3] = ["playground::", "data::", "pace::"];
+// Cargo resolves features from the crates that a command names, so commands share build artifacts only
+// if they name the same crates. Steps therefore use one of these two sets.
 
-// Cargo chooses the features of dependencies by the crates that a command names. So commands share a
-// build only if they name the same crates, and all steps use one of these three sets.
+/// All crates that build on this system, except two tools with large dependencies.
+const CRATES: &str = if cfg!(unix) {
+    "--workspace --exclude raftwerk-pack --exclude raftwerk-proto"
+} else {
+    "-p raftwerk-core -p raftwerk-kv -p raftwerk-wire -p raftwerk-node -p raftwerk-sim -p raftwerk-web"
+};
 
-/// The crates without the feature that can break rules, which `raftwerk-tests` would switch on.
-const AS_SHIPPED: &str = "--workspace --exclude raftwerk-tests";
-
-/// The same without simulator and lab, whose tests are compiled only once: with that feature.
-const SERVER: &str =
-    "--workspace --exclude raftwerk-tests --exclude raftwerk-sim --exclude raftwerk-lab";
-
-/// The crates with that feature, and the tests that use it.
+/// The crates that contain or test mutants, with the mutants compiled in.
 pub const SABOTAGE: &str = "-p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
-                            --features raftwerk-sim/sabotage,raftwerk-lab/sabotage";
-
-/// Turns warnings into errors.
-const STRICT: &str = "-- --deny warnings";
+                            --features raftwerk-tests/sabotage";
 
 const OPTIMISED_LAB: &str = "run --release -p raftwerk-lab --bin";
 
@@ -407,20 +279,42 @@ fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
     passed(must(workspace.cargo().args(line.split_whitespace())))
 }
 
+fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
+    cargo(
+        workspace,
+        &format!("clippy {crates} --all-targets -- {}", lint_level()),
+    )
+}
+
+/// Outside CI, lints only warn, because a newer Rust may have lints that this code has never seen.
+fn lint_level() -> &'static str {
+    if tools::is_ci() {
+        "--deny=warnings"
+    } else {
+        "--cap-lints=warn"
+    }
+}
+
 fn passed(result: Result<()>) -> Result<Outcome> {
     result.map(|()| Outcome::Passed)
 }
 
-/// Builds the server with its debug assertions; returns its path. It reads the page from `dist/`.
-fn server(workspace: &Workspace) -> Result<PathBuf> {
-    // A test among the targets selects the features of the step `unit`, whose build is then reused.
-    let targets = "--bin raftwerk --test processes";
-    cargo(workspace, &format!("build {SERVER} {targets}"))?;
-    Ok(workspace.target.join("debug/raftwerk"))
+/// Builds one of the workspace's binaries as the tests do, and returns its path.
+fn binary(workspace: &Workspace, name: &str) -> Result<PathBuf> {
+    // Naming any test target enables the features of dev-dependencies, so the test build is reused.
+    cargo(
+        workspace,
+        &format!("build {CRATES} --bin {name} --test bounded"),
+    )?;
+    Ok(workspace.target.join("debug").join(name))
 }
 
-/// Runs the storms of the build for tests; an optimised build would take longer than it saves.
+fn server(workspace: &Workspace) -> Result<PathBuf> {
+    binary(workspace, "raftwerk")
+}
+
+/// Runs the simulator from the test build. A release build would take longer than it saves.
 fn storm(workspace: &Workspace, flags: &str) -> Result<Outcome> {
-    let mut storm = workspace.command(workspace.target.join("debug/storm"));
+    let mut storm = workspace.command(binary(workspace, "storm")?);
     passed(must(storm.args(flags.split(' ')).arg("--json")))
 }

@@ -1,23 +1,22 @@
-//! `cargo xtask test`: installs what the chosen checks need, runs them, and counts.
+//! `cargo xtask test`: runs the selected steps and summarizes the results.
 //!
 //! Two steps run at a time, because each leaves cores idle: a build ends with one large crate, and
-//! tests of real processes wait for timers. Each step is a process of its own with its own log. A failed
-//! step does not stop the others, so one run reports everything. The last line is `N passed, N failed,
-//! N skipped`; the status is 1 if anything failed.
+//! process tests wait for timers. Each step is a separate process with its own log, and a failure does
+//! not stop the others. A step whose tools cannot be installed is skipped, or fails under `CI=true`.
+//! The last line is `N passed, N failed, N skipped`, and the exit status is 1 if anything failed.
 
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{self, Stdio};
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::changes::Changes;
-use crate::setup::{Missing, Need};
 use crate::steps::{Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
+use crate::{setup, tools};
 
 const AT_A_TIME: usize = 2;
 /// As much as that of the threads for long work in a node.
@@ -35,28 +34,22 @@ enum Verdict {
     Skipped,
 }
 
-/// Runs the selected steps: `--fast`, `--all`, `--soak` or the named ones; by default those of a change.
+/// Runs the steps that the arguments select.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     if let [flag, name] = args
         && flag == ALONE
     {
         return alone(workspace, named(name)?);
     }
-    let changes = args.is_empty().then(|| Changes::find(workspace));
-    let (steps, untouched): (Vec<&Step>, Vec<&Step>) =
-        (chosen(args)?.into_iter()).partition(|step| match (step.when, &changes) {
-            (When::Changed(paths), Some(changes)) => changes.touch(paths),
-            _ => true,
-        });
-    let start = Instant::now();
-    let needs: Vec<Need> = steps.iter().flat_map(|step| step.needs()).collect();
-    let missing = Missing::find(workspace, &needs)?;
-    let mut results = run_all(workspace, &steps, &missing)?;
-    for step in untouched {
-        let why = "its files have not changed; --all runs it";
-        let line = result_line(step, Verdict::Skipped, why, Duration::ZERO);
-        results.push((Verdict::Skipped, line));
+    if args == ["--list"] {
+        for step in STEPS {
+            let set = format!("{:?}", step.when).to_lowercase();
+            println!("{:<16}{set:<9}{}", step.name, step.about);
+        }
+        return Ok(());
     }
+    let start = Instant::now();
+    let results = run_all(workspace, &chosen(args)?)?;
 
     eprintln!("\n== summary after {}", shown(start.elapsed()));
     for (_, line) in &results {
@@ -71,30 +64,27 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Installs beside the first steps, which need nothing. Returns a verdict and a line for each step.
-fn run_all(
-    workspace: &Workspace,
-    steps: &[&Step],
-    missing: &Missing,
-) -> Result<Vec<(Verdict, String)>> {
+/// Returns a verdict and a summary line for each step.
+fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, String)>> {
     let program = std::env::current_exe().context("cannot find this program on disk")?;
     let logs = workspace.target.join("checks");
     fs::create_dir_all(&logs)?;
-    let installed = OnceLock::<Result<()>>::new();
     let queue = Mutex::new(steps.iter());
     let next = || queue.lock().ok()?.next();
     let results = Mutex::new(Vec::new());
     let work = || {
         while let Some(step) = next() {
-            let waits = step.needs().any(|need| missing.contains(need));
-            let setup = waits.then(|| installed.wait().as_ref().err()).flatten();
             eprintln!("  started           {}: {}", step.name, step.about);
             let start = Instant::now();
             let log = (steps.len() > 1).then(|| logs.join(format!("{}.log", step.name)));
-            let (verdict, note) = match setup {
-                Some(why) => (Verdict::Failed, format!("the set-up failed: {why:#}")),
-                None => in_a_process(workspace, &program, step, log.as_deref())
+            let (verdict, note) = match setup::require(workspace, &step.needs.concat()) {
+                Err(why) => (Verdict::Skipped, format!("{why:#}")),
+                Ok(()) => in_a_process(workspace, &program, step, log.as_deref())
                     .unwrap_or_else(|why| (Verdict::Failed, format!("{why:#}"))),
+            };
+            let verdict = match verdict {
+                Verdict::Skipped if tools::is_ci() => Verdict::Failed,
+                verdict => verdict,
             };
             let line = result_line(step, verdict, &note, start.elapsed());
             eprintln!("{line}");
@@ -109,7 +99,6 @@ fn run_all(
         for _ in 0..AT_A_TIME {
             scope.spawn(work);
         }
-        installed.get_or_init(|| missing.install(workspace));
     });
     Ok(results.into_inner()?)
 }
@@ -145,7 +134,7 @@ fn in_a_process(
 
 /// What that process does.
 fn alone(workspace: &Workspace, step: &Step) -> Result<()> {
-    if step.is_patient {
+    if step.low_priority {
         lower_priority();
     }
     if let Outcome::Skipped(why) = step.run(workspace)? {
@@ -177,9 +166,10 @@ fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
     }
     let wanted = |step: &&Step| match flags[..] {
         _ if !names.is_empty() => names.contains(&step.name),
-        ["--fast"] => matches!(step.when, When::Always | When::Fast),
+        ["--fast"] => step.when == When::Fast,
+        ["--all"] => step.when != When::Soak,
         ["--soak"] => step.when == When::Soak,
-        _ => matches!(step.when, When::Always | When::Full | When::Changed(_)),
+        _ => matches!(step.when, When::Fast | When::Default),
     };
     Ok(STEPS.iter().filter(wanted).collect())
 }
@@ -234,8 +224,8 @@ mod tests {
     fn chooses_steps() {
         assert!(names("").contains(&"browser"));
         assert!(names("--all").contains(&"playground"));
-        assert!(!names("").contains(&"storm-small"));
-        assert!(names("--fast").contains(&"storm-small"));
+        assert!(!names("").contains(&"playground"));
+        assert!(names("--fast").contains(&"unit"));
         assert!(!names("--fast").contains(&"browser"));
         assert!(!names("").contains(&"trunk"));
         assert!(names("--soak").contains(&"trunk"));
@@ -250,11 +240,13 @@ mod tests {
         }
     }
 
-    /// The workflow runs them on macOS, and the error of the set-up says so.
+    /// The workflow runs them on macOS, where a missing tool would be a failure.
     #[test]
-    fn the_fast_steps_need_nothing() {
+    fn the_fast_steps_need_only_rust() {
         for step in steps("--fast").unwrap() {
-            assert_eq!(step.needs().next(), None, "{}", step.name);
+            for need in step.needs.concat() {
+                assert!(matches!(need, setup::Need::Component(..)), "{}", step.name);
+            }
         }
     }
 

@@ -18,3 +18,8 @@ pub fn is_root() -> bool {
     let user = Command::new("id").arg("-u").output();
     user.is_ok_and(|user| user.stdout.trim_ascii() == b"0")
 }
+
+/// Whether this is a CI run, where lint warnings and missing tools are failures.
+pub fn is_ci() -> bool {
+    std::env::var("CI").is_ok_and(|value| value == "1" || value.eq_ignore_ascii_case("true"))
+}

@@ -1,6 +1,6 @@
-//! `cargo xtask ui`: compiles the page and bundles it.
+//! `cargo xtask ui`: compiles and bundles the web UI.
 //!
-//! `dist/` is for the small page only, because every release build of the server takes what lies there.
+//! A release server embeds `dist/`, and a debug server reads `dist-dev/` at run time.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -9,14 +9,14 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::bundle::Bundle;
-use crate::size;
 use crate::workspace::{Workspace, must};
+use crate::{setup, size};
 
 /// How the page is compiled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
-    /// As small as possible: the published page.
-    Small,
+    /// Optimized for size, for publishing.
+    Release,
     /// Compiles quickly, but is bigger and slower.
     Quick,
 }
@@ -25,7 +25,7 @@ impl Profile {
     /// The cargo profile, and the folder of its output.
     fn name(self) -> &'static str {
         match self {
-            Profile::Small => "wasm",
+            Profile::Release => "wasm",
             Profile::Quick => "wasm-dev",
         }
     }
@@ -33,29 +33,30 @@ impl Profile {
     /// The folder of the bundled page.
     pub fn folder(self, workspace: &Workspace) -> PathBuf {
         match self {
-            Profile::Small => workspace.dist.clone(),
-            Profile::Quick => workspace.target.join("quick-page"),
+            Profile::Release => workspace.dist.clone(),
+            Profile::Quick => workspace.root.join("dist-dev"),
         }
     }
 }
 
-const TARGET: &str = "wasm32-unknown-unknown";
+pub const TARGET: &str = "wasm32-unknown-unknown";
 
 /// Compiles and bundles the page unless it is up to date, and prints what it made.
 pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
     let folder = profile.folder(workspace);
     if !build(workspace, profile)? {
         eprintln!("{} is up to date", folder.display());
-    } else if profile == Profile::Small {
+    } else if profile == Profile::Release {
         eprint!("{}", size::measure(&folder)?);
     } else {
-        eprintln!("the quick page is in {}", folder.display());
+        eprintln!("the web UI is in {}", folder.display());
     }
     Ok(())
 }
 
 /// Compiles and bundles the page; returns whether it changed.
 pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
+    setup::require(workspace, &[setup::WASM])?;
     must(&mut compile(workspace, profile))?;
     // Two checks may want the page at the same time.
     fs::create_dir_all(workspace.target.join("xtask"))?;
@@ -67,15 +68,10 @@ pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
 /// The cargo build of the page.
 fn compile(workspace: &Workspace, profile: Profile) -> Command {
     let mut command = workspace.cargo();
-    command.args(["rustc", "-p", "raftwerk-web", "--target", TARGET]);
+    command.args(["build", "-p", "raftwerk-web", "--target", TARGET]);
     // The page opens runs in which a rule is switched off, such as `sabotage` finds.
     command.args(["--features", "sabotage"]);
     command.args(["--profile", profile.name()]);
-    if profile == Profile::Small {
-        // Merged into its only caller, a function gets other offsets in the stack frame, and no longer
-        // resembles its relatives. The program is a little longer without that, but compresses better.
-        command.args(["--", "-Cllvm-args=-inline-max-stacksize=32"]);
-    }
     command
 }
 
@@ -91,7 +87,7 @@ fn bundle(workspace: &Workspace, profile: Profile) -> Result<bool> {
         stamp: &workspace
             .target
             .join(format!("xtask/{}.stamp", profile.name())),
-        names: profile == Profile::Quick,
+        brotli: profile == Profile::Release,
     }
     .run(workspace)
 }

@@ -28,7 +28,9 @@ impl Workspace {
             .parent()
             .context("xtask lies outside of a workspace")?
             .to_path_buf();
-        let target = target_dir(&root)?;
+        let metadata = metadata(&root)?;
+        let target = metadata["target_directory"].as_str();
+        let target = target.context("cargo reports no target directory")?.into();
         let dist = root.join("dist");
         Ok(Self { root, target, dist })
     }
@@ -126,7 +128,8 @@ fn clean_environment(command: &mut Command) {
     }
 }
 
-fn target_dir(root: &Path) -> Result<PathBuf> {
+/// The output of `cargo metadata`, without dependencies.
+pub fn metadata(root: &Path) -> Result<serde_json::Value> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .args([
@@ -145,9 +148,5 @@ fn target_dir(root: &Path) -> Result<PathBuf> {
             String::from_utf8_lossy(&output.stderr)
         );
     }
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    let target = metadata["target_directory"]
-        .as_str()
-        .context("cargo names no target folder")?;
-    Ok(PathBuf::from(target))
+    Ok(serde_json::from_slice(&output.stdout)?)
 }

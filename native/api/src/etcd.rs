@@ -31,7 +31,7 @@ mod write_size;
 /// The messages of the etcd API.
 #[allow(clippy::all, dead_code, missing_docs, reason = "generated code")]
 pub mod proto {
-    include!(concat!(env!("OUT_DIR"), "/proto.rs"));
+    include!("../proto/generated/proto.rs");
 }
 
 pub(super) use profile::{Profile, keep_member_list};

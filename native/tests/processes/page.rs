@@ -42,7 +42,9 @@ fn a_folder_without_a_page_is_no_page() {
         let mut script = Command::new(at("script"));
         script.env("CARGO_MANIFEST_DIR", at("native"));
         script.env("OUT_DIR", at("out")).env("PROFILE", "release");
-        script.env("PATH", at("bin")).env("RAFTWERK_NO_PAGE", none);
+        script
+            .env("CARGO", at("bin/cargo"))
+            .env("RAFTWERK_NO_PAGE", none);
         let output = script.env("RAFTWERK_PAGE", other).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         let code = read_to_string(at("out/page.rs")).unwrap();

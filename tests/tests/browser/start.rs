@@ -19,15 +19,13 @@ struct Checkout(TempDir);
 impl Checkout {
     fn new() -> Result<Checkout> {
         let folder = tempfile::tempdir()?;
-        let wasm = |profile| format!("wasm32-unknown-unknown/{profile}/raftwerk-web.wasm");
-        let pages = ["wasm", "wasm-dev"].map(|profile| target().join(wasm(profile)));
-        let page = pages.into_iter().find(|page| page.exists());
+        let wasm = "wasm32-unknown-unknown/wasm-dev/raftwerk-web.wasm";
+        // The stamp tells xtask that the bundle, which other tests are using, is up to date.
+        let stamp = "xtask/wasm-dev.stamp";
         for (built, name) in [
-            (
-                page.context("`cargo xtask ui` makes the page")?,
-                wasm("wasm-dev"),
-            ),
-            (binary()?.canonicalize()?, "release/raftwerk".to_string()),
+            (target().join(wasm), wasm),
+            (target().join(stamp), stamp),
+            (binary()?.canonicalize()?, "debug/raftwerk"),
         ] {
             let link = folder.path().join(name);
             fs::create_dir_all(link.parent().context("a folder")?)?;
@@ -53,13 +51,7 @@ impl Checkout {
             let line = fs::read_to_string(self.0.path().join("building")).ok();
             Ok(line.filter(|line| line.ends_with('\n')))
         });
-        let line = line.await?;
-        let (process, page) = line.trim().split_once(' ').context("no page is named")?;
-        ensure!(
-            self.0.path().join("quick-page") == *page,
-            "it embeds {page}"
-        );
-        Pid::from_raw(process.parse()?).context("a process")
+        Pid::from_raw(line.await?.trim().parse()?).context("a process")
     }
 
     fn end_build(&self, status: u8) -> Result<()> {

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use crate::setup::{self, Missing};
+use crate::setup;
 use crate::workspace::{Workspace, command_line, must};
 
 pub struct Clients(PathBuf);
@@ -14,7 +14,7 @@ pub struct Clients(PathBuf);
 impl Clients {
     /// Installs what a comparison with etcd needs, and builds the program.
     pub fn build(workspace: &Workspace) -> Result<Clients> {
-        Missing::find(workspace, &[setup::ETCD, setup::PROTOC])?.install(workspace)?;
+        setup::require(workspace, &[setup::ETCD, setup::PROTOC])?;
         let target = workspace.target.join("bench");
         let mut build = workspace.cargo();
         build.args(["build", "--release", "--locked", "--manifest-path"]);

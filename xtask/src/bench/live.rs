@@ -31,5 +31,5 @@ pub fn run(run: &Run) -> Result<()> {
         }
         text.push('\n');
     }
-    run.publish("## Live under load", &text, json!({"rows": rows}))
+    run.publish("## Console responsiveness", &text, json!({"rows": rows}))
 }

@@ -66,7 +66,7 @@ pub fn run(run: &Run) -> Result<()> {
         rows.push(row);
     }
     let result = json!({"etcd": etcd, "rows": rows});
-    run.publish("## Rude neighbours", &text, result)
+    run.publish("## Overload", &text, result)
 }
 
 fn measure(

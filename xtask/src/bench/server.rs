@@ -78,7 +78,7 @@ pub fn run(run: &Run) -> Result<()> {
     let tables = tables::write(&results)?;
     let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}");
     let result = json!({"etcd": etcd, "results": results});
-    run.publish("## The server beside etcd", &text, result)
+    run.publish("## Throughput and latency", &text, result)
 }
 
 impl Comparison<'_> {

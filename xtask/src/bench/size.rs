@@ -38,7 +38,7 @@ pub fn run(run: &Run) -> Result<()> {
         text.push_str(if at == 0 { "|---|---:|---:|\n" } else { "" });
         rows[name] = json!([small, large]);
     }
-    run.publish("## A large store", &text, json!({ "rows": rows }))
+    run.publish("## Large stores", &text, json!({ "rows": rows }))
 }
 
 fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {

@@ -42,7 +42,7 @@ pub fn is_installed(workspace: &Workspace) -> bool {
 }
 
 /// The addresses from which this machine gets the packages of its own Debian.
-pub fn mirrors(workspace: &Workspace) -> Result<Vec<String>> {
+fn mirrors(workspace: &Workspace) -> Result<Vec<String>> {
     let system = fs::read_to_string("/etc/os-release").unwrap_or_default();
     let field = |name| system.lines().find_map(|line| line.strip_prefix(name));
     let own = field("VERSION_CODENAME=").filter(|_| field("ID=") == Some("debian"));
@@ -56,19 +56,18 @@ pub fn mirrors(workspace: &Workspace) -> Result<Vec<String>> {
     let found = found.unwrap_or_default();
     ensure!(
         !found.trim().is_empty(),
-        "the checks need etcd, etcdctl and etcdutl 3.5 or newer, which they can fetch only on Debian. \
-         Nothing was built or checked; `cargo xtask test --fast` needs none of them. Put them on the \
-         PATH, and try again"
+        "put etcd, etcdctl and etcdutl on the PATH (https://etcd.io/docs/latest/install/)"
     );
     Ok(found.lines().map(String::from).collect())
 }
 
 pub fn install(workspace: &Workspace) -> Result<()> {
+    let mirrors = mirrors(workspace)?;
     eprintln!("unpacking etcd from Debian {SUITE}");
     let folder = workspace.tools().join("apt");
     let mut downloaded = Ok(());
     // Other publishers may use the names of Debian's suites; the keyring tells them apart.
-    for mirror in mirrors(workspace)? {
+    for mirror in mirrors {
         downloaded = download(workspace, &folder, &mirror);
         if downloaded.is_ok() {
             break;

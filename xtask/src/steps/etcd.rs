@@ -5,7 +5,7 @@ use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
-pub const NEEDS: &[Need] = &[setup::ETCD, Need::Python("etcd")];
+pub const NEEDS: &[Need] = &[setup::LINUX, setup::ETCD, Need::Python("etcd")];
 
 /// Runs the suite with these arguments for pytest.
 pub fn run(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {

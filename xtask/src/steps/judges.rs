@@ -1,12 +1,13 @@
 //! Other people's suites and programs judge the etcd API; see `tests/judges/run.py`.
 
 use super::{Outcome, passed, server};
-use crate::setup::{self, Missing, Need};
+use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
-/// What the judges of every change need.
+/// What the quick subset needs.
 pub const QUICK: &[Need] = &[
+    setup::DEBIAN_12,
     setup::CURL,
     setup::ETCD,
     setup::ETCD_SOURCE,
@@ -14,6 +15,7 @@ pub const QUICK: &[Need] = &[
     setup::GO,
     setup::IPROUTE,
     setup::UNSHARE,
+    setup::NAMESPACES,
     Need::Python("judges"),
 ];
 
@@ -35,9 +37,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         Need::Conda(package, ..) if names_a_judge => args
             .iter()
             .any(|arg| arg == package.trim_end_matches("-server")),
+        &setup::DEBIAN_12 if names_a_judge => args.iter().any(|arg| arg == "e2e"),
         _ => true,
     });
-    Missing::find(workspace, &needs)?.install(workspace)?;
+    setup::require(workspace, &needs)?;
     judge(workspace, args)
 }
 

@@ -1,6 +1,6 @@
 //! Schemathesis generates requests from the description of the API, and checks the answers.
 
-use super::{Outcome, SERVER, passed};
+use super::{CRATES, Outcome, passed};
 use crate::setup;
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
@@ -9,7 +9,7 @@ use anyhow::Result;
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
     let program = setup::python_folder(workspace, "schemathesis").join("bin/st");
     let mut tests = workspace.cargo();
-    tests.arg("test").args(SERVER.split(' '));
+    tests.arg("test").args(CRATES.split(' '));
     tests.args(["--test", "cluster", "--", "--ignored", "schemathesis"]);
     passed(must(tests.env("RAFTWERK_SCHEMATHESIS", program)))
 }

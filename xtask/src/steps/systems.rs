@@ -1,7 +1,8 @@
 //! Type-checks what has to compile on the systems that no test here runs on: the server and its tests
 //! for macOS, and xtask for Windows. The other crates do not depend on the system.
 
-use super::{Outcome, SERVER, passed};
+use super::{CRATES, Outcome, lint_level, passed};
+use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
@@ -14,21 +15,24 @@ const CHECKED: [(&str, &str); 2] = [
     ("x86_64-pc-windows-msvc", "--bin raftwerk-xtask"),
 ];
 
-/// Installs the standard libraries of both targets, and checks one after the other.
+pub const NEEDS: &[Need] = &[
+    setup::UNIX,
+    setup::CLIPPY,
+    Need::Target(CHECKED[0].0),
+    Need::Target(CHECKED[1].0),
+];
+
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    let mut rustup = workspace.command("rustup");
-    let targets = CHECKED.map(|(target, _)| target);
-    must(rustup.args(["target", "add"]).args(targets))?;
     passed(CHECKED.into_iter().try_for_each(|(target, what)| {
         let mut check = workspace.cargo();
-        check.args(["check", "--target", target]);
+        check.args(["clippy", "--target", target]);
         // Naming only one crate would change the features of macros and build scripts, which would
         // then be compiled again instead of being shared with the other steps.
-        check.args(SERVER.split(' '));
+        check.args(CRATES.split(' '));
         check.args(["--exclude", "raftwerk-decoders"]);
         check.args(what.split(' '));
         // Code that only Linux uses would fail the lints on a Mac.
-        check.env("CARGO_BUILD_WARNINGS", "deny");
+        check.args(["--", lint_level()]);
         // Nothing is linked, so a program that does nothing can stand in for the tools that build C.
         for tool in ["CC", "AR"] {
             check.env(format!("{tool}_{}", target.replace('-', "_")), "true");

@@ -1,6 +1,6 @@
 //! Builds the released programs from the repository's history, for the tests that upgrade from them.
 
-use super::{Outcome, SERVER};
+use super::{CRATES, Outcome};
 use crate::workspace::{Workspace, must};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
@@ -8,10 +8,14 @@ use std::process::Stdio;
 
 /// The released commits, and the tests for each. Their nodes work together with those of this build,
 /// and this build reads their data. Only one of a lower feature level must stay out afterwards.
-const RELEASED: [(&str, &[&str]); 2] = [
+const RELEASED: [(&str, &[&str]); 3] = [
     ("698b3daa5077c1258e4ca4f50ab603b2c02a97ef", &["upgrade::"]),
     (
         "e3c4c09bea57fccdaaec41e63361d4394ac9f176",
+        &["upgrade::", "ranges::released::"],
+    ),
+    (
+        "d4c2f89dd7bca64c62f29473169902489c6e8aa5",
         &["upgrade::with_", "ranges::released::"],
     ),
 ];
@@ -31,7 +35,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         }
         let released = build(workspace, commit)?;
         let mut tests = workspace.cargo();
-        tests.arg("test").args(SERVER.split(' '));
+        tests.arg("test").args(CRATES.split(' '));
         tests
             .args(["--test", "processes", "--", "--ignored"])
             .args(filters);
@@ -69,6 +73,8 @@ fn build(workspace: &Workspace, commit: &str) -> Result<PathBuf> {
     workspace.export(commit, &source)?;
     let mut cargo = workspace.cargo();
     cargo.args(["build", "-p", "raftwerk-native"]);
+    // The releases declare a newer minimum Rust version than they need.
+    cargo.arg("--ignore-rust-version");
     cargo.arg("--target-dir").arg(place.join("target"));
     must(cargo.current_dir(&source))?;
     Ok(place.join("target/debug/raftwerk"))

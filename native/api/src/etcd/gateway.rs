@@ -31,7 +31,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 
 static DESCRIPTIONS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    let bytes = include_bytes!(concat!(env!("OUT_DIR"), "/proto.bin"));
+    let bytes = include_bytes!("../../proto/generated/proto.bin");
     DescriptorPool::decode(&bytes[..]).expect("the build has made them")
 });
 

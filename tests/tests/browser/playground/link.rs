@@ -3,7 +3,6 @@
 
 use super::visit::opened_at;
 use anyhow::{Context, Result};
-use raftwerk_lab::sabotage::plans;
 use raftwerk_lab::{Effort, replay, storm_in};
 use raftwerk_sim::{Claim, IN_ADDRESS, Run, Setup, World, shrink};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
@@ -55,9 +54,10 @@ async fn a_failing_run_is_opened_where_it_failed() -> Result<()> {
 }
 
 /// The link that `sabotage` prints: the page plays without the rule, says so, and comes to the same.
+#[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn a_run_without_a_rule_is_opened_without_it() -> Result<()> {
-    let plans = plans();
+    let plans = raftwerk_lab::sabotage::plans();
     let plan = plans.iter().find(|plan| plan.name() == "e4-pre-vote");
     let plan = plan.context("there is such a rule")?;
     let check = "Elected by a majority";

@@ -38,7 +38,7 @@ pub fn run(run: &Run) -> Result<()> {
         }
     }
     run.publish(
-        "## Ranges",
+        "## Sharding",
         &text,
         json!({"columns": COLUMNS, "rows": rows}),
     )

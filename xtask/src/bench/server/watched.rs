@@ -23,7 +23,7 @@ pub fn run(run: &Run) -> Result<()> {
         " A watched cluster does {share:.1} ± {error:.1} % of its writes (mean and standard error of \
          {rounds} rounds)."
     );
-    run.publish("## A watched cluster", &text, json!({"percent": shares}))
+    run.publish("## Console overhead", &text, json!({"percent": shares}))
 }
 
 /// The writes of a watched cluster, in percent of those of the other.

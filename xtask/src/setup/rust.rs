@@ -1,0 +1,25 @@
+//! Targets and components of the active Rust toolchain.
+
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use super::printed;
+use crate::tools;
+use crate::workspace::{Workspace, must};
+
+/// Asks rustc, because a toolchain from a distribution has no rustup.
+pub fn has_target(workspace: &Workspace, target: &str) -> bool {
+    let query = ["rustc", "--print", "target-libdir", "--target", target];
+    let files = printed(workspace, &query).and_then(|dir| Path::new(dir.trim()).read_dir().ok());
+    files.is_some_and(|mut files| files.next().is_some())
+}
+
+/// Adds a `target` or a `component`.
+pub fn add(workspace: &Workspace, kind: &str, name: &str) -> Result<()> {
+    ensure!(
+        tools::find("rustup").is_some(),
+        "install this Rust {kind} with your package manager, or use rustup (https://rustup.rs)"
+    );
+    must(workspace.command("rustup").args([kind, "add", name]))
+}

@@ -1,0 +1,52 @@
+//! Operating system features that some tests require and that cannot be installed.
+
+use super::printed;
+use crate::workspace::Workspace;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    /// The server runs only on Unix.
+    Unix,
+    /// For tests that read `/proc` or `/dev/full`.
+    Linux,
+    /// Unprivileged user, network and PID namespaces.
+    Namespaces,
+    /// The adapter for etcd's end-to-end suite fits the version that Debian 12 packages.
+    Debian12,
+}
+
+impl System {
+    pub fn is_available(self, workspace: &Workspace) -> bool {
+        match self {
+            System::Unix => cfg!(unix),
+            System::Linux => cfg!(target_os = "linux"),
+            System::Namespaces => {
+                let probe = "unshare --map-root-user --net --pid --mount-proc --kill-child true";
+                printed(workspace, &Vec::from_iter(probe.split(' '))).is_some()
+            }
+            System::Debian12 => std::fs::read_to_string("/etc/debian_version")
+                .is_ok_and(|version| version.starts_with("12.")),
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            System::Unix => "Linux or macOS",
+            System::Linux => "Linux",
+            System::Namespaces => "user namespaces",
+            System::Debian12 => "Debian 12",
+        }
+    }
+
+    pub fn remedy(self) -> &'static str {
+        match self {
+            System::Unix => "use WSL",
+            System::Linux => "use a Linux virtual machine or container",
+            System::Namespaces => {
+                "run this step as root on Linux, or in a privileged container (Ubuntu 24.04 \
+                 restricts them for other users)"
+            }
+            System::Debian12 => "use a privileged `debian:12` container",
+        }
+    }
+}
