@@ -7,7 +7,6 @@
 use crate::action::Mode;
 use crate::driver::{Driver, real_now};
 use crate::live::Live;
-use crate::order::in_order;
 use crate::ranges::Source;
 use crate::spacetime::Diagram;
 use crate::stage::SharedLayer;
@@ -69,7 +68,8 @@ impl Stats {
     /// The work that a part of the kept frames did not exceed (milliseconds).
     #[must_use]
     pub fn quantile(&self, part: f64) -> f64 {
-        let sorted = in_order(self.work.iter().copied(), |work| *work);
+        let mut sorted = Vec::from_iter(self.work.iter().copied());
+        sorted.sort_by(f64::total_cmp);
         let at = ((sorted.len() as f64 * part).ceil() as usize).max(1) - 1;
         sorted.get(at).copied().unwrap_or(0.0)
     }

@@ -12,7 +12,6 @@ pub use strip::LessonStrip;
 
 use crate::action::{Action, Course};
 use crate::media::storage;
-use crate::order::in_order;
 use crate::page::Page;
 use crate::ranges::LESSONS;
 use raftwerk_sim::scenario::{File, Topic};
@@ -35,7 +34,9 @@ const BETWEEN: usize = 5;
 thread_local! {
     static ALL: Vec<Arc<File>> = {
         let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
-        in_order(files.map(Arc::new), |file| (file.topic, file.order, file.id.clone()))
+        let mut files = Vec::from_iter(files.map(Arc::new));
+        files.sort_by_key(|file| (file.topic, file.order, file.id.clone()));
+        files
     };
 }
 

@@ -1,4 +1,6 @@
-//! The page: playground and live view of a Raft cluster.
+//! The web UI: the story, lessons, playground and cluster console.
+//!
+//! It renders the same view types for simulated and real nodes, and never computes protocol state.
 //!
 //! `app` holds the state and carries out actions; `stage`, `transport`, `timeline` and the
 //! panels draw; `driver` owns the simulated history, `live` the connection to real processes.
@@ -28,11 +30,9 @@ mod live;
 mod logs;
 mod long;
 mod look;
-mod math;
 mod media;
 mod membership;
 mod message;
-mod order;
 mod page;
 mod palette;
 mod panel;
@@ -50,7 +50,6 @@ mod spacetime;
 mod speed;
 mod stage;
 mod story;
-mod table;
 mod timeline;
 mod topbar;
 mod transport;

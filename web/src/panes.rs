@@ -99,7 +99,6 @@ pub fn restore() {
         let Some(pane) = Pane::ALL.into_iter().find(|pane| pane.id() == id) else {
             continue;
         };
-        // Sizes are whole pixels, and the reader of fractions would add 14 kB to the page.
         match value.parse::<u16>() {
             Ok(size) => set_size(pane, Some(size.into())),
             Err(_) => set_closed(pane, true),

@@ -8,7 +8,6 @@
 mod ids;
 
 use crate::live::bar::Reel;
-use crate::order::in_order;
 use raftwerk_sim::{Intervention, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
@@ -213,7 +212,7 @@ impl Replicas {
         let waits = picture.nodes.iter().any(is_awaited);
         ids::keep(picture, if waits { &[] } else { &staying });
         ids::of_view(picture, self);
-        picture.nodes = in_order(picture.nodes.drain(..), |card| card.id);
+        picture.nodes.sort_by_key(|card| card.id);
         view
     }
 
@@ -249,7 +248,8 @@ impl Replicas {
                 None => lanes.push(lane),
             }
         }
-        timeline.lanes = in_order(lanes, |lane| lane.node);
+        lanes.sort_by_key(|lane| lane.node);
+        timeline.lanes = lanes;
         timeline.marks = self.marks(timeline.marks);
         timeline
     }
@@ -274,7 +274,7 @@ impl Replicas {
             lane.node = self.node(replica);
             self.on(lane.node) == replica
         });
-        strip.lanes = in_order(strip.lanes.drain(..), |lane| lane.node);
+        strip.lanes.sort_by_key(|lane| lane.node);
         for mark in &mut strip.marks {
             mark.text = self.text(&mark.text);
         }

@@ -3,8 +3,6 @@
 //! Each is a scenario of `static/rules` and is played like a lesson; the same scenario with the rule in
 //! force is a second one. `cards` is the page that offers them, `source` draws the lines that change,
 //! `result` adds to the words of such a run, and `lessons` knows which lesson teaches which rule.
-//!
-//! These are functions and not components, each of which would make the page 2 kB larger.
 
 mod cards;
 mod lessons;

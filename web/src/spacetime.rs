@@ -21,7 +21,6 @@ use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
 use crate::keys::{self, Does};
 use crate::lessons::words::translated;
-use crate::math;
 use crate::size::use_size;
 use diagram::Board;
 pub use diagram::Diagram;
@@ -298,7 +297,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             // Pinching a touchpad is reported in the same way.
             if event.ctrl_key() {
                 event.prevent_default();
-                diagram.with(|open| open.zoom(math::exp(-event.delta_y() / 300.0)));
+                diagram.with(|open| open.zoom(f64::exp(-event.delta_y() / 300.0)));
             }
         })
     };

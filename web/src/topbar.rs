@@ -6,7 +6,6 @@ use crate::host::Host;
 use crate::keys::{self, Does};
 use crate::lessons::words::translated;
 use crate::lessons::words::{LANGUAGES, words};
-use crate::order::in_order;
 use crate::page::Page;
 use crate::picture::Picture;
 use crate::screen::Screen;
@@ -274,7 +273,8 @@ fn leader(view: &ClusterView, silent: bool) -> Html {
         })
         .filter(|(_, _, role)| *role == Role::Leader)
         .map(|(term, id, _)| (term, id));
-    let mut leaders: Vec<(u64, u64)> = in_order(leaders, |leader| *leader);
+    let mut leaders: Vec<(u64, u64)> = leaders.collect();
+    leaders.sort_unstable();
     leaders.reverse();
     let newest = leaders
         .first()

@@ -28,9 +28,6 @@ pub mod log;
 pub mod meter;
 pub mod mutate;
 pub mod samples;
-#[allow(dead_code, reason = "`layout` needs only a part of it")]
-#[path = "../../../web/src/table.rs"]
-mod table;
 pub mod text;
 pub mod words;
 

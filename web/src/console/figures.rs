@@ -8,7 +8,6 @@ use crate::live::page_now;
 use crate::live::requests::{Request, words};
 use crate::panel::coarse;
 use raftwerk_wire::figures::{Figures, SECONDS, Second};
-use raftwerk_wire::json;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use wasm_bindgen_futures::JsFuture;
@@ -117,7 +116,7 @@ async fn ask(known: Rc<Known>) {
     let mut due = real_now() + PAUSE;
     let answer = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
-            json::from_str(&reply.body).map_err(|_| "Reload the page.".to_string())
+            serde_json::from_str(&reply.body).map_err(|_| "Reload the page.".to_string())
         }
         // Asking again would not help, and a browser would ask for a password each time.
         Ok(reply) if matches!(reply.status, 401 | 403 | 404) => {

@@ -332,7 +332,8 @@ pub fn findings(
 ) -> Vec<Finding> {
     let mut all = members.findings(whose_voters(figures), silence);
     all.extend(figures.map(of_figures).unwrap_or_default());
-    crate::order::in_order(all, |one| !one.grave)
+    all.sort_by_key(|one| !one.grave);
+    all
 }
 
 /// The line above the console. `figures` must be of the moment shown; `can_act`: faults can be undone here.

@@ -7,7 +7,6 @@ use super::bytes::decode;
 use crate::driver::real_now;
 use crate::live::http::send_to_range;
 use crate::live::requests::{Reply, Request, encode_bytes, problem, words};
-use raftwerk_wire::json;
 use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
 use std::rc::{Rc, Weak};
@@ -221,7 +220,7 @@ impl Question {
                 }
             }
         };
-        let mut page: Page = json::from_str(&reply.body).map_err(|_| Failure {
+        let mut page: Page = serde_json::from_str(&reply.body).map_err(|_| Failure {
             status: reply.status,
             why: "the answer cannot be read; reload the page".to_string(),
         })?;

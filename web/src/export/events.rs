@@ -1,9 +1,9 @@
 //! Events as text, as data, and for ShiViz.
 
-use crate::table::Table;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// One line for each event: when, where, what, and the comparison that decided it.
@@ -51,20 +51,20 @@ pub fn json(events: &[EventView]) -> String {
 /// for the regular expression wants `(?<event>.*)\n(?<host>\S*) (?<clock>{.*})`.
 #[must_use]
 pub fn shiviz(events: &[EventView]) -> String {
-    type Clock = Table<u64>;
-    let mut nodes: Table<Clock> = Table::default();
+    type Clock = BTreeMap<u64, u64>;
+    let mut nodes: BTreeMap<u64, Clock> = BTreeMap::default();
     // The clock of each event, for those that it leads to.
-    let mut clocks: Table<Clock> = Table::default();
+    let mut clocks: BTreeMap<u64, Clock> = BTreeMap::default();
     let mut out = String::new();
     for event in events {
         let node = event.event.node.0;
-        let clock = nodes.get_or_insert_with(node, Clock::default);
+        let clock = nodes.entry(node).or_default();
         let cause = event.cause.and_then(|cause| clocks.get(&cause));
-        for (other, time) in cause.into_iter().flat_map(Table::iter) {
-            let known = clock.get_or_insert_with(*other, || 0);
+        for (other, time) in cause.into_iter().flat_map(BTreeMap::iter) {
+            let known = clock.entry(*other).or_default();
             *known = (*known).max(*time);
         }
-        *clock.get_or_insert_with(node, || 0) += 1;
+        *clock.entry(node).or_default() += 1;
         let times: Vec<String> = clock
             .iter()
             .map(|(node, time)| format!("\"S{node}\":{time}"))

@@ -4,8 +4,8 @@ use super::choice::Choice;
 use crate::action::Action;
 use crate::lessons::words::translated;
 use crate::membership::{self, Part};
-use crate::table::Table;
 use raftwerk_wire::view::ClusterView;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -36,7 +36,7 @@ impl PartialEq for MemberKnobsProps {
 /// A list with the part of every node.
 #[function_component]
 pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
-    let wishes = use_state(Table::<Part>::default);
+    let wishes = use_state(BTreeMap::<u64, Part>::default);
     let wanted = |(id, now): &(u64, Part)| wishes.get(id).copied().unwrap_or(*now);
     let place = |part: Part| PARTS.iter().position(|(one, _)| *one == part).unwrap_or(0);
     let options: Vec<(u64, String)> = (0..)
@@ -85,7 +85,7 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
         Callback::from(move |_: MouseEvent| {
             // If nobody can be asked, the wishes wait.
             if matches!(asked, Action::Do(_)) {
-                wishes.set(Table::default());
+                wishes.set(BTreeMap::default());
             }
             act.emit(asked.clone());
         })

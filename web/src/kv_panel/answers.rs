@@ -3,7 +3,6 @@
 use crate::action::Mode;
 use crate::lessons::words::words;
 use crate::long::Long;
-use crate::order::in_order;
 use crate::panel::{PanelProps, ago, moment, span};
 use crate::stage::clients;
 use raftwerk_wire::view::{ClientView, OperationView};
@@ -22,9 +21,8 @@ pub fn list(props: &PanelProps) -> Html {
             .chain(&client.done)
             .map(|op| (client.id, op))
     });
-    let all: Vec<(u64, &OperationView)> = in_order(all, |(client, op)| {
-        (op.ended.is_some(), u64::MAX - op.started, *client)
-    });
+    let mut all: Vec<(u64, &OperationView)> = all.collect();
+    all.sort_by_key(|(client, op)| (op.ended.is_some(), u64::MAX - op.started, *client));
     let empty = all.is_empty();
     let lines = all.into_iter().take(MOST_LISTED).map(|(client, op)| {
         html! { <li key={format!("{client}-{}-{}", op.started, op.ended.is_some())}

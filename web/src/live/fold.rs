@@ -11,7 +11,6 @@ use super::node::{CardOptions, Node, card, moved, signed, violation};
 use super::past::{Gap, LONGEST, Past};
 use super::recall;
 use super::shared_view::SharedView;
-use crate::table::Table;
 use raftwerk_core::trace::Event;
 use raftwerk_wire::groups::groups;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
@@ -36,9 +35,9 @@ const EARLIER: u64 = 5_000;
 pub struct Fold {
     /// When the page began, on its own clock.
     begun: u64,
-    nodes: Table<Node>,
+    nodes: BTreeMap<u64, Node>,
     /// Boot and last number of each node.
-    counted: Table<(u64, u64)>,
+    counted: BTreeMap<u64, (u64, u64)>,
     past: Past,
     flights: Flights,
     /// Page number of an event by (node, boot, number there), for causes.
@@ -426,7 +425,7 @@ impl Fold {
         if self.nodes.len() >= MOST_NODES && !self.nodes.contains_key(&id) {
             return None;
         }
-        Some(self.nodes.get_or_insert_with(id, Node::default))
+        Some(self.nodes.entry(id).or_default())
     }
 
     fn process(&mut self, at: u64, process: ProcessView) {

@@ -3,7 +3,6 @@
 use super::requests::{Outcome, Reply, Request, compared, ended, first, second, silent, words};
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
-use raftwerk_wire::json;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -87,7 +86,7 @@ pub async fn past() -> Option<ClusterPast> {
         body: None,
     };
     let reply = send(&request).await.ok()?;
-    json::from_str(&reply.body).ok()
+    serde_json::from_str(&reply.body).ok()
 }
 
 /// Asks for a fault.

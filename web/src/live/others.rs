@@ -6,14 +6,14 @@
 use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
 use super::{FIRST_PAUSE, Inner, LONGEST_PAUSE, page_now};
-use crate::table::Table;
 use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
 /// Sockets of the page beside the one to its own server.
 #[derive(Default)]
-pub struct Others(RefCell<Table<Other>>);
+pub struct Others(RefCell<BTreeMap<u64, Other>>);
 
 struct Other {
     /// Kept open, or kept waiting for the next try, by being here.

@@ -9,12 +9,10 @@
 mod events;
 
 use super::node::Node;
-use crate::order::by_time;
-use crate::table::Table;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, WORTHS, nearer};
 use raftwerk_wire::view::{EventView, NodeCondition};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Nothing is kept longer (microseconds): ten minutes.
 pub const LONGEST: u64 = 600_000_000;
@@ -68,7 +66,7 @@ pub struct Track {
 /// What is kept of all nodes.
 #[derive(Default)]
 pub struct Past {
-    tracks: Table<Track>,
+    tracks: BTreeMap<u64, Track>,
     /// Moment of the first item, and the first one at which every node had reported.
     first: Option<u64>,
     begun: Option<u64>,
@@ -78,7 +76,7 @@ impl Past {
     /// A node is like this from now on.
     pub fn state(&mut self, at: u64, id: u64, node: &Node) {
         self.first.get_or_insert(at);
-        let track = self.tracks.get_or_insert_with(id, Track::default);
+        let track = self.tracks.entry(id).or_default();
         if track.states.back().is_some_and(|last| last.node == *node) {
             return;
         }
@@ -107,7 +105,7 @@ impl Past {
 
     /// Records an event of a node.
     pub fn event(&mut self, at: u64, id: u64, event: EventView) {
-        let track = self.tracks.get_or_insert_with(id, Track::default);
+        let track = self.tracks.entry(id).or_default();
         track.events.push(at, event);
         track.forget(at);
     }
@@ -117,7 +115,7 @@ impl Past {
     pub fn fill(&mut self, kept: Past, missed: Gap, shift: u64) {
         let is_first = missed.from == 0;
         for (id, old) in kept.tracks {
-            let track = self.tracks.get_or_insert_with(id, Track::default);
+            let track = self.tracks.entry(id).or_default();
             // The first items of a stream say that a node runs, and only the next what it is.
             let mut states = track.states.iter();
             let unknown = states.position(|state| state.node.said().is_some());
@@ -154,7 +152,7 @@ impl Past {
 
     /// Something of a node is missing between two of its words.
     pub fn gap(&mut self, id: u64, gap: Gap) {
-        let gaps = &mut self.tracks.get_or_insert_with(id, Track::default).gaps;
+        let gaps = &mut self.tracks.entry(id).or_default().gaps;
         if gaps.len() >= MOST_GAPS {
             gaps.pop_front();
         }
@@ -192,14 +190,14 @@ impl Past {
     #[must_use]
     pub fn events(&self, moment: u64, most: usize) -> Vec<EventView> {
         let mut all: Vec<&EventRecord> = Vec::new();
-        let in_order = |records: &[_]| by_time(records, |record: &&EventRecord| record.at);
         for worth in 0..WORTHS {
             let tracks = self.tracks.values();
             let last = tracks.flat_map(|track| track.events.last(worth, moment, most));
-            let last = in_order(&Vec::from_iter(last));
+            let mut last = Vec::from_iter(last);
+            last.sort_by_key(|record| record.at);
             all.extend(&last[last.len().saturating_sub(most)..]);
         }
-        let all = in_order(&all);
+        all.sort_by_key(|record| record.at);
         all.iter().map(|record| (*record.event).clone()).collect()
     }
 

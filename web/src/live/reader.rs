@@ -5,7 +5,6 @@
 //! knows no batches and sends item by item; there the node's own clock shows how late a report is.
 
 use super::node::{moved, signed};
-use raftwerk_wire::json;
 use raftwerk_wire::observe::{FromSupervisor, Report};
 
 /// Most lives of nodes whose clocks are remembered.
@@ -94,8 +93,9 @@ impl News {
 }
 
 fn parse(text: &str) -> Option<Item> {
-    let item = json::from_str(text).map(Item::Supervisor);
-    item.or_else(|_| json::from_str(text).map(Item::Node)).ok()
+    let item = serde_json::from_str(text).map(Item::Supervisor);
+    item.or_else(|_| serde_json::from_str(text).map(Item::Node))
+        .ok()
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use super::{BEAT, Inner, Live, page_now, recall};
 use crate::action::Action;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::text;
-use raftwerk_wire::json;
 use raftwerk_wire::past::{ClusterPast, VERSION};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -39,7 +38,7 @@ pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
         return None;
     }
     // From a text, as the stream is read: reading bytes would compile every type a second time.
-    let read = json::from_str::<ClusterPast>(text);
+    let read = serde_json::from_str::<ClusterPast>(text);
     let version = |version: &u32| *version > VERSION;
     Some(match read {
         Ok(past) if version(&past.past) => Err(newer()),

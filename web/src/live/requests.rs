@@ -299,7 +299,7 @@ pub fn words(reply: &Reply) -> String {
 /// The problem in a reply; an empty one if its body is something else.
 #[must_use]
 pub fn problem(reply: &Reply) -> Problem {
-    raftwerk_wire::json::from_str(&reply.body).unwrap_or_default()
+    serde_json::from_str(&reply.body).unwrap_or_default()
 }
 
 /// A value that was read: all of it, unless it is enormous.

@@ -3,11 +3,10 @@
 
 use super::node::SILENCE;
 use super::past::{LONGEST, Past, State, Track};
-use crate::order::in_order;
-use crate::table::Table;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
+use std::collections::BTreeMap;
 
 /// Shortest stretch of time shown (microseconds).
 const SHORTEST: u64 = 60_000_000;
@@ -117,7 +116,8 @@ pub fn strip(past: &Past, now: u64) -> Strip {
         }
     };
     let marks = marks(past).filter(|mark| mark.at >= from);
-    let mut marks: Vec<Landmark> = in_order(marks, |mark| mark.at);
+    let mut marks: Vec<Landmark> = marks.collect();
+    marks.sort_by_key(|mark| mark.at);
     marks.drain(..marks.len().saturating_sub(MOST_MARKS));
     Strip {
         from,
@@ -139,7 +139,8 @@ fn marks(past: &Past) -> impl Iterator<Item = Landmark> + '_ {
 #[must_use]
 pub fn last_faults(past: &Past, moment: u64, most: usize) -> Vec<raftwerk_sim::Landmark> {
     let faults = marks(past).filter(|mark| mark.turn != Turn::Election && mark.at <= moment);
-    let faults: Vec<Landmark> = in_order(faults, |mark| mark.at);
+    let mut faults: Vec<Landmark> = faults.collect();
+    faults.sort_by_key(|mark| mark.at);
     let older = faults.len().saturating_sub(most);
     let landmark = |mark: Landmark| raftwerk_sim::Landmark {
         time: mark.at,
@@ -204,7 +205,7 @@ fn hearsay(past: &Past, node: u64, from: u64, until: u64) -> Vec<Span> {
     if until <= from {
         return Vec::new();
     }
-    let mut led: Table<Span> = Table::default();
+    let mut led: BTreeMap<u64, Span> = BTreeMap::default();
     for (_, track) in past.tracks().filter(|(other, _)| *other != node) {
         let states = track.states();
         for (at, state) in states.iter().enumerate() {

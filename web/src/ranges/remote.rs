@@ -10,7 +10,6 @@ use crate::live::Live;
 use crate::live::http::{RANGES, send};
 use crate::live::requests::{Request, words};
 use crate::replicas::Replicas;
-use raftwerk_wire::json;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use std::cell::RefCell;
@@ -109,7 +108,7 @@ impl Remote {
             answers.due = f64::INFINITY;
             spawn_local(async move {
                 let view = ask("GET", None).await.and_then(|body| {
-                    json::from_str(&body).map_err(|_| "reload the page".to_string())
+                    serde_json::from_str(&body).map_err(|_| "reload the page".to_string())
                 });
                 let answers = &mut *shared.borrow_mut();
                 (answers.is_new, answers.due) = (true, real_now() + PAUSE);

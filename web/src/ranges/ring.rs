@@ -4,7 +4,6 @@
 
 use super::{Board, Owner, name_of};
 use crate::action::{Action, Selection};
-use crate::math;
 use raftwerk_wire::ranges::KeyRange;
 use std::f64::consts::TAU;
 use yew::prelude::*;
@@ -61,7 +60,7 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
 }
 
 pub fn point(radius: f64, turn: f64) -> (f64, f64) {
-    let (sin, cos) = (math::sin(turn * TAU), math::cos(turn * TAU));
+    let (sin, cos) = (f64::sin(turn * TAU), f64::cos(turn * TAU));
     (radius * sin, -radius * cos)
 }
 

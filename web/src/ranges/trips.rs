@@ -6,7 +6,6 @@
 use super::moment::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::ring::{Arc, RING, point, shortened};
 use super::{Board, Owner, name_of};
-use crate::math;
 use yew::prelude::*;
 
 type Point = (f64, f64);
@@ -82,7 +81,7 @@ impl Board {
     /// The inner edge of a node, where a write does not cover its name.
     fn rim(&self, node: u64) -> Option<Point> {
         let (x, y) = self.place(node)?;
-        let part = 1.0 - self.node_radius() / math::length(x, y);
+        let part = 1.0 - self.node_radius() / f64::hypot(x, y);
         Some((x * part, y * part))
     }
 

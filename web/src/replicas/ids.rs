@@ -1,7 +1,6 @@
 //! Where pictures, events and interventions name a member of their group.
 
 use super::Replicas;
-use crate::order::in_order;
 use raftwerk_core::trace::{
     Cause, CommitReason, Event, FallBack, FollowerReason, Held, Kind, ReadProof, VoteRefusal,
 };
@@ -96,7 +95,8 @@ fn of_node(view: &mut NodeView, replicas: &Replicas) {
     }
     ids.into_iter().for_each(|id| *id = replicas.node(*id));
     for list in lists {
-        *list = in_order(list.iter().map(|id| replicas.node(*id)), |node| *node);
+        list.iter_mut().for_each(|id| *id = replicas.node(*id));
+        list.sort_unstable();
     }
     let entries = view
         .log

@@ -7,7 +7,6 @@ use super::search::Hit;
 use super::thing::Thing;
 use crate::export::{Colours, colours};
 use crate::lessons::words::words;
-use crate::math;
 use crate::message::Message;
 use crate::palette::is_hatched;
 use crate::panel::span;
@@ -315,7 +314,7 @@ impl Painter {
     /// A line with a tip, or with a cross where it is lost.
     fn arrow(&self, Arrow { from, to, lost }: &Arrow) {
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
-        let long = math::length(dx, dy).max(1.0);
+        let long = f64::hypot(dx, dy).max(1.0);
         let (dx, dy) = (dx / long, dy / long);
         // Clear of the lane.
         let to = if *lost {

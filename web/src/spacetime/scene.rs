@@ -4,9 +4,7 @@
 use super::axis::Axis;
 use super::thing::Thing;
 use crate::action::Selection;
-use crate::math;
 use crate::message::Message;
-use crate::order::by_time;
 use crate::panel::moment;
 use crate::replicas;
 use crate::stage::geometry::Way;
@@ -325,8 +323,8 @@ impl Scene<'_> {
         let events = self.messages.events();
         let events = events.filter(|event| self.dot(event).is_some());
         let events = events.map(|event| (event.event.at.0, Thing::Event(event.step)));
-        let all: Vec<(u64, Thing)> = marks.chain(messages).chain(events).collect();
-        let mut all = by_time(&all, |(time, _)| *time);
+        let mut all: Vec<(u64, Thing)> = marks.chain(messages).chain(events).collect();
+        all.sort_by_key(|(time, _)| *time);
         all.dedup();
         let line = |(_, thing)| Line {
             thing,
@@ -357,7 +355,7 @@ fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let long = (dx * dx + dy * dy).max(f64::MIN_POSITIVE);
     let part = (((x - from.0) * dx + (y - from.1) * dy) / long).clamp(0.0, 1.0);
-    math::length(from.0 + part * dx - x, from.1 + part * dy - y)
+    f64::hypot(from.0 + part * dx - x, from.1 + part * dy - y)
 }
 
 /// What a selection is about.

@@ -8,7 +8,6 @@
 use super::captions::{self, Area, Caption};
 use super::lane::Lane;
 use super::layout::Layout;
-use crate::math;
 use std::f64::consts::PI;
 
 /// How far the control point of a lane stands off the straight line, as a part of its length.
@@ -37,7 +36,7 @@ impl Point {
     /// How far it is from here to there.
     #[must_use]
     pub fn distance(self, to: Point) -> f64 {
-        math::length(to.x - self.x, to.y - self.y)
+        f64::hypot(to.x - self.x, to.y - self.y)
     }
 
     /// This place moved by a multiple of a direction.
@@ -53,7 +52,7 @@ impl Point {
     #[must_use]
     pub fn direction(self, to: Point) -> Point {
         let (dx, dy) = (to.x - self.x, to.y - self.y);
-        let length = math::length(dx, dy);
+        let length = f64::hypot(dx, dy);
         if length < 1e-9 {
             return Point::default();
         }
@@ -144,7 +143,7 @@ impl Geometry {
         let least = width.min(height).max(1.0);
         let count = members.len().max(1) as f64;
         let spread = if members.len() < 2 { 0.0 } else { 1.0 };
-        let wish = 0.55 * 0.36 * least * math::sin(PI / count);
+        let wish = 0.55 * 0.36 * least * f64::sin(PI / count);
         let node = wish.clamp(20.0, 44.0).min((0.1 * least).max(20.0));
         let node = (part * node).max(LEAST_NODE);
         // Room for the crown above and two lines of text below a node.
@@ -168,8 +167,8 @@ impl Geometry {
             .map(|(i, id)| {
                 let angle = angles.get(i).copied().unwrap_or_default();
                 let at = Point {
-                    x: wide * math::cos(angle),
-                    y: ring * math::sin(angle),
+                    x: wide * angle.cos(),
+                    y: ring * angle.sin(),
                 };
                 (*id, center.toward(at, 1.0))
             })
@@ -307,10 +306,10 @@ fn spread_out(wide: f64, high: f64, count: usize) -> Vec<f64> {
             angle((i + 1) as f64 / STEPS as f64),
         );
         let (x, y) = (
-            wide * (math::cos(to) - math::cos(from)),
-            high * (math::sin(to) - math::sin(from)),
+            wide * (to.cos() - from.cos()),
+            high * (to.sin() - from.sin()),
         );
-        math::length(x, y)
+        f64::hypot(x, y)
     };
     let all: f64 = (0..STEPS).map(step).sum();
     let mut found = Vec::with_capacity(count);

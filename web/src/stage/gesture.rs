@@ -2,7 +2,6 @@
 
 use super::geometry::{self, Geometry, Point};
 use super::offers::Target;
-use crate::math;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
 use yew::NodeRef;
@@ -92,10 +91,10 @@ impl Gesture {
         };
         let at = clamp(at.into(), geometry);
         let last = self.path.last().copied().unwrap_or(start);
-        if math::length(at.x - last.x, at.y - last.y) >= STEP && self.path.len() < MOST_CORNERS {
+        if f64::hypot(at.x - last.x, at.y - last.y) >= STEP && self.path.len() < MOST_CORNERS {
             self.path.push(at);
         }
-        self.far = self.far || math::length(at.x - start.x, at.y - start.y) > CLICK;
+        self.far = self.far || f64::hypot(at.x - start.x, at.y - start.y) > CLICK;
         self.far
     }
 
@@ -158,7 +157,7 @@ fn near(geometry: &Geometry, at: Point) -> Option<u64> {
     geometry
         .places()
         .iter()
-        .find(|(_, p)| math::length(p.x - at.x, p.y - at.y) <= SNAP * geometry.node)
+        .find(|(_, p)| f64::hypot(p.x - at.x, p.y - at.y) <= SNAP * geometry.node)
         .map(|(id, _)| *id)
 }
 

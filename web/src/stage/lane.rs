@@ -1,7 +1,6 @@
 //! The way of a message: a shallow curve, and where on it something is.
 
 use super::geometry::Point;
-use crate::math;
 use std::fmt::Write;
 
 /// Where on a clogged lane the bar is that holds everything back.
@@ -47,7 +46,7 @@ impl Lane {
         let mix = |a: f64, c: f64, b: f64| (1.0 - part) * (c - a) + part * (b - c);
         let dx = mix(self.start.x, self.bend.x, self.end.x);
         let dy = mix(self.start.y, self.bend.y, self.end.y);
-        math::atan2(dy, dx).to_degrees()
+        f64::atan2(dy, dx).to_degrees()
     }
 
     /// As the `d` of a path.

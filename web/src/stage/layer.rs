@@ -8,9 +8,8 @@ use super::geometry::{Geometry, Way};
 use super::lane::place_in_queue;
 use super::sprite::{Manner, Sprite};
 use crate::message::{self, Message};
-use crate::table::Table;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, TimerView};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 use web_sys::Element;
 
@@ -47,7 +46,7 @@ pub struct Layer {
     root: Option<Element>,
     /// Below the messages: the ways of some of them.
     courses: Option<Element>,
-    sprites: Table<Sprite>,
+    sprites: BTreeMap<u64, Sprite>,
     /// The last parked at the end, so that those of kinds that come no more go first.
     spares: VecDeque<Sprite>,
     rings: Vec<Ring>,

@@ -1,7 +1,7 @@
 //! Where a person has put nodes: places on the stage in thousandths of its width and height, so
 //! that they mean the same in every window. All other nodes stand on the ring.
 
-use crate::table::Table;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// A thousand: the whole width or height.
@@ -11,7 +11,7 @@ const MOST: usize = 32;
 
 /// Nodes that were moved, and where to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Layout(Table<(u16, u16)>);
+pub struct Layout(BTreeMap<u64, (u16, u16)>);
 
 impl Layout {
     /// Whether every node stands on the ring.

@@ -3,7 +3,6 @@
 use super::geometry::Geometry;
 use super::lane::{Lane, PLUG};
 use crate::lessons::words::Words;
-use crate::math;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{Clog, ClusterView, LinkQuality, NodeCondition, RunSettings};
 use yew::prelude::*;
@@ -120,7 +119,7 @@ const BESIDE: f64 = 18.0;
 fn plug(lane: &Lane, held: usize) -> Html {
     let (at, turn) = (lane.at(PLUG), lane.angle(PLUG));
     // Beside the bar, away from the other direction.
-    let (up, right) = (math::sin(turn.to_radians()), math::cos(turn.to_radians()));
+    let (up, right) = (f64::sin(turn.to_radians()), f64::cos(turn.to_radians()));
     let (x, y) = (at.x - up * BESIDE, at.y + right * BESIDE);
     html! { <>
         <rect class="plug" x="-2.5" y="-9" width="5" height="18" rx="1.5" transform={format!(

@@ -5,7 +5,6 @@ use super::captions::Area;
 use super::geometry::{Geometry, Point};
 use super::hull;
 use crate::lessons::words::Words;
-use crate::math;
 use crate::membership::Half;
 use raftwerk_wire::view::Group;
 use yew::prelude::*;
@@ -160,7 +159,7 @@ fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
 /// Wide enough for the text below a node, never wide enough to touch a neighbour or the edge.
 fn margin(geometry: &Geometry) -> f64 {
     let count = geometry.places().len().max(2) as f64;
-    let apart = 2.0 * geometry.ring * math::sin(std::f64::consts::PI / count);
+    let apart = 2.0 * geometry.ring * f64::sin(std::f64::consts::PI / count);
     (geometry.node + 38.0)
         .min(0.48 * apart)
         .min(geometry.center.y - geometry.ring - 3.0)
@@ -210,7 +209,7 @@ fn label_place(
     // As wide as it is, it is nearer to what lies beside it than to what lies above or below.
     let distance = |at: Point, x: f64, y: f64| {
         let beside = ((at.x - x).abs() - half + high).max(0.0);
-        math::length(beside, at.y - y)
+        f64::hypot(beside, at.y - y)
     };
     let room = |at: Point| {
         let nodes = geometry.places().iter();
@@ -258,8 +257,8 @@ fn sides(corners: &[Point]) -> Vec<(Point, Point)> {
     if let [only] = corners {
         let eighth = std::f64::consts::FRAC_PI_4;
         let around = (0..8).map(|i| f64::from(i) * eighth).map(|angle| Point {
-            x: math::cos(angle),
-            y: math::sin(angle),
+            x: angle.cos(),
+            y: angle.sin(),
         });
         return around.map(|out| (*only, out)).collect();
     }

@@ -3,7 +3,6 @@
 use super::geometry::Way;
 use super::lane::Lane;
 use super::shapes;
-use crate::math;
 use crate::message::Message;
 use crate::palette;
 use std::fmt::Write;
@@ -323,7 +322,7 @@ impl Sprite {
         match (self.held, self.due) {
             (Some(part), _) => part.min(self.limit),
             (None, Some(due)) => (gone / (due - self.sent).max(1.0)).min(self.limit),
-            (None, None) => UNSURE_REACH * (1.0 - math::exp(-gone / UNSURE_PACE)),
+            (None, None) => UNSURE_REACH * (1.0 - f64::exp(-gone / UNSURE_PACE)),
         }
     }
 }

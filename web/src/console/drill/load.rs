@@ -8,7 +8,6 @@ use crate::driver::real_now;
 use crate::live::http::send_with;
 use crate::live::requests::{Reply, Request, encode, words};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, ListPage};
-use raftwerk_wire::json;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::RefCell;
 use wasm_bindgen_futures::JsFuture;
@@ -186,7 +185,7 @@ impl Load {
         loop {
             let path = format!("kv?prefix={}&limit=1000{next}", encode(folder));
             let page = self.insist("GET", path, None).await?;
-            let page: ListPage = json::from_str(&page).map_err(|_| "reload the page")?;
+            let page: ListPage = serde_json::from_str(&page).map_err(|_| "reload the page")?;
             for item in page.items {
                 let number = item
                     .key
