@@ -1,16 +1,17 @@
 //! What programs rely on, as they see it: routes with status, headers and JSON fields; commands with
 //! exit status, JSON fields and flags; names of metrics; the same for the port of `raftwerk play`.
 //!
-//! `tests/released/COMMIT/contract.json` keeps what the released program shows. With a new release,
-//! `RAFTWERK_RELEASED=PROGRAM cargo test -p raftwerk-native --test processes -- --ignored contract::`
-//! writes the file of [`RELEASED`] anew. Something that is wrongly in it is removed by hand, and the
-//! commit says why that harms nobody.
+//! `tests/released/COMMIT/contract.json` records this for each release; `released` explains how to
+//! add one. Remove an entry only by hand, and explain in the commit why no client can depend on it.
 
-use super::released::folder;
+mod script;
+
+use super::released::{RELEASES, folder, recording};
 use super::rig::{self, BOUND, Fleet};
 use hyper::http::{Method, StatusCode};
 use raftwerk_net::client::{Client, Response};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
+use script::{ADDITIONS, AUTHENTICATION, COMMANDS, REQUESTS, TO_PLAY};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +19,6 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
-
-const RELEASED: &str = "698b3da";
 
 /// What one request or command showed.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -31,122 +30,6 @@ struct Shown {
 }
 
 type Contract = BTreeMap<String, Shown>;
-
-/// Requests in order, with their bodies.
-const REQUESTS: [(&str, &str, &str); 39] = [
-    ("PUT", "/v1/kv/a", "1"),
-    ("PUT", "/v1/kv/a?prev", "2"),
-    ("PUT", "/v1/kv/a?if_revision=0", "3"),
-    ("PUT", "/v1/kv/a?if_value=2", "4"),
-    ("PUT", "/v1/kv/", "4"),
-    ("GET", "/v1/kv/a", ""),
-    ("HEAD", "/v1/kv/a", ""),
-    ("GET", "/v1/kv/a?read=leader", ""),
-    ("GET", "/v1/kv/a?read=quorum", ""),
-    ("GET", "/v1/kv/a?read=lease", ""),
-    ("GET", "/v1/kv/a?read=follower", ""),
-    ("GET", "/v1/kv/a?read=stale", ""),
-    ("GET", "/v1/kv/a?read=odd", ""),
-    ("GET", "/v1/kv/none", ""),
-    ("GET", "/v1/kv?prefix=a&limit=1", ""),
-    ("GET", "/v1/kv?after=a&read=follower", ""),
-    ("DELETE", "/v1/kv/a?if_revision=99", ""),
-    ("DELETE", "/v1/kv/a?prev", ""),
-    ("DELETE", "/v1/kv/a", ""),
-    ("DELETE", "/v1/sessions/999999", ""),
-    ("GET", "/v1/cluster", ""),
-    ("GET", "/v1/cluster/members", ""),
-    (
-        "POST",
-        "/v1/cluster/members",
-        r#"{"do":"add","id":9,"url":"http://127.0.0.1:9"}"#,
-    ),
-    ("POST", "/v1/cluster/members", r#"{"do":"remove","id":9}"#),
-    ("DELETE", "/v1/cluster/members/9", ""),
-    ("POST", "/v1/cluster/members", r#"{"do":"odd"}"#),
-    ("POST", "/v1/cluster/transfer", r#"{"to":2}"#),
-    ("POST", "/v1/cluster/transfer", r#"{"to":99}"#),
-    ("GET", "/healthz", ""),
-    ("GET", "/metrics", ""),
-    ("POST", "/v1/chaos", r#"{"fault":"heal"}"#),
-    ("POST", "/v1/chaos?everywhere=true", r#"{"fault":"heal"}"#),
-    ("POST", "/v1/chaos", "odd"),
-    ("GET", "/v1/observe", ""),
-    ("GET", "/v1/peer", ""),
-    ("POST", "/v1/kv/a", ""),
-    ("GET", "/v1/nothing", ""),
-    ("GET", "/nothing/here", ""),
-    ("GET", "/", ""),
-];
-
-/// Requests to `raftwerk play` in order, with their bodies.
-const TO_PLAY: [(&str, &str, &str); 19] = [
-    ("PUT", "/v1/kv/a", "1"),
-    ("GET", "/v1/kv/a?node=1&read=stale", ""),
-    ("GET", "/v1/kv/a?node=9", ""),
-    ("GET", "/v1/kv", ""),
-    ("DELETE", "/v1/kv/a", ""),
-    ("PUT", "/v1/kv/", "1"),
-    ("POST", "/v1/sessions", ""),
-    ("GET", "/v1/cluster", ""),
-    ("GET", "/v1/cluster/members", ""),
-    ("POST", "/v1/chaos", r#"{"fault":"heal"}"#),
-    ("POST", "/v1/chaos", r#"{"fault":"thaw","node":1}"#),
-    ("POST", "/v1/chaos", r#"{"fault":"crash","node":9}"#),
-    ("POST", "/v1/chaos", "odd"),
-    ("GET", "/v1/chaos", ""),
-    ("GET", "/v1/observe", ""),
-    ("GET", "/v1/nothing", ""),
-    ("GET", "/healthz", ""),
-    ("GET", "/metrics", ""),
-    ("GET", "/", ""),
-];
-
-/// Commands in order; each is sent to the first node.
-const COMMANDS: [&str; 22] = [
-    "put c v",
-    "put c v --json",
-    "get c",
-    "get c --json",
-    "get c --json --read follower",
-    "get none",
-    "get none --json",
-    "list",
-    "list c --limit 1 --after b --json",
-    "status",
-    "status --json",
-    "health",
-    "health --json",
-    "member list",
-    "member list --json",
-    "member add 8 http://127.0.0.1:9 --json",
-    "member remove 8 --json",
-    "transfer --json",
-    "del c --json",
-    "del c",
-    "put",
-    "odd",
-];
-
-const HELP: [&str; 17] = [
-    "",
-    "node",
-    "play",
-    "put",
-    "get",
-    "del",
-    "list",
-    "status",
-    "health",
-    "transfer",
-    "inspect",
-    "member list",
-    "member add",
-    "member promote",
-    "member demote",
-    "member replace",
-    "member remove",
-];
 
 /// Paths of all fields in a JSON text with their types, such as `.items[].key: text`; and the kind of an
 /// error. Left out are ids that stand as names, and what is there only while something is wrong.
@@ -160,6 +43,8 @@ fn fields(text: &[u8]) -> BTreeSet<String> {
                 }
                 ": object"
             }
+            // It has items only while a replica lags.
+            Value::Array(_) if at.ends_with(".behind") => ": list",
             Value::Array(items) => {
                 let at = format!("{at}[]");
                 items.iter().for_each(|item| walk(item, &at, all));
@@ -197,7 +82,7 @@ fn of_answer(answer: &Response) -> Shown {
 
 /// Where a build for tests finds the page (`native/build/page.rs`).
 fn dist() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist-dev")
 }
 
 /// Whether a program says only that it was built without the page.
@@ -206,7 +91,7 @@ fn is_without_page(path: &str, status: StatusCode, dist: &Path) -> bool {
 }
 
 /// Sends a request until the answer is not "try again".
-async fn ask(
+pub async fn ask(
     url: &str,
     method: &str,
     path: &str,
@@ -228,8 +113,8 @@ async fn ask(
     }
 }
 
-/// Everything that a cluster of three shows.
-async fn contract(program: Option<String>) -> Contract {
+/// Runs the part of the script that a release supports against a three-node cluster.
+async fn contract(release: &str, program: Option<String>) -> Contract {
     let flags = [
         "--enable-chaos",
         "--lease-reads",
@@ -249,14 +134,8 @@ async fn contract(program: Option<String>) -> Contract {
         let answer = ask(&fleet.url(1), method, path, &[], body).await;
         let name = format!("{method} {path} {body}").trim_end().to_string();
         all.insert(name, of_answer(&answer));
-        if path == "/metrics" {
-            let text = String::from_utf8(answer.body.to_vec()).unwrap();
-            let lines = text.lines().filter(|line| !line.starts_with('#'));
-            let names = lines.map(|line| line.split(['{', ' ']).next().unwrap().to_string());
-            let (status, names) = (0, names.collect());
-            all.insert("metrics".to_string(), Shown { status, names });
-        }
     }
+    all.insert("metrics".to_string(), metrics(&fleet).await);
     session(&fleet.url(1), &mut all).await;
     play(fleet.program(1), &mut all).await;
     for line in COMMANDS {
@@ -270,15 +149,82 @@ async fn contract(program: Option<String>) -> Contract {
     let place = fleet.data(1).display().to_string();
     let shown = run(&fleet, ["inspect", &place, "--entries", "..9999", "--json"]);
     all.insert("$ inspect".to_string(), shown.0);
-    for command in HELP {
-        let (mut shown, text) = run(&fleet, command.split_whitespace().chain(["--help"]));
-        let lines = text.lines().map(str::trim_start);
-        let flags = lines.filter(|line| line.starts_with('-'));
-        let names = flags.filter_map(|line| line.split([' ', ',']).find(|w| w.starts_with("--")));
-        shown.names = names.map(ToString::to_string).collect();
-        all.insert(format!("flags of {command}").trim_end().to_string(), shown);
+    record_flags(&fleet, "", &mut all);
+    let age = |name| RELEASES.iter().position(|other| *other == name).unwrap();
+    if age(release) > 0 {
+        for (_, script) in ADDITIONS
+            .iter()
+            .filter(|(since, _)| age(since) <= age(release))
+        {
+            run_script(&fleet, script, &mut all).await;
+        }
+        all.insert("routes".to_string(), routes(&fleet).await);
+        run_script(&fleet, AUTHENTICATION, &mut all).await;
     }
     all
+}
+
+async fn run_script(fleet: &Fleet, script: &str, all: &mut Contract) {
+    let url = fleet.url(1);
+    for line in script.trim().lines().map(str::trim) {
+        let (method, rest) = line.split_once(' ').unwrap();
+        let shown = if method == "$" {
+            run(fleet, rest.split(' ').chain(["--endpoint", &url])).0
+        } else {
+            let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
+            of_answer(&ask(&url, method, path, &[], body).await)
+        };
+        assert!(
+            all.insert(line.to_string(), shown).is_none(),
+            "{line} is repeated"
+        );
+    }
+}
+
+async fn metrics(fleet: &Fleet) -> Shown {
+    let response = ask(&fleet.url(1), "GET", "/metrics", &[], "").await;
+    let text = String::from_utf8_lossy(&response.body);
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let names = lines.map(|line| line.split(['{', ' ']).next().unwrap().to_string());
+    Shown {
+        status: 0,
+        names: names.collect(),
+    }
+}
+
+/// Every route and parameter in the OpenAPI description.
+async fn routes(fleet: &Fleet) -> Shown {
+    let response = ask(&fleet.url(1), "GET", "/v1/openapi.json", &[], "").await;
+    let api: Value = serde_json::from_slice(&response.body).unwrap();
+    let mut names = BTreeSet::new();
+    for (path, methods) in api["paths"].as_object().unwrap() {
+        for (method, route) in methods.as_object().unwrap() {
+            names.insert(format!("{method} {path}"));
+            let parameters = route["parameters"].as_array().into_iter().flatten();
+            let parameters = parameters.filter_map(|parameter| parameter["name"].as_str());
+            names.extend(parameters.map(|name| format!("{method} {path} {name}")));
+        }
+    }
+    Shown { status: 0, names }
+}
+
+/// Records the flags of a command and of all its subcommands.
+fn record_flags(fleet: &Fleet, command: &str, all: &mut Contract) {
+    let (mut shown, help) = run(fleet, command.split_whitespace().chain(["--help"]));
+    // Descriptions are indented further, and may also begin with a flag.
+    let flags = help
+        .lines()
+        .filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+    let names = flags.filter_map(|line| line.split([' ', ',', '[']).find(|w| w.starts_with("--")));
+    shown.names = names.map(ToString::to_string).collect();
+    all.insert(format!("flags of{command}"), shown);
+    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    for line in listed.map_while(|line| line.strip_prefix("  ")) {
+        let name = line.split(' ').next().unwrap();
+        if !["", "help"].contains(&name) {
+            record_flags(fleet, &format!("{command} {name}"), all);
+        }
+    }
 }
 
 /// A session from its opening to its end.
@@ -329,6 +275,7 @@ impl Drop for Supervisor {
 /// Runs a command of the program that the first node runs.
 fn run<'a>(fleet: &Fleet, args: impl IntoIterator<Item = &'a str>) -> (Shown, String) {
     let mut command = Command::new(fleet.program(1));
+    command.current_dir(fleet.data(1).parent().unwrap());
     let output = command.args(args).env_remove("RAFTWERK_ENDPOINT").output();
     let output = output.unwrap();
     let shown = Shown {
@@ -369,10 +316,14 @@ fn is_shown(name: &str, now: &BTreeSet<String>) -> bool {
 
 #[tokio::test]
 async fn nothing_that_a_released_version_showed_is_gone() {
-    let kept = std::fs::read(folder(RELEASED).join("contract.json")).unwrap();
-    let kept: Contract = serde_json::from_slice(&kept).unwrap();
-    let gone = gone(kept, &contract(None).await);
-    assert!(gone.is_empty(), "gone:\n{}", gone.join("\n"));
+    let now = contract(RELEASES[RELEASES.len() - 1], None).await;
+    let mut missing = Vec::new();
+    for release in RELEASES {
+        let kept = std::fs::read(folder(release).join("contract.json")).unwrap();
+        let gone = gone(serde_json::from_slice(&kept).unwrap(), &now);
+        missing.extend(gone.iter().map(|what| format!("{release}: {what}")));
+    }
+    assert!(missing.is_empty(), "gone:\n{}", missing.join("\n"));
 }
 
 #[test]
@@ -403,9 +354,20 @@ fn a_page_that_is_built_has_to_be_served() {
 }
 
 #[tokio::test]
-#[ignore = "writes down what a released program shows"]
-async fn write_down_what_is_released() {
-    let program = std::env::var("RAFTWERK_RELEASED").expect("the released program");
-    let text = serde_json::to_string_pretty(&contract(Some(program)).await).unwrap();
-    std::fs::write(folder(RELEASED).join("contract.json"), text + "\n").unwrap();
+#[ignore = "records the fixtures of a release"]
+async fn record_fixtures() {
+    let (release, binary) = recording();
+    let mut stable = contract(&release, Some(binary.clone())).await;
+    // Some fields depend on timing, such as which node leads. Keep those that every run shows.
+    for _ in 0..5 {
+        let again = contract(&release, Some(binary.clone())).await;
+        for (what, shown) in &mut stable {
+            assert_eq!(shown.status, again[what].status, "{what}");
+            shown
+                .names
+                .retain(|name| is_shown(name, &again[what].names));
+        }
+    }
+    let text = serde_json::to_string_pretty(&stable).unwrap();
+    std::fs::write(folder(&release).join("contract.json"), text + "\n").unwrap();
 }

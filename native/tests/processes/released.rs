@@ -1,10 +1,17 @@
-//! What was promised to those who use a released version: their data opens, and what their programs
-//! rely on is still there (`contract`). New things may come, none may go.
+//! Data that a release stored must open in every later version. `contract` covers the APIs.
 //!
-//! The folder `tests/released` holds, for each released commit, two data directories as its program
-//! wrote them, with what must be read from them: a node with a snapshot, a session, deleted keys, keys
-//! and values that are not text, and a second node that joined it. The zeros that fill up the log files
-//! were cut off.
+//! `tests/released/COMMIT` holds what each release's binary wrote, with the preallocated zeros cut off
+//! the WAL. For 698b3da that is a node with a snapshot, a session, deleted keys and binary data, and a
+//! second node that joined it. `stores` describes the later fixtures.
+//!
+//! For a new release, add its commit to [`RELEASES`] and run:
+//!
+//! ```sh
+//! RELEASE_COMMIT=COMMIT RAFTWERK_RELEASED=BINARY \
+//!   cargo test -p raftwerk-native --test processes -- --ignored record_fixtures
+//! ```
+
+mod stores;
 
 use super::rig::Fleet;
 use hyper::http::Method;
@@ -13,6 +20,18 @@ use raftwerk_wire::client::{
 };
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
+
+/// The released commits, oldest first.
+pub const RELEASES: [&str; 3] = ["698b3da", "e3c4c09", "d4c2f89d"];
+
+/// The release whose fixtures are being recorded, and its binary.
+pub fn recording() -> (String, String) {
+    let [release, binary] =
+        ["RELEASE_COMMIT", "RAFTWERK_RELEASED"].map(|name| std::env::var(name).expect(name));
+    assert!(RELEASES.contains(&release.as_str()), "unknown release");
+    std::fs::create_dir_all(folder(&release)).unwrap();
+    (release, binary)
+}
 
 /// The folder of a released commit.
 pub fn folder(commit: &str) -> PathBuf {

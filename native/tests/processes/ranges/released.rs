@@ -41,11 +41,13 @@ async fn upgrade(leader_first: bool) {
     writers.go_on(BETWEEN).await;
 
     let leader = fleet.leader_of(&fleet.ids()).await;
+    // Key migration needs feature level 6 on every node.
+    let can_migrate = fleet.status(leader).await.unwrap().level >= 6;
     let mut order = fleet.ids();
     order.sort_by_key(|id| (*id == leader) != leader_first);
     for (id, is_first) in order.into_iter().zip([true, false, false]) {
         upgrade_node(&mut fleet, id).await;
-        if is_first {
+        if is_first && !can_migrate {
             let name = &view.map.ranges[0].name;
             let refusal = fleet.run(id, &format!("range remove {name}")).unwrap_err();
             assert!(refusal.contains("upgrade it first"), "{refusal}");

@@ -1,0 +1,287 @@
+//! Data directories and backups with history, leases, users and ranges, which exist since e3c4c09.
+//!
+//! For each layout, a fixture holds the data directory `LAYOUT`, the backup `LAYOUT.backup`, and the
+//! released binary's responses in `LAYOUT.json`.
+
+use super::{RELEASES, copy, folder, hex, recording};
+use crate::contract::ask;
+use crate::rig::Fleet;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use raftwerk_net::client::Response;
+use raftwerk_wire::client::{HEADER_REVISION, HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
+use rustix::process::Signal;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const LAYOUTS: [&str; 2] = ["unsharded", "sharded"];
+const ROOT: &str = "root:secret";
+const SHOP: &str = "shop:secret";
+const LEASE: &str = "/v1/leases/77";
+
+/// e3c4c09 cannot split ranges, and its backups hold only the keys and values of one range.
+fn has_splits_and_full_backups(release: &str) -> bool {
+    release != "e3c4c09"
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Recorded {
+    /// Reads of current values, by path.
+    keys: BTreeMap<String, Read>,
+    /// Reads at earlier revisions, by path.
+    history: BTreeMap<String, Read>,
+    /// The paths of the keys attached to [`LEASE`].
+    leased: Vec<String>,
+    /// This session's first request wrote the key `once`.
+    session: u64,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Read {
+    status: u16,
+    revision: Option<u64>,
+    hex: Option<String>,
+}
+
+/// A single-node cluster, and the credentials that requests use.
+struct Node {
+    fleet: Fleet,
+    login: Option<&'static str>,
+}
+
+impl Node {
+    async fn start(cluster: &str, prepare: impl FnOnce(&mut Fleet)) -> Node {
+        let flags = ["--disk-reserve=0", "--snapshot-entries=40"];
+        let mut fleet = Fleet::down(1, &flags);
+        fleet.cluster = cluster.to_string();
+        prepare(&mut fleet);
+        fleet.restart(1);
+        let url = fleet.url(1);
+        crate::rig::wait_for("the node listens", async || {
+            fleet.process(1).must_run().unwrap();
+            std::net::TcpStream::connect(("127.0.0.1", fleet.port(1))).is_ok()
+        })
+        .await;
+        assert_eq!(ask(&url, "GET", "/readyz", &[], "").await.status, 200);
+        Node { fleet, login: None }
+    }
+
+    fn headers(&self) -> Vec<(&'static str, String)> {
+        let login = self.login.map(|login| BASE64_STANDARD.encode(login));
+        Vec::from_iter(login.map(|login| ("authorization", format!("Basic {login}"))))
+    }
+
+    async fn send(&self, method: &str, path: &str, body: &str) -> Response {
+        ask(&self.fleet.url(1), method, path, &self.headers(), body).await
+    }
+
+    async fn write(&self, method: &str, path: &str, body: &str) -> Response {
+        let response = self.send(method, path, body).await;
+        assert!(response.status.is_success(), "{path}: {:?}", response.body);
+        response
+    }
+
+    async fn write_once(&self, session: u64) {
+        let mut headers = self.headers();
+        headers.push((HEADER_SESSION, session.to_string()));
+        headers.push((HEADER_SEQUENCE, "1".to_string()));
+        let response = ask(&self.fleet.url(1), "PUT", "/v1/kv/once", &headers, "1").await;
+        assert_eq!(response.status, 200);
+    }
+
+    async fn read(&self, path: &str) -> Read {
+        let response = self.send("GET", path, "").await;
+        let found = response.status.is_success();
+        let revision = || response.headers[HEADER_REVISION].to_str().unwrap();
+        Read {
+            status: response.status.as_u16(),
+            revision: found.then(|| revision().parse().unwrap()),
+            hex: found.then(|| hex(&response.body)),
+        }
+    }
+
+    fn run(&self, line: &str, file: Option<&Path>) {
+        let mut command = Command::new(self.fleet.program(1));
+        command.args(line.split(' ')).args(file);
+        command.args(["--endpoint", &self.fleet.url(1)]);
+        command.args(self.login.map(|login| format!("--user={login}")));
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+
+    /// Checks keys, permissions and the lease, and that every range accepts writes.
+    async fn check(&mut self, recorded: &Recorded) {
+        for (login, key, status) in [
+            (None, "shop/1", 401),
+            (Some(SHOP), "shop/1", 200),
+            (Some(SHOP), "user/1", 403),
+        ] {
+            self.login = login;
+            assert_eq!(self.read(&format!("/v1/kv/{key}")).await.status, status);
+        }
+        self.login = Some(ROOT);
+        for (path, expected) in &recorded.keys {
+            assert_eq!(self.read(path).await, *expected, "{path}");
+        }
+        self.write("DELETE", LEASE, "").await;
+        for path in &recorded.leased {
+            let is_gone = async || self.read(path).await.status == 404;
+            crate::rig::wait_for("the key is deleted with its lease", is_gone).await;
+        }
+        for path in ["/v1/kv/shop/1", "/v1/kv/user/1", "/v1/kv/user/8"] {
+            self.write("PUT", path, "new").await;
+            assert!(self.read(path).await.revision > recorded.keys[path].revision);
+        }
+    }
+}
+
+fn recorded(fixture: &Path) -> Recorded {
+    println!("checking {}", fixture.display());
+    serde_json::from_slice(&fs::read(fixture.with_extension("json")).unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn released_data_directories_open() {
+    for release in &RELEASES[1..] {
+        for fixture in LAYOUTS.map(|layout| folder(release).join(layout)) {
+            let recorded = recorded(&fixture);
+            let mut node = Node::start("5eed", |fleet| copy(&fixture, &fleet.data(1))).await;
+            node.login = Some(ROOT);
+            for (path, expected) in &recorded.history {
+                assert_eq!(node.read(path).await, *expected, "{path}");
+            }
+            // If the session were lost, this retry would fail or change the key's revision.
+            node.write_once(recorded.session).await;
+            node.check(&recorded).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn released_backups_restore() {
+    for release in &RELEASES[1..] {
+        let is_full = has_splits_and_full_backups(release);
+        for layout in if is_full { &LAYOUTS } else { &LAYOUTS[..1] } {
+            let fixture = folder(release).join(layout);
+            let recorded = recorded(&fixture);
+            let mut node = Node::start("beef", |_| {}).await;
+            node.run("restore", Some(&fixture.with_extension("backup")));
+            if is_full {
+                node.check(&recorded).await;
+                continue;
+            }
+            for (path, expected) in &recorded.keys {
+                if !recorded.leased.contains(path) {
+                    assert_eq!(node.read(path).await.hex, expected.hex, "{path}");
+                }
+            }
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "records the fixtures of a release"]
+async fn record_fixtures() {
+    let (release, binary) = recording();
+    let is_full = has_splits_and_full_backups(&release);
+    for layout in LAYOUTS {
+        let use_release = |fleet: &mut Fleet| drop(fleet.programs.insert(1, binary.clone()));
+        let mut node = Node::start("5eed", use_release).await;
+        let is_sharded = layout == "sharded";
+        let recorded = populate(&mut node, is_sharded, is_full).await;
+        let fixture = folder(&release).join(layout);
+        if is_full || !is_sharded {
+            node.run("backup", Some(&fixture.with_extension("backup")));
+        }
+        node.fleet.signal(1, Signal::TERM);
+        assert_eq!(node.fleet.end_of(1).await.0, Some(0));
+        copy(&node.fleet.data(1), &fixture);
+        trim_preallocation(&fixture);
+        let json = serde_json::to_string_pretty(&recorded).unwrap();
+        fs::write(fixture.with_extension("json"), json + "\n").unwrap();
+    }
+}
+
+/// Writes enough for snapshots, and leaves the last changes in the WAL only.
+async fn populate(node: &mut Node, is_sharded: bool, can_split: bool) -> Recorded {
+    let mut recorded = Recorded::default();
+    recorded.leased.push("/v1/kv/leased".to_string());
+    if is_sharded && !can_split {
+        node.run("range add users u..v", None);
+    } else {
+        recorded.leased.push("/v1/kv/user/leased".to_string());
+    }
+    let lease = r#"{"seconds":900000000,"id":77}"#;
+    node.write("POST", "/v1/leases", lease).await;
+    for path in &recorded.leased {
+        node.write("PUT", &format!("{path}?lease=77"), "1").await;
+    }
+    let names = ["1", "2", "8", "%FF%00%80", "gr%C3%BCn", "deleted"];
+    let paths = ["shop", "user"].map(|prefix| names.map(|name| format!("/v1/kv/{prefix}/{name}")));
+    let mut paths = paths.concat();
+    let mut history = Vec::new();
+    for round in 0..12 {
+        if round == 10 && is_sharded && can_split {
+            node.run("range add users u..v", None);
+            node.run("range split users user/5 --new late", None);
+            node.run("range add shop s..t", None);
+            node.run("range remove shop", None);
+        }
+        for (index, path) in paths.iter().enumerate() {
+            node.write("PUT", path, &format!("{index}\0{round}")).await;
+            if [3, 10].contains(&round) && index % 3 == 0 {
+                let revision = node.read(path).await.revision.unwrap();
+                history.push(format!("{path}?revision={revision}"));
+            }
+        }
+    }
+    for path in ["/v1/kv/shop/deleted", "/v1/kv/user/deleted"] {
+        node.write("DELETE", path, "").await;
+    }
+    for line in [
+        "add-user root secret",
+        "grant root root",
+        "add-user shop secret",
+        "add-role shop",
+        "permit shop readwrite shop/ --prefix",
+        "grant shop shop",
+        "enable",
+    ] {
+        node.run(&format!("access {line}"), None);
+    }
+    node.login = Some(ROOT);
+    node.write("POST", LEASE, "").await;
+    let opened = node.write("POST", "/v1/sessions", "").await;
+    let SessionOpened { session } = serde_json::from_slice(&opened.body).unwrap();
+    recorded.session = session;
+    node.write_once(session).await;
+    paths.push("/v1/kv/once".to_string());
+    paths.extend(recorded.leased.clone());
+    for (paths, reads) in [
+        (paths, &mut recorded.keys),
+        (history, &mut recorded.history),
+    ] {
+        for path in paths {
+            reads.insert(path.clone(), node.read(&path).await);
+        }
+    }
+    recorded
+}
+
+/// Cuts the preallocated zeros off WAL segments, except for a margin in case a record ends in zeros.
+fn trim_preallocation(directory: &Path) {
+    const BLOCK: usize = 4096;
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            trim_preallocation(&path);
+        } else if path.extension().is_some_and(|extension| extension == "rwl") {
+            let mut bytes = fs::read(&path).unwrap();
+            let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
+            bytes.truncate(used.next_multiple_of(BLOCK) + BLOCK);
+            fs::write(path, bytes).unwrap();
+        }
+    }
+}
