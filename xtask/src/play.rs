@@ -1,6 +1,6 @@
 //! `cargo xtask play`: shows the playground as soon as it can, then starts a cluster on the same port.
 //!
-//! The web UI is built first, on all cores. xtask serves it while the server compiles, and then replaces
+//! The web UI is ready first. xtask serves it while the server compiles, and then replaces
 //! itself with `raftwerk play`. The server reads the same UI files, so an open tab keeps working. Both
 //! builds favor compile time over speed.
 
@@ -22,7 +22,7 @@ use std::time::Duration;
 use anyhow::{Error, Result, anyhow};
 use clap::{CommandFactory, Parser};
 
-use crate::server;
+use crate::server::QuickBuild;
 use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
 use flags::PlayFlags;
@@ -51,6 +51,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     flags.listen_shared().map_err(Error::msg)?;
     let playground = Playground::start(listener.try_clone()?, Profile::Quick.folder(workspace))?;
     say(Progress::NoPage.why());
+    let build = cfg!(unix)
+        .then(|| QuickBuild::start(workspace))
+        .transpose()?;
     let changed = ui::build(workspace, Profile::Quick)?;
 
     let mut shown = false;
@@ -65,13 +68,13 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
             browser::open(&url);
         }
     };
-    if !cfg!(unix) {
+    let Some(build) = build else {
         show(Progress::Unsupported);
         serve_until_ended();
-    }
+    };
     playground.report(Progress::Building);
-    let patience = if changed { Duration::ZERO } else { UP_TO_DATE };
-    let program = match build_server(workspace, patience, || show(Progress::Building)) {
+    let timeout = if changed { Duration::ZERO } else { UP_TO_DATE };
+    let program = match await_server(build, timeout, || show(Progress::Building)) {
         Ok(program) => program,
         Err(error) => {
             say(&format!("xtask: {error:#}"));
@@ -98,16 +101,12 @@ fn parse(args: &[String]) -> Result<PlayFlags> {
     Ok(play.flags)
 }
 
-/// Builds the server, and calls `meanwhile` if that takes longer than `patience`.
-fn build_server(
-    workspace: &Workspace,
-    patience: Duration,
-    meanwhile: impl FnOnce(),
-) -> Result<PathBuf> {
+/// Waits for the server build, and calls `meanwhile` if that takes longer than `timeout`.
+fn await_server(build: QuickBuild, timeout: Duration, meanwhile: impl FnOnce()) -> Result<PathBuf> {
     let (done, built) = channel();
     std::thread::scope(|scope| {
-        scope.spawn(move || done.send(server::quick(workspace)));
-        built.recv_timeout(patience).or_else(|_| {
+        scope.spawn(move || done.send(build.finish()));
+        built.recv_timeout(timeout).or_else(|_| {
             meanwhile();
             built.recv()
         })?

@@ -1,16 +1,47 @@
 //! Builds the server binary.
 
 use std::path::PathBuf;
+use std::process::Child;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
 
-/// Builds the unoptimized server, which reads the quick web UI from disk. Returns its path.
-pub fn quick(workspace: &Workspace) -> Result<PathBuf> {
-    must(workspace.cargo().args(["build", "-p", "raftwerk-native"]))?;
-    Ok(workspace.target.join("debug/raftwerk"))
+/// A running build of the unoptimized server, which reads the quick web UI from disk.
+pub struct QuickBuild {
+    cargo: Child,
+    binary: PathBuf,
+}
+
+impl QuickBuild {
+    /// Starts at low priority, so it mostly uses the cores that the web UI's build leaves idle.
+    pub fn start(workspace: &Workspace) -> Result<Self> {
+        let mut command = workspace.command("nice");
+        command
+            .args(["-n", "10"])
+            .arg(workspace.cargo().get_program());
+        command.args(["build", "-p", "raftwerk-native"]);
+        // Two progress bars would overwrite each other.
+        command.env("CARGO_TERM_PROGRESS_WHEN", "never");
+        let cargo = command.spawn().context("cannot start `nice cargo build`")?;
+        let binary = workspace.target.join("debug/raftwerk");
+        Ok(Self { cargo, binary })
+    }
+
+    /// Waits for the build, and returns the binary's path.
+    pub fn finish(mut self) -> Result<PathBuf> {
+        let status = self.cargo.wait()?;
+        ensure!(status.success(), "the server build failed ({status})");
+        Ok(self.binary.clone())
+    }
+}
+
+impl Drop for QuickBuild {
+    fn drop(&mut self) {
+        // Has no effect if the build has finished.
+        let _ = self.cargo.kill();
+    }
 }
 
 /// Builds the optimized server with the web UI embedded, for the host or another target. Returns its

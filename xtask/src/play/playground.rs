@@ -37,7 +37,9 @@ impl Progress {
     /// Why no real node answers.
     pub fn why(self) -> &'static str {
         match self {
-            Progress::NoPage => "The page is being built, and then the real nodes.",
+            Progress::NoPage => {
+                "The web UI and the server are being built. The playground opens first."
+            }
             Progress::Building => "The real nodes are being built.",
             Progress::Failed => "The real nodes could not be built.",
             Progress::Unsupported => {
