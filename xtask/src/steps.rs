@@ -101,18 +101,20 @@ pub const STEPS: &[Step] = &[
     })
     .needing(&[&[setup::RUSTFMT]]),
     step("tidy", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
-    step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
     step("unit", When::Fast, "the tests that start no server", rust::unit).low_priority(),
-    step("cluster", When::Default, "in-process clusters", rust::cluster).needing(&[&[setup::UNIX]]),
+    step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
     step("processes", When::Default, "the CLI, real nodes, and compatibility with released versions", rust::processes).needing(&[&[setup::LINUX]]),
     step("lint", When::Fast, "Clippy", |workspace| lint(workspace, CRATES)).needing(&[&[setup::CLIPPY]]).low_priority(),
+    step("cluster", When::Default, "in-process clusters", rust::cluster).needing(&[&[setup::UNIX]]),
+    step("browser", When::Default, "each view of the web UI, in Chromium", browser::views).needing(&[browser::NEEDS]),
     step("clients", When::Default, "real nodes with curl and etcdctl, including the tutorials", rust::clients)
         .needing(&[&[setup::LINUX, setup::CURL, setup::ETCDCTL, setup::IPROUTE]]),
     step("network", When::Default, "DNS and discovery, in network namespaces", rust::network)
         .needing(&[&[setup::LINUX, setup::UNSHARE, setup::NAMESPACES, setup::CURL, setup::DIG, setup::ETCDCTL, setup::IPROUTE]]),
-    step("browser", When::Default, "each view of the web UI, in Chromium", browser::views).needing(&[browser::NEEDS]),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[])).needing(&[etcd::NEEDS]),
     step("storm-small", When::Default, "20 simulation runs", |workspace| storm(workspace, "--seeds 20")).needing(&[&[setup::UNIX]]).low_priority(),
+    step("chaos", When::All, "real nodes under random faults and load", rust::chaos).needing(&[&[setup::LINUX]]),
+    step("fuzz", When::All, "every decoder with mutated input", rust::fuzz).needing(&[&[setup::UNIX]]).low_priority(),
     step("playground", When::All, "the remaining browser tests: every panel and lesson", browser::details).needing(&[browser::NEEDS]),
     step("page", When::All, "the release web UI builds and starts", browser::release).needing(&[browser::NEEDS]),
     step("simulator", When::All, "the core, simulator and lab tests, built with mutants",

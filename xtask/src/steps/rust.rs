@@ -14,6 +14,7 @@ const SERVER_TARGETS: [&str; 3] = ["browser", "cluster", "processes"];
 
 /// The process tests that run curl, etcdctl or ss.
 const CLIENTS: &[&str] = &[
+    "commands::etcd_flags::",
     "commands::manual::",
     "commands::tls::",
     "ranges::etcd::",
@@ -22,6 +23,12 @@ const CLIENTS: &[&str] = &[
 
 /// The process tests that create namespaces.
 const NETWORK: &[&str] = &["names::"];
+
+/// The process tests that inject random faults under load.
+const CHAOS: &[&str] = &["storm::"];
+
+/// The test that feeds mutated samples to every decoder.
+const FUZZ: &str = "mutations_do_no_harm";
 
 pub fn unit(workspace: &Workspace) -> Result<Outcome> {
     let mut line = format!("test --no-fail-fast {CRATES}");
@@ -37,7 +44,7 @@ pub fn unit(workspace: &Workspace) -> Result<Outcome> {
             line += &format!(" --test {target}");
         }
     }
-    cargo(workspace, &line).and(doctests)
+    cargo(workspace, &format!("{line} -- --skip {FUZZ}")).and(doctests)
 }
 
 pub fn cluster(workspace: &Workspace) -> Result<Outcome> {
@@ -45,7 +52,7 @@ pub fn cluster(workspace: &Workspace) -> Result<Outcome> {
 }
 
 pub fn processes(workspace: &Workspace) -> Result<Outcome> {
-    except(workspace, "processes", &[CLIENTS, NETWORK].concat())
+    except(workspace, "processes", &[CLIENTS, NETWORK, CHAOS].concat())
 }
 
 pub fn clients(workspace: &Workspace) -> Result<Outcome> {
@@ -54,6 +61,14 @@ pub fn clients(workspace: &Workspace) -> Result<Outcome> {
 
 pub fn network(workspace: &Workspace) -> Result<Outcome> {
     only(workspace, "processes", NETWORK)
+}
+
+pub fn chaos(workspace: &Workspace) -> Result<Outcome> {
+    only(workspace, "processes", CHAOS)
+}
+
+pub fn fuzz(workspace: &Workspace) -> Result<Outcome> {
+    only(workspace, "bounded", &[FUZZ])
 }
 
 /// Runs the tests that match a filter. A filter that matches nothing is an error, so renaming a test

@@ -1,0 +1,34 @@
+//! What `cargo xtask test` does on a system where it cannot install a tool.
+
+#![cfg(unix)]
+
+use std::process::Command;
+
+/// Runs the browser step with an empty PATH. Returns whether it succeeded, and its output.
+fn without_a_browser(ci: &str) -> (bool, String) {
+    let mut xtask = Command::new(env!("CARGO_BIN_EXE_raftwerk-xtask"));
+    xtask.args(["test", "browser"]).env_remove("CHROMIUM");
+    xtask.envs([("PATH", ""), ("CARGO", env!("CARGO")), ("CI", ci)]);
+    let output = xtask.output().expect("xtask starts");
+    let text = [output.stderr, output.stdout].concat();
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&text).into(),
+    )
+}
+
+#[test]
+fn the_step_is_skipped_with_the_reason_and_the_remedy() {
+    let (succeeded, output) = without_a_browser("");
+    assert!(succeeded, "{output}");
+    assert!(output.contains("browser: needs chromium"), "{output}");
+    assert!(output.contains("packages `chromium "), "{output}");
+    assert!(output.ends_with("0 failed, 1 skipped\n"), "{output}");
+}
+
+#[test]
+fn in_ci_the_step_fails() {
+    let (succeeded, output) = without_a_browser("true");
+    assert!(!succeeded, "{output}");
+    assert!(output.ends_with("1 failed, 0 skipped\n"), "{output}");
+}
