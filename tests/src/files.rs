@@ -46,9 +46,12 @@ impl FileServer {
     /// Serves a folder below a path such as `/a/b/`.
     pub fn start_at(folder: &Path, prefix: &str, flaw: Flaw) -> Result<Self> {
         let index = folder.join("index.html");
-        index
-            .metadata()
-            .with_context(|| format!("no {}; `cargo xtask ui` makes the page", index.display()))?;
+        index.metadata().with_context(|| {
+            format!(
+                "no {}; `cargo xtask ui --dev` makes the page",
+                index.display()
+            )
+        })?;
         let listener = TcpListener::bind("127.0.0.1:0").context("no free port")?;
         let site = Site {
             folder: folder.to_path_buf(),

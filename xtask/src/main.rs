@@ -47,7 +47,7 @@ Build and test commands for Raftwerk
                                the weekly ones, and --list describes every step
   cargo xtask judges [SUITE...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
                                run third-party conformance suites against Raftwerk and etcd:
-                               e2e, etcd-client, etcd3gw, patroni, juicefs, traefik
+                               e2e, etcd-client, etcd3gw, patroni, juicefs, traefik, vault, kubernetes
   cargo xtask ui [--dev | --into DIR]
                                build the release web UI into dist/ or DIR; --dev builds a larger
                                one more quickly, into dist-dev/
@@ -164,8 +164,10 @@ fn run(args: &[String]) -> Result<()> {
             Ok(())
         }
         "size" => {
-            // There is no size limit to check, but existing scripts may still pass `--check`.
             only(rest, &["--json", "--check"])?;
+            if has(rest, "--check") {
+                eprintln!("--check has no effect: the web UI has no size limit");
+            }
             size::run(&workspace, has(rest, "--json"))
         }
         other => bail!("unknown command {other:?}; `cargo xtask help` lists them"),

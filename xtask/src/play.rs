@@ -31,7 +31,7 @@ use playground::{Playground, Progress};
 /// Cargo finds within this time that the server is up to date. Then the browser opens with the cluster.
 const UP_TO_DATE: Duration = Duration::from_secs(2);
 
-/// Build the page and the server, and start a cluster of real processes on this machine.
+/// Build the web UI and the server, and start a local cluster.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask play", no_binary_name = true)]
 struct Play {

@@ -62,6 +62,7 @@ const fn program(name: &'static str, packages: &'static [&'static str]) -> Need 
 pub const UNIX: Need = Need::System(System::Unix);
 pub const LINUX: Need = Need::System(System::Linux);
 pub const NAMESPACES: Need = Need::System(System::Namespaces);
+pub const BROWSER_SANDBOX: Need = Need::System(System::BrowserSandbox);
 pub const DEBIAN_12: Need = Need::System(System::Debian12);
 
 pub const CLIPPY: Need = Need::Component("clippy", "clippy");
@@ -87,6 +88,7 @@ pub const CHROMEDRIVER: Need = Need::Debian(
 );
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
+pub const DPKG: Need = program("dpkg-deb", &["dpkg"]);
 pub const ETCD: Need = Need::Etcd;
 /// Of any version; Debian 12 has 3.4.
 pub const ETCDCTL: Need = program("etcdctl", &["etcd-client"]);
@@ -99,6 +101,7 @@ pub const ETCD_SOURCE: Need = Need::Debian(
 pub const ETCD_SOURCE_CLIENT: Need = Need::Debian(Sign::Path("/usr/bin/etcdctl"), &["etcd-client"]);
 pub const FFMPEG: Need = program("ffmpeg", &["ffmpeg"]);
 pub const FUSE: Need = program("fusermount3", &["fuse3"]);
+pub const GIT: Need = program("git", &["git"]);
 pub const GO: Need = program("go", &["golang-go"]);
 /// `ip` and `ss`.
 pub const IPROUTE: Need = program("ip", &["iproute2"]);
@@ -168,7 +171,7 @@ impl Need {
         }
         ensure!(
             self.is_there(workspace),
-            "it was installed, but still cannot be found"
+            "the automatic installation did not provide a working copy; install it manually"
         );
         Ok(())
     }
@@ -177,8 +180,10 @@ impl Need {
         match *self {
             Need::Debian(Sign::Program(name), _) => tools::find(name).is_some(),
             Need::Debian(Sign::Named(variable, names), _) => {
+                // Ubuntu's packages are stubs that fail without snapd, so finding one is not enough.
+                let found = names.iter().find(|name| tools::find(name).is_some());
                 std::env::var_os(variable).is_some()
-                    || names.iter().any(|name| tools::find(name).is_some())
+                    || found.is_some_and(|name| printed(workspace, &[name, "--version"]).is_some())
             }
             Need::Debian(Sign::Path(path), _) => Path::new(path).exists(),
             Need::Debian(Sign::Module(module), _) => {

@@ -181,13 +181,13 @@ pub const STEPS: &[Step] = &[
             tests.args(line.split(' ')).env("RAFTWERK_SECONDS", "3600");
             passed(must(&mut tests))
         },
-    ),
+    ).needing(&[&[setup::LINUX]]),
     step(
         "upgrade",
         When::Soak,
         "a rolling upgrade from each release",
         upgrade::run,
-    ),
+    ).needing(&[&[setup::LINUX, setup::GIT]]),
     step(
         "etcd-random",
         When::Soak,
@@ -234,7 +234,7 @@ pub const STEPS: &[Step] = &[
         "`raftwerk play` from `cargo install`, the archive and the Debian package",
         |workspace| passed(installed::check(workspace)),
     )
-    .needing(&[browser::NEEDS, &[setup::MUSL]]),
+    .needing(&[&[setup::LINUX, setup::GIT, setup::MUSL, setup::DPKG], browser::NEEDS]),
     step("trunk", When::Soak, "`trunk serve`, with Live", trunk::run)
         .needing(&[browser::NEEDS, &[setup::TRUNK, setup::WASM_BINDGEN]]),
     step(

@@ -3,12 +3,11 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The first program of this name on the PATH, or among those for administrators.
+/// The first program of this name on the PATH.
 pub fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     let file = format!("{name}{}", std::env::consts::EXE_SUFFIX);
     std::env::split_paths(&path)
-        .chain([PathBuf::from("/usr/sbin")])
         .map(|folder| folder.join(&file))
         .find(|place| place.is_file())
 }

@@ -5,7 +5,7 @@
 //! docs/measurements.md.
 
 use anyhow::Result;
-use raftwerk_tests::{Browser, FileServer, Viewport, dist};
+use raftwerk_tests::{Browser, FileServer, Viewport, root};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const RUN: Duration = Duration::from_secs(20);
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let server = FileServer::start(&dist())?;
+    let server = FileServer::start(&root().join("dist"))?;
     let url = format!("{}?mode=playground&seed=7", server.url());
     let calm = case(&format!("{url}&nodes=5"), 0).await?;
     let busy = case(&format!("{url}&nodes=9"), 200).await?;

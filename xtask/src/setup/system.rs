@@ -1,6 +1,7 @@
 //! Operating system features that some tests require and that cannot be installed.
 
 use super::printed;
+use crate::tools;
 use crate::workspace::Workspace;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,6 +12,8 @@ pub enum System {
     Linux,
     /// Unprivileged user, network and PID namespaces.
     Namespaces,
+    /// Except as root, the tests keep Chromium's sandbox, which uses user namespaces on Linux.
+    BrowserSandbox,
     /// The adapter for etcd's end-to-end suite fits the version that Debian 12 packages.
     Debian12,
 }
@@ -24,6 +27,11 @@ impl System {
                 let probe = "unshare --map-root-user --net --pid --mount-proc --kill-child true";
                 printed(workspace, &Vec::from_iter(probe.split(' '))).is_some()
             }
+            System::BrowserSandbox => {
+                !cfg!(target_os = "linux")
+                    || tools::is_root()
+                    || printed(workspace, &["unshare", "--user", "true"]).is_some()
+            }
             System::Debian12 => std::fs::read_to_string("/etc/debian_version")
                 .is_ok_and(|version| version.starts_with("12.")),
         }
@@ -34,6 +42,7 @@ impl System {
             System::Unix => "Linux or macOS",
             System::Linux => "Linux",
             System::Namespaces => "user namespaces",
+            System::BrowserSandbox => "user namespaces for Chromium's sandbox",
             System::Debian12 => "Debian 12",
         }
     }
@@ -46,6 +55,7 @@ impl System {
                 "run this step as root on Linux, or in a privileged container (Ubuntu 24.04 \
                  restricts them for other users)"
             }
+            System::BrowserSandbox => "enable them, or run this step as root in a container",
             System::Debian12 => "use a privileged `debian:12` container",
         }
     }

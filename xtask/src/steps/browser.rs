@@ -13,6 +13,7 @@ pub const NEEDS: &[Need] = &[
     setup::UNIX,
     setup::CHROMIUM,
     setup::CHROMEDRIVER,
+    setup::BROWSER_SANDBOX,
     setup::WASM,
 ];
 
