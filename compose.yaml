@@ -1,4 +1,4 @@
-# A cluster that grows and shrinks; see docs/docker.md.
+# A cluster that grows and shrinks; see docs/operate/containers.md.
 #
 #     cargo xtask image
 #     docker compose up --detach --scale node=5
@@ -8,7 +8,7 @@ name: raftwerk
 services:
   node:
     image: ${RAFTWERK_IMAGE:-raftwerk}
-    # It is built here; a registry may have another image of this name.
+    # Use the local build, not an unrelated registry image with the same name.
     pull_policy: never
     command:
       - node
@@ -19,14 +19,14 @@ services:
       - --leave
       - --autopilot-stable-ms=2000
     environment:
-      # Set it to nothing for a cluster of one group.
+      # Set it to an empty string for an unsharded cluster.
       RAFTWERK_RANGES: ${RAFTWERK_RANGES-a-f=a..g,g-m=g..n,n-s=n..t,t-z=t..}
     deploy:
       replicas: 3
     restart: unless-stopped
-    # A node that leaves gives its replicas away first.
+    # Allow time to drain replicas before leaving.
     stop_grace_period: 90s
-    # Nodes ask for no password, so only this machine may connect. Docker chooses the ports.
+    # Authentication is disabled, so publish on loopback only. Docker chooses the ports.
     ports: ["127.0.0.1::7878"]
-    # One for each container: a volume with a name would be shared.
+    # An anonymous volume, because all containers would share a named one.
     volumes: ["/data"]

@@ -1,11 +1,11 @@
-# Raftwerk on Kubernetes, without TLS and users: every pod that reaches it can change everything.
-# Push the image of `cargo xtask image` to your registry, and name it below.
+# Raftwerk on Kubernetes, without TLS or authentication: any pod that can reach it has full access.
+# Push the image built by `cargo xtask image` to your registry, and set its name below.
 #
 #     kubectl apply --filename deploy/
 #     kubectl scale statefulset raftwerk --replicas 5
 #     kubectl port-forward service/raftwerk 7878
 
-# For the nodes, which must find each other before any of them is ready.
+# For peer discovery, which must work before any pod is ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -48,7 +48,7 @@ spec:
   replicas: 3
   # The first pod is not ready until the others run.
   podManagementPolicy: Parallel
-  # A node that has joined anew should be a voter before an update stops the next one.
+  # Let a rejoined node become a voter before a rolling update stops the next pod.
   minReadySeconds: 20
   selector:
     matchLabels: { app.kubernetes.io/name: raftwerk }
@@ -56,9 +56,9 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: raftwerk }
     spec:
-      # A node that leaves gives its replicas away first.
+      # Allow time to drain replicas before leaving.
       terminationGracePeriodSeconds: 90
-      # They would set variables that begin with RAFTWERK_, as those of flags do.
+      # Service links would set RAFTWERK_* variables, which the node reads as settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
@@ -77,7 +77,7 @@ spec:
           image: registry.example/raftwerk:0.4.0
           args:
             - node
-            # The volume itself belongs to root, so the node could not close it to other users.
+            # Use a subdirectory, because the node cannot restrict permissions on the root-owned volume.
             - --data=/data/node
             - --listen=0.0.0.0:7878
             - --join=raftwerk-nodes:7878

@@ -2,7 +2,7 @@
 //!
 //! Rounds of the contestants alternate, the time is what the thread worked, and the best round
 //! counts, so that a busy machine says little. All replicas of all contestants must end with the same digest. The
-//! last line is one JSON object. Nothing is judged here; docs/measurements.md holds the numbers.
+//! last line is one JSON object. Nothing is judged here; docs/internals/benchmarks.md holds the numbers.
 //!
 //! `--quick` makes rounds short; `--rounds N`; `--only NAME` runs one contestant; `--cell 16x256`
 //! runs one cell, bytes and commands per drain.

@@ -1,5 +1,6 @@
-# Alerts for Prometheus: name this file in `rule_files`, and scrape every node in a job whose name
-# contains "raftwerk".
+# Prometheus alert rules. Add this file to `rule_files`, and scrape every node in a job whose name
+# contains "raftwerk". Runbook links are relative to the repository, or to /usr/share/doc/raftwerk.
+# To make them clickable, prefix them with the URL of your copy.
 groups:
   - name: raftwerk
     rules:
@@ -8,118 +9,136 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer. Read its log and restart it."
+          summary: "{{ $labels.instance }} is down or cannot be scraped."
+          runbook_url: "docs/operate/runbook.md#raftwerknodedown"
 
       - alert: RaftwerkNoLeader
         expr: raftwerk_leader == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has no leader. `raftwerk status` shows which members are missing."
+          summary: "{{ $labels.instance }} has no leader."
+          runbook_url: "docs/operate/runbook.md#raftwerknoleader"
 
       - alert: RaftwerkRangeNoLeader
         expr: raftwerk_range_leader == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} hears no leader of range {{ $labels.range }}. `raftwerk status` names the remedy."
+          summary: "{{ $labels.instance }} sees no leader for range {{ $labels.range }}."
+          runbook_url: "docs/operate/runbook.md#raftwerkrangenoleader"
 
       - alert: RaftwerkStopped
         expr: raftwerk_fenced == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has stopped for good. Its log says why."
+          summary: "{{ $labels.instance }} has halted to protect its data."
+          runbook_url: "docs/operate/runbook.md#raftwerkstopped"
 
       - alert: RaftwerkDiskFull
         expr: raftwerk_disk_low == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has a full disk and uses its reserve. Free some space."
+          summary: "{{ $labels.instance }} has a full disk and is using its reserve."
+          runbook_url: "docs/operate/runbook.md#raftwerkdiskfull"
 
       - alert: RaftwerkMemoryFull
         expr: raftwerk_memory_full == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has no memory for more data. Delete keys and compact, or give it more."
+          summary: "{{ $labels.instance }} is near its memory limit. The cluster rejects new data."
+          runbook_url: "docs/operate/runbook.md#raftwerkmemoryfull"
 
       - alert: RaftwerkAlarm
         expr: raftwerk_alarms > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reports an alarm. See `etcdctl alarm list`."
+          summary: "{{ $labels.instance }} reports a NOSPACE or CORRUPT alarm."
+          runbook_url: "docs/operate/runbook.md#raftwerkalarm"
 
-      # Only nodes with --backup-dir have this metric. Adapt the limit to --backup-interval.
+      # Only nodes with --backup-dir have this metric. Adjust the threshold to --backup-interval.
       - alert: RaftwerkOldBackup
         expr: raftwerk_backup_age_seconds > 3 * 3600
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has written no backup for three hours. Its log says why."
+          summary: "{{ $labels.instance }} has not written a backup for three hours."
+          runbook_url: "docs/operate/runbook.md#raftwerkoldbackup"
 
       - alert: RaftwerkDamagedCommand
         expr: increase(raftwerk_damaged_total[1h]) > 0 or increase(raftwerk_range_damaged_total[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refused a damaged command. Test the memory of the machines."
+          summary: "{{ $labels.instance }} detected a corrupted command, which may indicate faulty RAM."
+          runbook_url: "docs/operate/runbook.md#raftwerkdamagedcommand"
 
       - alert: RaftwerkCertificateEnds
         expr: raftwerk_certificate_seconds_left < 3 * 86400 and raftwerk_certificates_expiring > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has a certificate that ends within three days, and its connections with it. Renew it now."
+          summary: "{{ $labels.instance }} has a certificate that expires within three days."
+          runbook_url: "docs/operate/runbook.md#raftwerkcertificateends"
 
       - alert: RaftwerkCertificateExpiring
         expr: raftwerk_certificates_expiring > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has a certificate that has to be renewed. `raftwerk status` names the file."
+          summary: "{{ $labels.instance }} has a certificate that is due for renewal."
+          runbook_url: "docs/operate/runbook.md#raftwerkcertificateexpiring"
 
       - alert: RaftwerkDamagedLog
         expr: raftwerk_suspect == 1 or raftwerk_range_suspect == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} lost entries and does not vote until it has them again. Check its disk."
+          summary: "{{ $labels.instance }} has a corrupted WAL and cannot vote until it is repaired."
+          runbook_url: "docs/operate/runbook.md#raftwerkdamagedlog"
 
       - alert: RaftwerkMemberUnreachable
         expr: raftwerk_peers_connected < raftwerk_members - 1 and raftwerk_role == 3
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} leads and cannot reach every member. See `raftwerk status`."
+          summary: "{{ $labels.instance }} is the leader and cannot reach every member."
+          runbook_url: "docs/operate/runbook.md#raftwerkmemberunreachable"
 
       - alert: RaftwerkLeaderChanges
         expr: increase(raftwerk_leader_changes_total[15m]) > 4
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} sees many new leaders. Check disks and network, or raise --election-ms-min."
+          summary: "{{ $labels.instance }} saw more than four leader changes in 15 minutes."
+          runbook_url: "docs/operate/runbook.md#raftwerkleaderchanges"
 
       - alert: RaftwerkSlowDisk
         expr: histogram_quantile(0.99, rate(raftwerk_log_sync_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} needs over 100 ms for one sync in a hundred. Give it a disk of its own."
+          summary: "{{ $labels.instance }} has a p99 fsync latency above 100 ms."
+          runbook_url: "docs/operate/runbook.md#raftwerkslowdisk"
 
       - alert: RaftwerkSnapshotFailed
         expr: increase(raftwerk_snapshots_failed_total[1h]) > 0 or increase(raftwerk_range_snapshots_failed_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} could not write a snapshot, so its log grows. Check its disk."
+          summary: "{{ $labels.instance }} failed to write a snapshot."
+          runbook_url: "docs/operate/runbook.md#raftwerksnapshotfailed"
 
       - alert: RaftwerkRequestsWait
         expr: raftwerk_open_requests > 800 or raftwerk_range_open_requests > 800
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is close to its limit of pending requests. Reduce the load."
+          summary: "{{ $labels.instance }} has more than 800 pending requests."
+          runbook_url: "docs/operate/runbook.md#raftwerkrequestswait"
 
       - alert: RaftwerkHistoryShort
         expr: increase(raftwerk_compactions_forced_total[10m]) > 0 or increase(raftwerk_range_compactions_forced_total[10m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} compacts revisions before their time. Raise --history-bytes, or make room if the store is nearly full."
+          summary: "{{ $labels.instance }} is compacting history early because of its size limit."
+          runbook_url: "docs/operate/runbook.md#raftwerkhistoryshort"
 
       - alert: RaftwerkQuotaNear
         expr: >-
@@ -128,4 +147,5 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} uses over 80 % of --quota-bytes for {{ or $labels.range \"main\" }}. Delete and compact, split it, or raise the quota."
+          summary: "{{ $labels.instance }} uses over 80% of the quota for {{ or $labels.range \"main\" }}."
+          runbook_url: "docs/operate/runbook.md#raftwerkquotanear"

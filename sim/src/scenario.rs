@@ -1,7 +1,7 @@
 //! Scenarios: scripts stored as data, which serve as lessons of the playground and as golden tests.
 //!
 //! [`File::read`] checks a file, [`Player`] plays it on a world that the caller drives, and
-//! [`Lesson`] on a history that a reader steps through. docs/scenarios.md describes the format; the
+//! [`Lesson`] on a history that a reader steps through. docs/learn/writing-lessons.md describes the format; the
 //! files are in `static/scenarios`, each with its trace.
 //!
 //! | file         | content                                            |

@@ -228,7 +228,7 @@ def restore(cluster: Kubernetes, new: Store, keep_caches: bool) -> None:
 
 
 def in_restored_and_back() -> None:
-    """The steps of docs/moving-from-etcd.md."""
+    """The steps of docs/operate/migrate-from-etcd.md."""
     store = Store("etcd", 2379, judged=False)
     store.start()
     # Controllers that elect would exit in a long pause, and a restart would hide a stale cache.

@@ -1,4 +1,4 @@
-//! `cargo xtask compose`: the life of a cluster in the containers of `compose.yaml`, as `docs/docker.md`
+//! `cargo xtask compose`: the life of a cluster in the containers of `compose.yaml`, as `docs/operate/containers.md`
 //! tells it. One group is split, grows, is backed up, loses two nodes, is recovered and is merged again,
 //! while a client writes.
 //!

@@ -1,7 +1,7 @@
 //! `cargo xtask image`: the server as a Docker image.
 //!
 //! The image holds one static program and nothing else: no shell, no packages, no base image. Only
-//! code built here runs in it. `docs/docker.md` explains how to use it.
+//! code built here runs in it. `docs/operate/containers.md` explains how to use it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -193,7 +193,7 @@ parts! {
 
 type Answer = Result<Response<Body>, ApiError>;
 
-/// All routes. A new one also belongs in `openapi` and docs/http-api.md; a test compares them.
+/// All routes. A new one also belongs in `openapi` and docs/reference/http-api.md; a test compares them.
 fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
     let lease = get(leases::show).post(leases::keep).delete(leases::revoke);

@@ -1,7 +1,7 @@
 //! `GET /v1/openapi.json`: the API as an OpenAPI document. Bodies come from the types, the rest
 //! from here.
 //!
-//! docs/http-api.md describes the same for people; a test compares both with the actual routes. The
+//! docs/reference/http-api.md describes the same for people; a test compares both with the actual routes. The
 //! two WebSockets are only in that page, since OpenAPI cannot describe them.
 //!
 //! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
@@ -395,7 +395,7 @@ fn document(lease_reads: bool) -> Value {
     document["security"] = json!([{}, {"token": []}, {"password": []}]);
     document["info"] = json!({
         "title": "Raftwerk",
-        "description": "A strongly consistent key-value store. docs/http-api.md explains it.",
+        "description": "A strongly consistent key-value store. docs/reference/http-api.md explains it.",
         "version": env!("CARGO_PKG_VERSION"),
     });
     for operation in OPERATIONS {

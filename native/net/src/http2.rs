@@ -1,7 +1,7 @@
 //! The server of HTTP/2 (RFC 9113) for one connection, with gRPC calls and other requests.
 //!
 //! The `h2` crate does not serve here for three reasons. It costs a node too many of its writes
-//! (`docs/measurements.md`). It cannot widen the window of one stream, which is how a large request
+//! (`ARCHITECTURE.md`). It cannot widen the window of one stream, which is how a large request
 //! arrives quickly once it has its memory. And it resets the calls of etcd's clients 3.4 and 3.5.0,
 //! which send a URL as `:authority`.
 //!

@@ -188,7 +188,7 @@ impl Sources {
 /// The algorithms of all handshakes.
 #[expect(
     deprecated,
-    reason = "ring has no post-quantum key exchange; docs/security.md says so"
+    reason = "ring has no post-quantum key exchange; docs/operate/security.md says so"
 )]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())

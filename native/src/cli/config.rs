@@ -30,7 +30,7 @@ Durations and sizes take units, such as 5s or 2GB; a bare number has the unit th
 A flag overrides the environment, which overrides the file. `raftwerk config` shows the result.
 
 A node also takes etcd's flags, its YAML file (--config-file) and, without --data, its ETCD_
-variables. docs/moving-from-etcd.md says what becomes of each.";
+variables. docs/reference/etcd-flags.md says what becomes of each.";
 
 /// The name of the flag that names the file.
 const CONFIG: &str = "config";

@@ -22,7 +22,7 @@ Take a lock, and write a key only together with it:
 
 A condition compares the value, version, create_revision or mod_revision of a key; a missing key has
 version 0. `is` can be not_equal, greater or less. What to do: put, delete, delete_prefix, get, list,
-txn. docs/http-api.md has the details.
+txn. docs/use/http.md has the details.
 
 The exit status is 0 whether or not the conditions hold: the first line says which part was done.";
 

@@ -138,7 +138,7 @@ fn a_recording_is_a_run_for_tools() {
 /// A hand-written file needs little.
 #[test]
 fn the_file_in_the_manual_is_read() {
-    let page = include_str!("../../../docs/links.md");
+    let page = include_str!("../../../docs/learn/sharing.md");
     let file = page
         .split("```")
         .nth(1)

@@ -256,7 +256,7 @@ impl File {
     pub fn read(name: &str, text: &str) -> Result<File, Vec<String>> {
         let file: File = json::from_str(text).map_err(|why| {
             vec![format!(
-                "{name}: {why}. See docs/scenarios.md for the format"
+                "{name}: {why}. See docs/learn/writing-lessons.md for the format"
             )]
         })?;
         let mut wrong = Vec::new();

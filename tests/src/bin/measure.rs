@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p raftwerk-tests --bin measure` after `cargo xtask ui`. The last line is
 //! one JSON object. This is not a test: the numbers depend on the machine's load. They go into
-//! docs/measurements.md.
+//! docs/internals/benchmarks.md.
 
 use anyhow::Result;
 use raftwerk_tests::{Browser, FileServer, Viewport, root};

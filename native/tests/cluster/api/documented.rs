@@ -1,41 +1,14 @@
-//! What the server does is in docs/http-api.md and in `/v1/openapi.json`.
+//! `/v1/openapi.json`, the source of the route reference, matches what the server does.
 
 use crate::rig::Rig;
 use axum::http::Method;
-use raftwerk_wire::problem::ErrorKind;
 use serde_json::Value;
-use std::collections::BTreeSet;
-
-/// The page for people.
-pub const PAGE: &str = include_str!("../../../../docs/http-api.md");
 
 /// This path only says what is wrong with it.
 const NO_ROUTE: &str = "/v1/kv/";
 
-/// OpenAPI has no words for them.
-const WEBSOCKETS: [&str; 2] = ["/v1/observe", INTERNAL];
-
-/// Not for clients.
-const INTERNAL: &str = "/v1/peer";
-
-/// The commands of the page that send a request of this kind; `method`: any, if none is named.
-fn curls<'a>(method: Option<&'a str>, route: &'a str) -> impl Iterator<Item = &'static str> + 'a {
-    let lines = PAGE.lines().filter(|line| line.starts_with("curl "));
-    lines.filter(move |line| {
-        let sent = match line.split_once("-X ") {
-            Some((_, rest)) => rest.split(' ').next(),
-            None if line.contains(" -d ") => Some("POST"),
-            None => Some("GET"),
-        };
-        let url = line.split_once("$N").map_or("", |(_, url)| url);
-        let path = url.split([' ', '"', '?']).next().unwrap_or_default();
-        let is_there = match route.split_once('{') {
-            Some((before, _)) => path.len() > before.len() && path.starts_with(before),
-            None => path == route,
-        };
-        is_there && (method.is_none() || method == sent)
-    })
-}
+/// OpenAPI cannot describe WebSockets.
+const WEBSOCKETS: [&str; 2] = ["/v1/observe", "/v1/peer"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_is_documented() {
@@ -56,14 +29,6 @@ async fn every_route_is_documented() {
         let refused = send(Method::TRACE, &path).await;
         let methods = refused.headers["allow"].to_str().expect("text").to_string();
         for method in methods.split(',').filter(|method| *method != "HEAD") {
-            assert!(
-                PAGE.contains(&format!("`{method} {path}`")),
-                "docs/http-api.md lacks the route `{method} {path}`: add it to a table"
-            );
-            assert!(
-                path == INTERNAL || curls(Some(method), &path).next().is_some(),
-                "docs/http-api.md has no curl for {method} {path}"
-            );
             if WEBSOCKETS.contains(&path.as_str()) {
                 continue;
             }
@@ -73,21 +38,6 @@ async fn every_route_is_documented() {
                 operation.is_object(),
                 "native/api/src/openapi.rs lacks {method} {path}: add a line to OPERATIONS"
             );
-            for parameter in operation["parameters"].as_array().expect("a list") {
-                let name = parameter["name"].as_str().expect("a name");
-                assert!(
-                    name == "id"
-                        || PAGE.contains(&format!("`{name}"))
-                        || PAGE.contains(&format!("{name}: ")),
-                    "docs/http-api.md lacks the parameter {name} of {method} {path}"
-                );
-                let forms = [format!("?{name}"), format!("&{name}"), format!("'{name}: ")];
-                let shows = |line: &str| forms.iter().any(|form| line.contains(form));
-                assert!(
-                    parameter["in"] == "path" || curls(None, &path).any(shows),
-                    "docs/http-api.md has no curl with {name} for {path}"
-                );
-            }
         }
     }
     let known = described["paths"].as_object().expect("paths").values();
@@ -99,36 +49,6 @@ async fn every_route_is_documented() {
         count, known,
         "native/api/src/openapi.rs has a route that is gone"
     );
-}
-
-#[test]
-fn the_kinds_of_errors_are_those_of_the_page() {
-    let mut documented = BTreeSet::new();
-    for row in PAGE
-        .split("| status | kinds |")
-        .skip(1)
-        .flat_map(str::lines)
-    {
-        if let [_, statuses, names, ..] = row.split('|').collect::<Vec<_>>()[..] {
-            for name in names.split('`').skip(1).step_by(2) {
-                let is_sent = |kind: &&ErrorKind| {
-                    kind.name() == name && statuses.contains(&kind.status().to_string())
-                };
-                let kinds = Vec::from_iter(ErrorKind::ALL.iter().filter(is_sent));
-                assert!(
-                    !kinds.is_empty(),
-                    "docs/http-api.md has {name} with{statuses}, which nothing returns"
-                );
-                documented.extend(kinds.iter().map(|kind| (kind.status(), kind.name())));
-            }
-        }
-    }
-    for kind in ErrorKind::ALL {
-        assert!(
-            documented.contains(&(kind.status(), kind.name())),
-            "docs/http-api.md lacks {kind:?}: add it to the table of errors"
-        );
-    }
 }
 
 /// Requests made from `/v1/openapi.json`, valid and not, and whether the answers are as described.

@@ -1,4 +1,4 @@
-# Stand-ins for the machines of docs/first-cluster.md: each is a folder, named after its address.
+# Stand-ins for the hosts in docs/operate/deploy.md: each is a directory named after its address.
 
 # Runs the command here, with each absolute path moved into the folder of the machine.
 ssh() {

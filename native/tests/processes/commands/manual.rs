@@ -1,16 +1,17 @@
-//! The commands of the manual do what it says, as they stand there.
+//! Runs the tutorials exactly as the manual prints them.
 
 use crate::commands::PROGRAM;
-use crate::rig::{Fleet, wait_for};
+use crate::rig::Fleet;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-const SERVER: &str = include_str!("../../../../docs/server.md");
-const HTTP: &str = include_str!("../../../../docs/http-api.md");
+const QUICK_START: &str = include_str!("../../../../docs/start/quickstart.md");
+const CLI: &str = include_str!("../../../../docs/use/cli.md");
+const HTTP: &str = include_str!("../../../../docs/use/http.md");
 
-/// What stands in the blocks for a shell.
+/// The contents of the page's shell blocks.
 fn blocks(page: &str) -> impl Iterator<Item = &str> {
     let rest = page.split("```sh\n").skip(1);
     rest.filter_map(|rest| rest.split("```").next())
@@ -24,12 +25,11 @@ fn shell(folder: &Path, script: &str) -> Output {
     bash.args(["-c", script]).output().expect("bash is there")
 }
 
-/// Nobody waits for anything: the first three blocks are pasted in one go.
+/// The blocks run back to back, so they must not depend on a reader pausing between them.
 #[test]
 fn the_first_commands_work_when_they_are_pasted() {
     let folder = tempfile::tempdir().unwrap();
     symlink(PROGRAM, folder.path().join("raftwerk")).unwrap();
-    std::fs::write(folder.path().join("key.der"), b"\xff\0").unwrap();
     // Ports that differ in the last digit, and that no other test takes.
     let free = |start: &u32| {
         let ports = (1..=3).map(|last| u16::try_from(start * 10 + last).unwrap());
@@ -39,13 +39,13 @@ fn the_first_commands_work_when_they_are_pasted() {
     };
     let start = std::process::id() % 200;
     let ports = (3010 + start..3270).find(free).expect("free ports");
-    let pasted: Vec<&str> = blocks(SERVER).take(3).collect();
+    let pasted: Vec<&str> = blocks(QUICK_START).chain(blocks(CLI)).collect();
     let pasted = pasted.concat().replace("700", &ports.to_string());
     let script = format!("set -e; trap 'kill $(jobs -p); wait' EXIT\n{pasted}");
     let output = shell(folder.path(), &script);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{output:?}");
-    for line in ["Basel", "node 2 leads", "deleted 0 keys"] {
+    for line in ["Basel", "node 3 leads", "app/config", "deleted 1 key"] {
         assert!(said.contains(line), "no {line:?} in {said}");
     }
 }
@@ -54,7 +54,7 @@ fn the_first_commands_work_when_they_are_pasted() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
-    const PAGE: &str = include_str!("../../../../docs/first-cluster.md");
+    const PAGE: &str = include_str!("../../../../docs/operate/deploy.md");
     const MACHINES: &str = include_str!("machines.sh");
     let folder = tempfile::tempdir().unwrap();
     symlink(PROGRAM, folder.path().join("raftwerk")).unwrap();
@@ -87,27 +87,17 @@ fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
     }
 }
 
-/// From top to bottom. What stands behind a `#` as JSON or as one word is the answer.
+/// A comment that is JSON or a single word is the expected response.
 #[tokio::test]
 async fn every_curl_of_the_http_page_works() {
-    let mut fleet = Fleet::down(4, &["--enable-chaos"]);
-    fleet.first = 3;
-    fleet.through = fleet.url(1);
+    let mut fleet = Fleet::down(3, &[]);
     for id in 1..=3 {
         fleet.restart(id);
     }
-    let leader = fleet.leader_of(&[1, 2, 3]).await;
-    if leader != 1 {
-        crate::commands::said(&fleet, &["transfer", "1"]);
-    }
-    fleet.restart(4);
-    let leader = async || fleet.status(4).await?.leader;
-    wait_for("node 4 joins", async || leader().await == Some(1)).await;
+    fleet.leader_of(&[1, 2, 3]).await;
     let folder = tempfile::tempdir().unwrap();
-    let mut page = blocks(HTTP).collect::<String>();
-    for id in [1, 4] {
-        page = page.replace(&format!("http://127.0.0.1:700{id}"), &fleet.url(id));
-    }
+    let page = blocks(HTTP).collect::<String>();
+    let page = page.replace("http://127.0.0.1:7001", &fleet.url(1));
     assert!(
         !page.contains(":700"),
         "an address that this test does not know"
@@ -121,23 +111,14 @@ async fn every_curl_of_the_http_page_works() {
         // Which number a session gets depends on what was before.
         let line = line.replace("Session: 9", &format!("Session: {session}"));
         let line = line.replace("sessions/9", &format!("sessions/{session}"));
-        // A stream does not end: after a second curl gives up, with a status of its own.
-        let (most, ended) = if line.contains("/v1/observe") {
-            (1, 28)
-        } else {
-            (30, 0)
-        };
-        let curl =
-            format!(r#"curl() {{ command curl -sS -m {most} -w '\n%{{http_code}}' "$@"; }}"#);
+        let curl = r#"curl() { command curl -sS -m 30 -w '\n%{http_code}' "$@"; }"#;
         let output = shell(folder.path(), &format!("{setting}\n{curl}\n{line}"));
         let text = String::from_utf8_lossy(&output.stdout).to_string();
         let (answer, status) = text.rsplit_once('\n').unwrap_or_default();
         let expected = line.rsplit_once(" # ").map_or("", |(_, comment)| comment);
         let fails = expected.starts_with("{\"status\":4");
         assert!(
-            output.status.code() == Some(ended)
-                && status.starts_with('4') == fails
-                && !status.starts_with('5'),
+            output.status.success() && status.starts_with('4') == fails && !status.starts_with('5'),
             "{line}\n{output:?}"
         );
         if let Some(id) = answer.strip_prefix("{\"session\":") {

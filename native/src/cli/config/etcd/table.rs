@@ -1,4 +1,4 @@
-//! What each flag of etcd 3.4 to 3.6 means for a node. docs/moving-from-etcd.md has this table.
+//! What each flag of etcd 3.4 to 3.6 means for a node. docs/reference/etcd-flags.md has this table.
 
 use Meaning::{Flag, Read, Refused, Unneeded};
 use std::fmt::{self, Display, Formatter};
@@ -146,7 +146,7 @@ mod tests {
             format!("| `--{}` | {meaning} |\n", names.replace(' ', "`, `--"))
         };
         let table = format!("|---|---|\n{}\n", TABLE.iter().map(row).collect::<String>());
-        let page = include_str!("../../../../../docs/moving-from-etcd.md");
+        let page = include_str!("../../../../../docs/reference/etcd-flags.md");
         assert!(page.contains(&table), "the page must have:\n{table}");
     }
 
