@@ -233,7 +233,7 @@ fn describe(machine: &Value) -> String {
     .map(|field| machine[field].as_str().unwrap_or_default());
     let cores = &machine["cores"];
     format!(
-        "{cpu}, {cores} cores, {system} {architecture}, {date}, at {commit}; load before: {load}."
+        "{cpu}, {cores} cores, {system} {architecture}, {date}, at {commit}; initial load average: {load}."
     )
 }
 
@@ -288,7 +288,7 @@ fn empty(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
     Panel {
         title,
         x: Axis {
-            label: "proposals per drain".to_owned(),
+            label: "proposals per batch".to_owned(),
             range: (0.8, 320.0),
             logarithmic: true,
             ticks: ticks.to_vec(),
@@ -309,9 +309,9 @@ fn table(result: &Value) -> Result<String> {
     let core = &result["core"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let mut out = format!(
-        " The best of {} rounds, contestants in turn. Each cell lists `raftwerk`, `raft` and \
+        " The best of {} interleaved rounds. Each cell lists `raftwerk`, `raft` and \
          `openraft`.\n\n\
-         | bytes | per drain | ours is, times | ns/entry | allocations/entry | messages/entry |\n\
+         | bytes | batch size | relative time | ns/entry | allocations/entry | messages/entry |\n\
          |---:|---:|---:|---:|---:|---:|\n",
         core["rounds"],
     );

@@ -15,7 +15,7 @@ pub fn run(run: &Run) -> Result<()> {
     pace.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
     let rows = last_line(pace.arg(if run.quick { "5" } else { "30" }))?;
     let mut text = String::from(
-        "\n\n| load | writes/s | median age, ms | highest age, ms | thread idle, % |\n\
+        "\n\n| load | writes/s | median lag, ms | max lag, ms | thread idle, % |\n\
          |---|---:|---:|---:|---:|\n",
     );
     let columns = [

@@ -17,7 +17,7 @@ pub const ALL: &str = "lists,slow,vanished,bursts,deletions,watchers,passwords";
 
 /// The name of each row, and the habits of its rude clients.
 const ROWS: [(&str, &str); 9] = [
-    ("none, but other programs use every core", "cores"),
+    ("none (all cores busy)", "cores"),
     ("huge lists", "lists"),
     ("slow readers", "slow"),
     ("vanished readers", "vanished"),
@@ -30,10 +30,10 @@ const ROWS: [(&str, &str); 9] = [
 
 /// The heading of each column, and its place in a result.
 const COLUMNS: [(&str, &str); 7] = [
-    ("p99 alone, ms", "/alone/p99_ms"),
-    ("p50 beside them", "/beside/p50_ms"),
-    ("p99 beside them", "/beside/p99_ms"),
-    ("longest", "/beside/max_ms"),
+    ("baseline p99, ms", "/alone/p99_ms"),
+    ("p50, ms", "/beside/p50_ms"),
+    ("p99, ms", "/beside/p99_ms"),
+    ("max, ms", "/beside/max_ms"),
     ("errors", "/beside/errors"),
     ("elections", "/elections"),
     ("peak MiB", "/peak_mib"),
@@ -43,7 +43,7 @@ pub fn run(run: &Run) -> Result<()> {
     let (clients, servers) = (Clients::build(run.workspace)?, Servers::new(run)?);
     let (etcd, seconds) = (servers.etcd_version()?, if run.quick { 2 } else { 8 });
     let mut text = format!(
-        " Each cell lists Raftwerk and etcd {etcd}.\n\n| rude clients | {} |\n|---{}|\n",
+        " Each cell lists Raftwerk and etcd {etcd}.\n\n| abusive workload | {} |\n|---{}|\n",
         COLUMNS.map(|(heading, _)| heading).join(" | "),
         "|---:".repeat(COLUMNS.len())
     );

@@ -106,13 +106,13 @@ fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
     let disk_bytes = last.disk_bytes - first.disk_bytes;
     let history = node.metric("store_history_bytes")?;
     Ok(vec![
-        ("writes a second", whole(writes / seconds)),
-        ("bytes to disk for each write", whole(disk_bytes / writes)),
+        ("writes/s", whole(writes / seconds)),
+        ("disk bytes per write", whole(disk_bytes / writes)),
         ("longest pause, ms", pause.as_millis().to_string()),
         ("resident memory, MiB", whole(resident / MIB)),
-        ("of which history, MiB", whole(history / MIB)),
-        ("resident bytes a key", whole(resident / keys)),
-        ("peak over resident", ratio(peak, resident)),
+        ("history (accounted size), MiB", whole(history / MIB)),
+        ("resident bytes per key", whole(resident / keys)),
+        ("peak / resident memory", ratio(peak, resident)),
     ])
 }
 
@@ -128,8 +128,8 @@ fn restart(nodes: &mut Nodes, keys: f64) -> Result<Column> {
             format!("{seconds:.1}"),
         ),
         ("restart: entries after the snapshot", whole(entries)),
-        ("restart: resident bytes a key", whole(resident / keys)),
-        ("restart: peak over resident", ratio(peak, resident)),
+        ("restart: resident bytes per key", whole(resident / keys)),
+        ("restart: peak / resident memory", ratio(peak, resident)),
     ])
 }
 
@@ -153,13 +153,13 @@ fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
     Ok(vec![
         ("new node: time to catch up, s", format!("{seconds:.1}")),
         (
-            "new node: longest pause meanwhile, ms",
+            "new node: longest write pause, ms",
             pause.as_millis().to_string(),
         ),
         ("new node: elections", whole(old.metric("term")? - term)),
-        ("new node: its peak over resident", loaded),
+        ("new node: peak / resident memory", loaded),
         (
-            "new node: the leader's peak over resident before",
+            "new node: leader's peak / prior memory",
             ratio(old.memory("VmHWM:")?, resident),
         ),
     ])
@@ -187,7 +187,7 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
         sleep(LOOK);
     }
     let peak = ratio(learner.memory("VmHWM:")?, resident);
-    Ok(vec![("node far behind: peak over resident before", peak)])
+    Ok(vec![("lagging node: peak / prior memory", peak)])
 }
 
 /// This comes last, since it enables users.
@@ -196,10 +196,10 @@ fn be_rude(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
     let load = format!("rude {},crowd grpc,gateway,http 8", rude::ALL);
     let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
     let rows = [
-        ("rude clients: p99 without them, ms", "/alone/p99_ms"),
-        ("rude clients: p50 beside them, ms", "/beside/p50_ms"),
-        ("rude clients: p99 beside them, ms", "/beside/p99_ms"),
-        ("rude clients: errors", "/beside/errors"),
+        ("overload: baseline p99, ms", "/alone/p99_ms"),
+        ("overload: p50, ms", "/beside/p50_ms"),
+        ("overload: p99, ms", "/beside/p99_ms"),
+        ("overload: errors", "/beside/errors"),
     ];
     let cell = |(name, place)| Ok((name, rude::cell(&result, place)?));
     rows.into_iter().map(cell).collect()

@@ -15,7 +15,7 @@ const COLUMNS: [&str; 7] = [
     "syncs/1,000",
     "idle CPU ms/s",
     "idle MiB",
-    "leaders back, ms",
+    "failover, ms",
 ];
 
 pub fn run(run: &Run) -> Result<()> {

@@ -10,11 +10,11 @@ use crate::chart::grouped;
 
 /// The heading of each column, and its field.
 const COLUMNS: [(&str, &str); 6] = [
-    ("a second", "per_second"),
+    ("requests/s", "per_second"),
     ("p99 ms", "p99_ms"),
-    ("servers' CPU, µs", "server_us"),
+    ("server CPU, µs", "server_us"),
     ("p50 ms", "p50_ms"),
-    ("clients' CPU, µs", "driver_us"),
+    ("client CPU, µs", "driver_us"),
     ("syncs", "syncs"),
 ];
 
@@ -32,7 +32,7 @@ pub fn write(results: &Results) -> Result<String> {
         medians.map(rounded).join(" / ")
     };
     let mut out =
-        String::from("| with etcd = 1 | rate | p99 | servers' CPU |\n|---|---:|---:|---:|\n");
+        String::from("| ratio to etcd | rate | p99 | server CPU |\n|---|---:|---:|---:|\n");
     for (load, _) in LOADS {
         let cells = COLUMNS[..RATIOS]
             .iter()
@@ -48,7 +48,7 @@ pub fn write(results: &Results) -> Result<String> {
     }
     let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
-    out += "\n| what | Raftwerk / etcd | with etcd = 1 |\n|---|---:|---:|\n";
+    out += "\n| measurement | Raftwerk / etcd | ratio to etcd |\n|---|---:|---:|\n";
     for (what, load, field) in [
         (
             "Kubernetes: p99 from an update to its event, ms",
@@ -56,12 +56,16 @@ pub fn write(results: &Results) -> Result<String> {
             "event_p99_ms",
         ),
         (
-            "gap after the leader is killed, ms",
+            "write pause after killing the leader, ms",
             "killed",
             "longest_gap_ms",
         ),
         (&memory, "filled", "resident"),
-        ("the same without mapped files", "filled", "without_files"),
+        (
+            "resident memory excluding mapped files, MiB",
+            "filled",
+            "without_files",
+        ),
     ] {
         writeln!(
             out,

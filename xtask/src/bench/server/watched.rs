@@ -20,7 +20,7 @@ pub fn run(run: &Run) -> Result<()> {
     let squares = Vec::from_iter(shares.iter().map(|one| (one - share).powi(2)));
     let error = (mean(&squares) / f64::from(rounds - 1)).sqrt();
     let text = format!(
-        " A watched cluster does {share:.1} ± {error:.1} % of its writes (mean and standard error of \
+        " Throughput with the console is {share:.1} ± {error:.1} % of the baseline (mean and standard error of \
          {rounds} rounds)."
     );
     run.publish("## Console overhead", &text, json!({"percent": shares}))
