@@ -39,8 +39,6 @@ pub(crate) struct Breaking {
 }
 
 /// Begins each public function of a node.
-// The page holds the core, and every copy of these few lines makes it larger.
-#[inline(never)]
 pub(crate) fn breaking(config: &Config) -> Breaking {
     Breaking {
         before: BROKEN.replace(config.sabotage.0),
@@ -48,14 +46,12 @@ pub(crate) fn breaking(config: &Config) -> Breaking {
 }
 
 impl Drop for Breaking {
-    #[inline(never)]
     fn drop(&mut self) {
         BROKEN.set(self.before);
     }
 }
 
 /// Whether this rule is broken now.
-#[inline(never)]
 pub(crate) fn breaks(rule: Rule) -> bool {
     BROKEN.get() == Some(rule)
 }

@@ -16,7 +16,7 @@ use crate::removal::RemovedPeer;
 use crate::state::{Deadline, LeaderState, State};
 use crate::time::Time;
 use crate::trace::{FollowerReason, Kind};
-use crate::types::{Entry, EntryBody, Index, Lane, LogId, NodeId, Round, by_node};
+use crate::types::{Entry, EntryBody, Index, Lane, LogId, NodeId, Round};
 use std::collections::{BTreeMap, VecDeque};
 
 impl Raft {
@@ -95,7 +95,7 @@ impl Raft {
         }
         let was = before.members.all().into_iter();
         let gone = was.filter(|node| *node != self.id() && !members.contains(*node));
-        by_node(gone.map(|node| (node, RemovedPeer::new(newest))))
+        gone.map(|node| (node, RemovedPeer::new(newest))).collect()
     }
 
     /// Appends the entry that lets a leader commit entries of earlier terms (paper 5.4.2, 8).

@@ -18,7 +18,7 @@ use crate::raft::Raft;
 use crate::state::State;
 use crate::time::{Span, Time};
 use crate::trace::{Kind, Silence, VoteRefusal};
-use crate::types::{Index, NodeId, Round, by_node};
+use crate::types::{Index, NodeId, Round};
 use crate::{config::Timing, quorum};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -48,7 +48,7 @@ impl Lease {
         let promise = |voter: &NodeId| (*voter, (Round(0), asked_at));
         Lease {
             rounds: VecDeque::from([(Round(1), now)]),
-            contact: by_node(votes.iter().map(promise)),
+            contact: votes.iter().map(promise).collect(),
             campaign_requests: Vec::new(),
         }
     }

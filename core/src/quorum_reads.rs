@@ -19,7 +19,7 @@ use crate::reads::Reader;
 use crate::state::State;
 use crate::time::{Span, Time};
 use crate::trace::{Cause, FallBack, IgnoreReason, Kind, ReadProof, Timer};
-use crate::types::{Index, LogId, NodeId, Ticket, by_node};
+use crate::types::{Index, LogId, NodeId, Ticket};
 use std::collections::BTreeMap;
 
 /// Quorum reads of this node, whatever its role.
@@ -162,7 +162,7 @@ impl Raft {
             request,
             reads,
             basis,
-            marks: by_node(votes.then_some((own, last))),
+            marks: votes.then_some((own, last)).into_iter().collect(),
             retry: self.now + self.two_heartbeats(),
         });
         self.trace(|_| Kind::AskedMarks {

@@ -20,7 +20,7 @@ use crate::removal::RemovedPeer;
 use crate::state::{LeaderState, State};
 use crate::time::Time;
 use crate::trace::{Cause, FollowerReason, Kind, Step, TransferReason};
-use crate::types::{Entry, EntryBody, Index, Lane, LogId, NodeId, Ticket, by_node};
+use crate::types::{Entry, EntryBody, Index, Lane, LogId, NodeId, Ticket};
 use std::collections::BTreeMap;
 
 /// A change that a client asked for, or that the autopilot decided on.
@@ -150,7 +150,7 @@ impl Raft {
                 since: self.now,
                 done: false,
             };
-            Stage::CatchingUp(by_node(new_voters.iter().map(|node| (*node, round))))
+            Stage::CatchingUp(new_voters.iter().map(|node| (*node, round)).collect())
         };
         let change = Change {
             ticket,

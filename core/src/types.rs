@@ -4,7 +4,6 @@
 //! platform. Arithmetic that could overflow is checked where it happens (trap E18).
 
 use crate::payload::Payload;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -261,14 +260,6 @@ impl SnapshotMeta {
         let known = !self.membership.members.voters.is_empty();
         possible && known && named.index <= last.index && named.term <= last.term
     }
-}
-
-/// A map with a value for each of a few nodes. `collect` would first sort them in a vector, with code that is
-/// compiled anew for each type of value.
-pub(crate) fn by_node<V>(values: impl IntoIterator<Item = (NodeId, V)>) -> BTreeMap<NodeId, V> {
-    let mut map = BTreeMap::new();
-    map.extend(values);
-    map
 }
 
 #[cfg(test)]

@@ -211,22 +211,3 @@ impl Leases {
         })
     }
 }
-
-/// A set of byte strings, in the same kind of table: every other kind would make the page larger.
-pub(crate) struct KeySet(Table<Held>);
-
-impl KeySet {
-    pub fn new() -> Self {
-        Self(Table::new())
-    }
-
-    /// False if it was there already.
-    pub fn insert(&mut self, key: &Payload) -> bool {
-        self.0.insert(Held::of_key(0, key)).is_none()
-    }
-
-    /// How many are less.
-    pub fn rank(&self, key: &Payload) -> u64 {
-        self.0.rank(|(_, other)| other < key) as u64
-    }
-}

@@ -96,11 +96,6 @@ impl<R: Row> Table<R> {
     /// How many rows come before the first one whose key is not `before`. No key that is `before` may
     /// follow one that is not.
     pub fn rank(&self, before: impl Fn(&R::Key) -> bool) -> usize {
-        self.rank_by(&before)
-    }
-
-    /// One copy for all questions, which keeps the page small.
-    fn rank_by(&self, before: &dyn Fn(&R::Key) -> bool) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
         loop {
             match &**node {

@@ -73,25 +73,14 @@ pub enum Accepted {
 /// The node around a replica. No method may block. The defaults describe a cluster of one group
 /// whose nodes all run this version.
 ///
-/// The replica keeps the watches of its group up to date, but it borrows them from its host. Their readers
-/// share them, and a program that has none, such as the page, need not contain their code.
+/// The replica updates its group's watches, but the host owns them because it shares them with
+/// their readers.
 pub trait Host {
     /// What the host needs to wake the reader of a watch.
     type Reader: Clone;
 
     /// Whether the disk is so full that it must take no more writes of clients.
     fn is_disk_full(&self) -> bool;
-
-    /// Whether the log may hold leases. A program whose host says no, such as the page, need not
-    /// contain the code that counts their time.
-    fn has_leases(&self) -> bool {
-        true
-    }
-
-    /// Whether [`Options::retention`] may be set. This, too, lets a program leave out the code.
-    fn may_compact(&self) -> bool {
-        true
-    }
 
     /// Whether a connection to this member is known to be open.
     fn is_connected(&self, _member: NodeId) -> bool {

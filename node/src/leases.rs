@@ -25,18 +25,17 @@ const AT_ONCE: usize = 256;
 /// Most leases in one note.
 const IN_NOTE: usize = 4_096;
 
-/// When each lease ends. The collections hold plain numbers, because the page contains the code for
-/// those already, and would grow with every other type.
+/// The expiry deadline of each lease.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deadlines {
     /// The term of the last applied entry, and whether that term has a note.
     term: u64,
     has_note: bool,
     /// For each lease of the store: its end by `clock`, and an entry at or after its grant.
-    ends: BTreeMap<u64, u64>,
-    granted: BTreeMap<u64, u64>,
+    ends: BTreeMap<i64, u64>,
+    granted: BTreeMap<i64, u64>,
     /// The leases that the leader of `term` may have renewed.
-    renewed: BTreeSet<u64>,
+    renewed: BTreeSet<i64>,
     clock: LeaseClock,
     leader: Leadership,
     #[cfg(feature = "sabotage")]
@@ -63,10 +62,10 @@ struct Leadership {
     /// 0 while it does not lead.
     term: u64,
     /// The leases by their ends, without those whose end is proposed.
-    order: BTreeSet<(u64, u64)>,
+    order: BTreeSet<(u64, i64)>,
     has_proposed_note: bool,
     /// The leases whose renewals wait for a note, and those of them that are in no note yet.
-    waiting: BTreeSet<u64>,
+    waiting: BTreeSet<i64>,
     unnoted: Vec<i64>,
     /// Its notes of times that are not applied yet.
     times_in_flight: usize,
@@ -77,7 +76,7 @@ impl Deadlines {
     pub fn load(&mut self, store: &Store, last: LogId) {
         (self.term, self.has_note) = (last.term.0, false);
         (self.ends, self.granted, self.renewed) = Default::default();
-        for lease in store.leases().map(|lease| lease.id.cast_unsigned()) {
+        for lease in store.leases().map(|lease| lease.id) {
             // This member ends leases only after another term has begun, which sets the end.
             self.ends.insert(lease, 0);
             self.granted.insert(lease, last.index.0);
@@ -140,9 +139,7 @@ impl Deadlines {
         if all {
             store.leases().for_each(|lease| self.start(&lease, now));
         } else if !broken!(self.fault, RenewalsForgotten) {
-            let leases = renewed
-                .iter()
-                .filter_map(|id| store.lease(id.cast_signed()));
+            let leases = renewed.iter().filter_map(|id| store.lease(*id));
             leases.for_each(|lease| self.start(&lease, now));
         }
     }
@@ -163,9 +160,9 @@ impl Deadlines {
     fn grant(&mut self, id: i64, store: &Store, now: Time) {
         // A session repeats the answer to a grant, also when the lease is ending or gone.
         if let Some(lease) = store.lease(id)
-            && !self.ends.contains_key(&id.cast_unsigned())
+            && !self.ends.contains_key(&id)
         {
-            self.granted.insert(id.cast_unsigned(), store.applied());
+            self.granted.insert(id, store.applied());
             self.start(&lease, now);
         }
     }
@@ -189,7 +186,7 @@ impl Deadlines {
             return;
         };
         let gone = leases.into_iter().filter(|id| store.lease(*id).is_none());
-        for lease in gone.map(i64::cast_unsigned) {
+        for lease in gone {
             if let Some(end) = self.ends.remove(&lease) {
                 self.leader.order.remove(&(end, lease));
             }
@@ -205,7 +202,7 @@ impl Deadlines {
         self.has_note = true;
         match note {
             LeaseNote::Renewed(leases) => {
-                for lease in leases.into_iter().map(i64::cast_unsigned) {
+                for lease in leases {
                     self.leader.waiting.remove(&lease);
                     if self.ends.contains_key(&lease) {
                         self.renewed.insert(lease);
@@ -215,7 +212,6 @@ impl Deadlines {
             LeaseNote::TimesLeft { applied, times } => {
                 self.leader.times_in_flight -= usize::from(self.counts_for(self.term));
                 for (lease, left) in times {
-                    let lease = lease.cast_unsigned();
                     if self.granted.get(&lease).is_some_and(|at| *at <= applied) {
                         self.set_time_left(lease, left, now);
                     }
@@ -224,7 +220,7 @@ impl Deadlines {
         }
     }
 
-    fn set_time_left(&mut self, lease: u64, left: u64, now: Time) {
+    fn set_time_left(&mut self, lease: i64, left: u64, now: Time) {
         let end = self.clock.at(now).saturating_add(left);
         // The note is late by its way here, so a count that has missed no renewal may be better.
         if self.renewed.remove(&lease) || self.ends.get(&lease).is_some_and(|own| end < *own) {
@@ -238,7 +234,7 @@ impl Deadlines {
     /// again. Either the end of the lease is in the log, or the others do not know yet that it is
     /// renewed.
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
-        let id = lease.id.cast_unsigned();
+        let id = lease.id;
         let end = self.ends.get(&id);
         if !end.is_some_and(|end| self.leader.order.contains(&(*end, id))) {
             return broken!(self.fault, LateRenewal);
@@ -265,7 +261,7 @@ impl Deadlines {
     pub fn times_left(&self, applied: u64, now: Time) -> Option<LeaseNote> {
         let last = self.leader.order.iter().rev().take(IN_NOTE);
         let now = self.clock.at(now);
-        let times = last.map(|(end, lease)| (lease.cast_signed(), end.saturating_sub(now)));
+        let times = last.map(|(end, lease)| (*lease, end.saturating_sub(now)));
         let times: Vec<(i64, u64)> = times.collect();
         let is_due = self.counts_for(self.term) && !broken!(self.fault, HandsOverNoTimes);
         (is_due && !times.is_empty()).then_some(LeaseNote::TimesLeft { applied, times })
@@ -282,7 +278,7 @@ impl Deadlines {
 
     /// Whole seconds until a lease ends.
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
-        let end = self.ends.get(&lease.cast_unsigned());
+        let end = self.ends.get(&lease);
         end.map_or(0, |end| end.saturating_sub(self.clock.at(now)) / 1_000_000)
     }
 
@@ -295,14 +291,14 @@ impl Deadlines {
             && end <= self.clock.at(now)
         {
             self.leader.order.remove(&(end, lease));
-            over.push(lease.cast_signed());
+            over.push(lease);
         }
         over
     }
 
     /// The end of these leases could not be put into the log: it is due again.
     pub fn again(&mut self, leases: Vec<i64>) {
-        for lease in leases.into_iter().map(i64::cast_unsigned) {
+        for lease in leases {
             if let Some(end) = self.ends.get(&lease) {
                 self.leader.order.insert((*end, lease));
             }
@@ -313,10 +309,10 @@ impl Deadlines {
     fn start(&mut self, lease: &Lease, now: Time) {
         let micros = lease.seconds.saturating_mul(1_000_000);
         let end = self.clock.at(now).saturating_add(micros);
-        self.end_at(lease.id.cast_unsigned(), end);
+        self.end_at(lease.id, end);
     }
 
-    fn end_at(&mut self, lease: u64, end: u64) {
+    fn end_at(&mut self, lease: i64, end: u64) {
         let is_ordered = match self.ends.insert(lease, end) {
             Some(before) => self.leader.order.remove(&(before, lease)),
             None => self.leader.term > 0,

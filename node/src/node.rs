@@ -155,13 +155,9 @@ impl<C: Caller> Node<C> {
             self.has_news = false;
             self.next_replica_step(now);
             self.announce_leaders(now);
-            if C::MAY_WAIT {
-                self.advance_locks(now);
-            }
+            self.advance_locks(now);
             self.advance_calls(now, world);
-            if C::MAY_WAIT {
-                self.end_pauses(now);
-            }
+            self.end_pauses(now);
             self.examine_changes(now, world);
             self.confirm_map(now);
             self.advance_placement(now, world);
@@ -187,11 +183,9 @@ impl<C: Caller> Node<C> {
             return Time(0);
         }
         let examinations = self.examinations.iter().map(Examination::due);
-        let mut due = self.calls.deadline().min(self.placement.deadline());
-        if C::MAY_WAIT {
-            let paused = self.paused.front().map_or(Time::NEVER, |(due, _)| *due);
-            due = due.min(paused).min(self.locks_due());
-        }
+        let due = self.calls.deadline().min(self.placement.deadline());
+        let paused = self.paused.front().map_or(Time::NEVER, |(due, _)| *due);
+        let due = due.min(paused).min(self.locks_due());
         examinations.fold(due.min(self.confirmation.due()), Time::min)
     }
 

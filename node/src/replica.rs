@@ -234,16 +234,12 @@ impl<C> Replica<C> {
                 self.begin(now, request, caller, host);
             }
         }
-        if host.has_leases() {
-            self.count_leases(now);
-            // Renewals wait for the store, so meanwhile a lease would end although its client is there.
-            if !host.is_executing() {
-                self.end_leases(now, host);
-            }
+        self.count_leases(now);
+        // Renewals wait for the store, so meanwhile a lease would end although its client is there.
+        if !host.is_executing() {
+            self.end_leases(now, host);
         }
-        if host.may_compact() {
-            self.compact(now, host);
-        }
+        self.compact(now, host);
     }
 
     fn begin(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
@@ -322,10 +318,8 @@ impl<C> Replica<C> {
         if self.halted.is_some() {
             return false;
         }
-        if host.has_leases() {
-            self.count_leases(now);
-            self.retry_late_renewals(now);
-        }
+        self.count_leases(now);
+        self.retry_late_renewals(now);
         let last_ticket = self.last_ticket;
         let mut due = std::mem::take(&mut self.due);
         due.retain(|(ticket, index)| {
@@ -336,9 +330,7 @@ impl<C> Replica<C> {
             !reached
         });
         self.due = due;
-        if host.has_leases() {
-            self.note_renewals(now, host);
-        }
+        self.note_renewals(now, host);
         self.last_ticket > last_ticket
     }
 

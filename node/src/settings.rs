@@ -6,13 +6,11 @@
 
 use crate::access::Access;
 use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION, keys_of};
-use raftwerk_wire::json;
 use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The settings of a cluster. The nodes of the page set only the ranges, so it lacks the code that reads users,
-/// alarms and members.
+/// The settings of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -20,13 +18,10 @@ pub struct Settings {
     #[serde(skip)]
     pub revision: u64,
     /// Users and roles.
-    #[cfg_attr(target_family = "wasm", serde(skip_deserializing))]
     pub access: Access,
     /// The raised alarms, each behind the id of its member.
-    #[cfg_attr(target_family = "wasm", serde(skip_deserializing))]
     pub alarms: BTreeSet<(u64, Alarm)>,
     /// What etcd's clients learn about each member.
-    #[cfg_attr(target_family = "wasm", serde(skip_deserializing))]
     pub members: BTreeMap<u64, Member>,
     /// The ranges. Unlike the rest, they decide which entries are applied ([`Settings::admit`]).
     #[serde(skip_serializing_if = "RangeMap::is_unused")]
@@ -139,12 +134,9 @@ impl Settings {
     pub fn read(revision: u64, json: &[u8]) -> Settings {
         let mut closed = Settings::default();
         closed.access.enabled = true;
-        let read = str::from_utf8(json)
-            .ok()
-            .and_then(|text| json::from_str(text).ok());
         Settings {
             revision,
-            ..read.unwrap_or(closed)
+            ..serde_json::from_slice(json).unwrap_or(closed)
         }
     }
 }

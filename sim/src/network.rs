@@ -369,15 +369,9 @@ impl Network {
 
     /// All messages on the way, by number.
     pub fn flights(&self) -> Vec<&Flight> {
-        let all = self.flights.iter().zip(0..);
-        let mut order: Vec<(u64, u64)> = all
-            .filter_map(|(it, at)| Some((it.as_ref()?.id, at)))
-            .collect();
-        order.sort_unstable();
-        order
-            .iter()
-            .flat_map(|(_, at)| &self.flights[*at as usize])
-            .collect()
+        let mut flights: Vec<&Flight> = self.flights.iter().flatten().collect();
+        flights.sort_unstable_by_key(|flight| flight.id);
+        flights
     }
 
     /// How many messages are on the way.

@@ -14,7 +14,7 @@ use crate::clock::Clock;
 use crate::disk::{Disk, SyncResult};
 use crate::faults::{Class, FaultCounts};
 use crate::network::Flight;
-use crate::node_events::{HostState, LABORATORY, LabOnly};
+use crate::node_events::HostState;
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
@@ -63,11 +63,11 @@ pub(crate) struct Node {
     /// The replies that a cluster has yet to send to other machines.
     pub replies: Vec<(Caller, raftwerk_node::Reply)>,
     /// What a cluster has left for [`World::advance_calls`](crate::World::advance_calls).
-    pub call_news: LabOnly<Vec<CallNews>>,
+    pub call_news: Vec<CallNews>,
     /// A read of the process itself was answered since a cluster has last looked.
     pub has_read: bool,
     /// Only a node that runs as a server has one.
-    pub host_state: LabOnly<Box<HostState>>,
+    pub host_state: Option<Box<HostState>>,
     pub disk: Disk,
     /// The last entry of the current batch, and when that is done.
     applying: u64,
@@ -130,9 +130,9 @@ impl Node {
             process: None,
             group: MAIN,
             replies: Vec::new(),
-            call_news: LabOnly::default(),
+            call_news: Vec::new(),
             has_read: false,
-            host_state: LabOnly::default(),
+            host_state: None,
             disk: Disk::new(durable).lying(setup.disk.lies),
             applying: 0,
             apply_at: NEVER,
@@ -176,13 +176,13 @@ impl Node {
         let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
         raft.listen(listen);
         let mut options = self.options(setup, now);
-        if LABORATORY && let Some(applied) = self.disk.applied.take() {
+        if let Some(applied) = self.disk.applied.take() {
             options.starting &= !raft.recall(applied);
         }
         let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
         replica.keep_settings();
         let host_state = || Box::new(HostState::new(setup));
-        self.host_state = LabOnly::new(|| setup.as_server.then(host_state));
+        self.host_state = setup.as_server.then(host_state);
         self.applying = replica.applied().0;
         // A world on its own has one group, so each of its nodes takes that for `main`.
         if self.group == MAIN {
@@ -236,7 +236,7 @@ impl Node {
         Options {
             node: self.id,
             group: setup.group,
-            needs_confirmed_map: LABORATORY && setup.pauses && setup.group != MAIN,
+            needs_confirmed_map: setup.pauses && setup.group != MAIN,
             last_ticket: self.last_ticket,
             starting: setup.as_server && now > 0,
             #[cfg(feature = "sabotage")]
@@ -289,7 +289,7 @@ impl Node {
     /// Whether its replica drops the messages of its peers, at a moment of the world.
     pub fn is_paused(&self, now: u64) -> bool {
         let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
-        LABORATORY && self.replica().is_some_and(is_paused)
+        self.replica().is_some_and(is_paused)
     }
 
     /// The time on its own clock at a moment of the world.

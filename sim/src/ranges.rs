@@ -39,7 +39,6 @@ pub(crate) use machine::node_options;
 pub use start::RANGES;
 pub use writers::{Receipt, Route};
 
-use crate::node_events::{LABORATORY, LabOnly};
 use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
 use group::Group;
 use links::Letter;
@@ -89,7 +88,7 @@ pub struct Cluster {
     /// By their numbers: `main` first.
     groups: Vec<Group>,
     /// Those that recoveries have replaced, oldest first.
-    lost: LabOnly<Vec<Group>>,
+    lost: Vec<Group>,
     maps: Maps,
     /// The members of `main` at the last tick.
     members: Members,
@@ -124,7 +123,7 @@ impl Cluster {
             now: 0,
             machines: Vec::new(),
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
-            lost: LabOnly::default(),
+            lost: Vec::new(),
             maps: Maps::new(),
             members: setup.first_members(),
             requests: Vec::new(),
@@ -164,7 +163,7 @@ impl Cluster {
     }
 
     fn storms_hand_overs(&self) -> bool {
-        LABORATORY && !self.keys.is_empty()
+        !self.keys.is_empty()
     }
 
     fn add_machine(&mut self) {

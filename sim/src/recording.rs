@@ -15,16 +15,15 @@
 
 mod changes;
 mod first;
-mod letters;
 pub mod text;
 
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use crate::intervention::Intervention;
 use crate::run::{Act, Claim, Run};
 use crate::setup::Setup;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use changes::PackedSetup;
 use raftwerk_core::StableHasher;
-use raftwerk_wire::json;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::hash::Hasher;
@@ -177,7 +176,8 @@ impl Recording {
     pub fn from_word(text: &str) -> Result<Recording, String> {
         let word = text.split_once(IN_ADDRESS).map_or(text, |(_, word)| word);
         let letters = word.chars().filter(|letter| !letter.is_whitespace());
-        let word: String = letters.take_while(|one| letters::is_one(*one)).collect();
+        let is_base64 = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+        let word: String = letters.take_while(is_base64).collect();
         let too_long = || format!("A run in a link has at most {MAX_WORD} characters.");
         let recording = match word.chars().next() {
             _ if word.len() > MAX_WORD => return Err(too_long()),
@@ -230,7 +230,7 @@ impl Recording {
             return Err(newer());
         }
         let recording = if file.get("branches").is_some() {
-            let file: Recording<Value> = json::from_str(text).map_err(wrong)?;
+            let file: Recording<Value> = serde_json::from_str(text).map_err(wrong)?;
             let setup = changes::from_json(&file.setup)?;
             file.with(setup)
         } else {
@@ -365,7 +365,7 @@ pub fn too_large(bytes: usize) -> String {
 #[must_use]
 pub fn seal(mut bytes: Vec<u8>) -> String {
     bytes.extend(sum(&bytes));
-    letters::write(&bytes)
+    BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// The bytes that [`seal`] was given.
@@ -375,7 +375,8 @@ pub fn seal(mut bytes: Vec<u8>) -> String {
 pub fn unseal(word: &str) -> Result<Vec<u8>, &'static str> {
     let damaged = "This run is damaged: part of the link is missing or was changed. \
                    Copy the whole link again.";
-    let bytes = letters::read(word).filter(|bytes| bytes.len() > SUM);
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();
+    let bytes = bytes.filter(|bytes| bytes.len() > SUM);
     let mut bytes = bytes.ok_or(damaged)?;
     let end = bytes.split_off(bytes.len() - SUM);
     (end == sum(&bytes)).then_some(bytes).ok_or(damaged)

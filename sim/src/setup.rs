@@ -332,9 +332,6 @@ impl Setup {
     /// are gone that trying them all would use up its patience.
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
-        if !crate::node_events::LABORATORY {
-            return next;
-        }
         let mut all = (next..=self.nodes).chain(1..next);
         all.find(|id| self.gone >> id & 1 == 0).unwrap_or(next)
     }

@@ -69,8 +69,7 @@ pub struct World {
     struck: FaultCounts,
     /// The interventions so far, if they are recorded.
     journal: Option<Vec<Act>>,
-    /// Watches after every event, if set. It is a trait object so that a program without onlookers,
-    /// such as the page, need not contain the judges.
+    /// Called after every event. A trait object, because `raftwerk-lab` supplies the checkers.
     pub(crate) onlooker: Option<Box<dyn Onlooker>>,
 }
 

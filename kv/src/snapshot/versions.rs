@@ -11,10 +11,10 @@ use crate::entry::{
     Form, read_key, read_key_value, read_lease, read_value, write_key_value, write_lease,
 };
 use crate::history::Change;
-use crate::leases::KeySet;
 use crate::store::{Batch, Past, Store};
 use crate::table::{Builder, Table};
 use crate::versions::{KeyChange, Position, Revision, Versions};
+use std::collections::BTreeSet;
 
 impl Store {
     pub(super) fn write_versions(&self, versions: &Versions, out: &mut impl Sink) {
@@ -164,10 +164,10 @@ impl Store {
             items.push(item);
         }
         (self.keys, *positions) = (items.finish(), places.finish());
-        let (mut keys, mut seen) = (Vec::new(), KeySet::new());
+        let (mut keys, mut seen) = (Vec::new(), BTreeSet::new());
         for _ in 0..from.number()? {
             let key = read_key(from)?;
-            if !seen.insert(&key) {
+            if !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
             match self.keys.get(&key) {
@@ -190,10 +190,10 @@ impl Store {
         if count == 0 {
             return Err(DecodeError::Inconsistent("a revision without changes"));
         }
-        let (mut batch, mut seen) = (Batch::after(self.revision), KeySet::new());
+        let (mut batch, mut seen) = (Batch::after(self.revision), BTreeSet::new());
         for _ in 0..count {
             let key = read_key(from)?;
-            if count > 1 && !seen.insert(&key) {
+            if count > 1 && !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
             if from.flag("change")? {

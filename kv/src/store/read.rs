@@ -6,7 +6,6 @@ use super::{Past, Store};
 use crate::answer::{KeyValue, StoreError};
 use crate::command::Payload;
 use crate::history::{Change, Changes, Compacted};
-use crate::leases::KeySet;
 use crate::range::{Keys, Order, Range, RangeResult};
 use crate::table::Rows;
 use crate::versions::{Revision, Versions};
@@ -240,32 +239,20 @@ impl Store {
     }
 }
 
-/// The first keys in an order other than their own. Only numbers are sorted: that is less code for
-/// the page than to sort the keys themselves.
+/// The first `limit` items in the requested order. Ties keep their order in `items`.
 fn sorted(items: &[KeyValue], range: &Range, limit: usize) -> Vec<KeyValue> {
-    let mut values = KeySet::new();
-    if range.order == Order::Value {
-        for item in items {
-            values.insert(&item.value);
+    let mut items: Vec<&KeyValue> = items.iter().collect();
+    items.sort_by(|a, b| {
+        let (a, b) = if range.descending { (b, a) } else { (a, b) };
+        match range.order {
+            Order::Key => a.key.cmp(&b.key),
+            Order::Version => a.version.cmp(&b.version),
+            Order::CreateRevision => a.create_revision.cmp(&b.create_revision),
+            Order::ModRevision => a.mod_revision.cmp(&b.mod_revision),
+            Order::Value => a.value.cmp(&b.value),
         }
-    }
-    let number = |item: &KeyValue| match range.order {
-        Order::Key => 0,
-        Order::Version => item.version,
-        Order::CreateRevision => item.create_revision,
-        Order::ModRevision => item.mod_revision,
-        Order::Value => values.rank(&item.value),
-    };
-    let mut order: Vec<(u64, u64)> = Vec::with_capacity(items.len());
-    for (place, item) in (0..).zip(items) {
-        let number = number(item);
-        order.push((if range.descending { !number } else { number }, place));
-    }
-    order.sort_unstable();
-    let first = order.iter().take(limit);
-    first
-        .map(|(_, place)| items[*place as usize].clone())
-        .collect()
+    });
+    items.into_iter().take(limit).cloned().collect()
 }
 
 fn both_ways<'a, T>(

@@ -412,13 +412,8 @@ impl<C: Caller> Node<C> {
             (Owner::Caller(caller), Err(end)) => self.outputs.push_back(Output::Ended(caller, end)),
             (Owner::Caller(_), Ok(_)) => unreachable!("`replied` returns this caller"),
             (Owner::Task(task), result) => self.task_replied(now, task, result, world),
-            (Owner::Cleanup(number), result) if C::MAY_WAIT => {
-                self.cleanup_ended(now, number, result)
-            }
-            (Owner::Refused(refused), result) if C::MAY_WAIT => {
-                self.map_read(now, refused, result.is_ok())
-            }
-            (Owner::Cleanup(_) | Owner::Refused(_), _) => unreachable!("no caller may wait"),
+            (Owner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
+            (Owner::Refused(refused), result) => self.map_read(now, refused, result.is_ok()),
             #[cfg(feature = "sabotage")]
             (Owner::Nobody, _) => {}
             (Owner::Confirmation, result) => self.confirmation_ended(now, result.is_ok()),

@@ -90,9 +90,7 @@ impl<C: Caller> Node<C> {
             }
         }
         self.end_attempts_at(group);
-        if C::MAY_WAIT {
-            self.wake_lock_calls(group);
-        }
+        self.wake_lock_calls(group);
         replica
     }
 
@@ -137,20 +135,16 @@ impl<C: Caller> Node<C> {
     /// [`Replica::advance`], after that replica has dropped the callers that have left.
     pub fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
         #[cfg(feature = "sabotage")]
-        if host.has_leases()
-            && let Some(revocation) = self[group].late_revocation(now)
-        {
+        if let Some(revocation) = self[group].late_revocation(now) {
             self.write(super::calls::Owner::Nobody, group, revocation);
         }
         let (own, calls) = (&mut self.groups[group as usize], &self.calls);
         let replica = own.replica.as_mut().expect("it was started");
-        if host.has_leases() {
-            replica.drop_abandoned(|recipient| match recipient {
-                Recipient::Caller(caller) => caller.is_gone(now),
-                Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
-                Recipient::Change(_) | Recipient::Nobody => false,
-            });
-        }
+        replica.drop_abandoned(|recipient| match recipient {
+            Recipient::Caller(caller) => caller.is_gone(now),
+            Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
+            Recipient::Change(_) | Recipient::Nobody => false,
+        });
         replica.advance(now, host);
     }
 

@@ -26,10 +26,6 @@ pub struct Options {
 
 /// Whoever waits for a reply of the node.
 pub trait Caller {
-    /// Whether one may wait for a lock or for a hand-over. A program that says no, such as the page, need not
-    /// contain that code.
-    const MAY_WAIT: bool = true;
-
     /// Whether it has stopped waiting. Then no further attempt is made for it.
     fn is_gone(&self, now: Time) -> bool;
 }

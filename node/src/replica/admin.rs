@@ -18,7 +18,7 @@ impl<C> Replica<C> {
         caller: C,
         host: &mut impl Host,
     ) {
-        if host.has_leases() && matches!(what, AdminRequest::Transfer(_)) {
+        if matches!(what, AdminRequest::Transfer(_)) {
             self.hand_over_leases(now, host);
         }
         match self.ask_core(now, what, host) {

@@ -38,9 +38,7 @@ impl<C> Replica<C> {
             return;
         }
         for entry in entries {
-            if host.has_leases() {
-                self.leases.enter_term(entry.id.term.0, &self.store, now);
-            }
+            self.leases.enter_term(entry.id.term.0, &self.store, now);
             self.snapshots.logged += entry.size();
             let EntryBody::Command(command) = &entry.body else {
                 continue;
@@ -68,9 +66,7 @@ impl<C> Replica<C> {
                     self.halted = Some(Halt::Unreadable(entry.id));
                     return;
                 }
-                if host.has_leases() {
-                    self.leases.applied(&self.store, command, &answer, now);
-                }
+                self.leases.applied(&self.store, command, &answer, now);
                 WriteOutcome::Applied(AppliedWrite {
                     answer,
                     term: term.0,

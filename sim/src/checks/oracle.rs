@@ -17,7 +17,6 @@ mod laboratory;
 pub(crate) use hand_over::is_turned_away;
 pub use laboratory::ModelChange;
 
-use crate::node_events::{LABORATORY, LabOnly};
 use crate::shared::SharedList;
 use raftwerk_kv::{
     Answer, Command, Compare, Expect, KeyValue, Keys, MAX_SESSIONS, Operation, OperationAnswer,
@@ -83,7 +82,7 @@ pub(super) struct Oracle {
     last_step: u64,
     /// The id of the newest hand-over, and the index of its first step.
     hand_over: (u64, u64),
-    after_steps: LabOnly<Vec<Store>>,
+    after_steps: Vec<Store>,
 }
 
 impl Default for Oracle {
@@ -98,7 +97,7 @@ impl Default for Oracle {
             settings: Vec::new(),
             last_step: 0,
             hand_over: (0, 0),
-            after_steps: LabOnly::default(),
+            after_steps: Vec::new(),
         }
     }
 }
@@ -107,9 +106,7 @@ impl Oracle {
     /// Executes the next command of the committed log. The answer that a store has `given` counts only
     /// where it depends on a hand-over.
     pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedAnswer {
-        if LABORATORY {
-            self.begin_versions(&request.command);
-        }
+        self.begin_versions(&request.command);
         let is_refused = self.last_step > 0 && is_turned_away(&request.command, given);
         let Some(tag) = request.session else {
             return ExpectedAnswer::First(match is_refused {
@@ -184,13 +181,10 @@ impl Oracle {
                 None => Answer::UnknownSession,
             },
             Command::Transaction(transaction) => self.transact(index, transaction),
-            Command::Compact { revision } if LABORATORY => self.compact(*revision),
-            Command::GrantLease { lease, .. } if LABORATORY => self.grant(*lease),
-            Command::RevokeLeases { leases } if LABORATORY => self.revoke(index, leases),
+            Command::Compact { revision } => self.compact(*revision),
+            Command::GrantLease { lease, .. } => self.grant(*lease),
+            Command::RevokeLeases { leases } => self.revoke(index, leases),
             Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),
-            Command::Compact { .. } | Command::GrantLease { .. } | Command::RevokeLeases { .. } => {
-                panic!("no client of the simulator sends {command:?}")
-            }
         }
     }
 
@@ -223,7 +217,7 @@ impl Oracle {
         } else {
             &transaction.failure
         };
-        if LABORATORY && self.lacks_lease(operations) {
+        if self.lacks_lease(operations) {
             return Answer::Refused(StoreError::NoSuchLease);
         }
         let answers = operations.iter().map(|operation| match operation {
@@ -247,7 +241,7 @@ impl Oracle {
                 let revision = self.revision;
                 OperationAnswer::Range { revision, found }
             }
-            Operation::Delete { keys, previous } if LABORATORY => {
+            Operation::Delete { keys, previous } => {
                 let gone = self.remove(index, next, |item| keys.contains(&item.key));
                 OperationAnswer::Deleted {
                     revision: self.revision,
@@ -271,10 +265,10 @@ impl Oracle {
                 found.is_some_and(|found| found.value == *value)
             }
             (Target::Version(0), Relation::Equal) => found.is_none(),
-            (Target::CreateRevision(at), Relation::Equal) if LABORATORY => {
+            (Target::CreateRevision(at), Relation::Equal) => {
                 found.map_or(0, |found| found.create_revision) == at.cast_unsigned()
             }
-            (Target::ModRevision(at), Relation::Equal) if LABORATORY => {
+            (Target::ModRevision(at), Relation::Equal) => {
                 found.map_or(0, |found| found.mod_revision) == at.cast_unsigned()
             }
             other => panic!("no client of the simulator compares {other:?}"),

@@ -3,7 +3,7 @@
 use super::{Node, Turns};
 use crate::checks::{Check, Checks, TicketKind};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
-use crate::node_events::{HostState, LABORATORY, LabOnly, NodeEvent};
+use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_node::node::{self, AttemptId, Recipient};
@@ -52,8 +52,6 @@ pub(crate) enum Caller {
 }
 
 impl node::Caller for Caller {
-    const MAY_WAIT: bool = LABORATORY;
-
     fn is_gone(&self, now: Time) -> bool {
         matches!(self, Caller::Laboratory { until, .. } if now >= *until)
     }
@@ -69,14 +67,13 @@ pub(crate) struct CheckedHost<'a> {
     /// The group of the replica in its process.
     pub group: u32,
     disk_full: bool,
-    state: &'a mut LabOnly<Box<HostState>>,
+    state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
 }
 
 impl CheckedHost<'_> {
-    #[inline(always)]
     pub fn turns(&mut self) -> Option<&mut Turns> {
-        self.state.get()?.turns.as_mut()
+        self.state.as_mut()?.turns.as_mut()
     }
 }
 
@@ -85,14 +82,6 @@ impl Host for CheckedHost<'_> {
 
     fn is_disk_full(&self) -> bool {
         self.disk_full
-    }
-
-    fn has_leases(&self) -> bool {
-        LABORATORY
-    }
-
-    fn may_compact(&self) -> bool {
-        LABORATORY
     }
 
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
@@ -111,11 +100,11 @@ impl Host for CheckedHost<'_> {
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
-        Some(&mut self.state.get()?.watches)
+        Some(&mut self.state.as_mut()?.watches)
     }
 
     fn wake(&mut self, reader: usize) {
-        if let Some(state) = self.state.get() {
+        if let Some(state) = self.state.as_mut() {
             state.woken.push(reader);
         }
     }
@@ -132,7 +121,7 @@ impl Host for CheckedHost<'_> {
     }
 
     fn is_executing(&self) -> bool {
-        let turns = self.state.peek().and_then(|state| state.turns.as_ref());
+        let turns = self.state.as_ref().and_then(|state| state.turns.as_ref());
         turns.is_some_and(Turns::is_executing)
     }
 
@@ -211,7 +200,7 @@ impl Node {
             let (caller, reply) = self.process_mut()?.poll_reply(group)?;
             let caller = match caller {
                 Some(Caller::Client(attempt)) => attempt,
-                Some(Caller::Laboratory { number, .. }) if LABORATORY => {
+                Some(Caller::Laboratory { number, .. }) => {
                     let replied = || NodeEvent::Replied(number, reply);
                     checks.node_events.add(self.id, self.store()?, replied);
                     continue;

@@ -5,7 +5,6 @@ use super::group::Stage;
 use super::links::Content;
 use super::{Cluster, Machine};
 use crate::node::Caller;
-use crate::node_events::LABORATORY;
 use crate::world::lock_news;
 use crate::{CallNews, MAX_NODES};
 use raftwerk_core::{NodeId, Time};
@@ -114,11 +113,11 @@ impl Cluster {
             }) => {
                 self.forward(at, to, id, Content::Request(group, request));
             }
-            Output::Attempt(attempt) if LABORATORY => self.forward_for_laboratory(at, attempt),
-            Output::Ended(Caller::Laboratory { group, number, .. }, end) if LABORATORY => {
+            Output::Attempt(attempt) => self.forward_for_laboratory(at, attempt),
+            Output::Ended(Caller::Laboratory { group, number, .. }, end) => {
                 self.tell_laboratory(at, group, CallNews::Ended(number, end));
             }
-            Output::Lock(number, step) if LABORATORY => {
+            Output::Lock(number, step) => {
                 let (group, news) = lock_news(number, *step);
                 self.tell_laboratory(at, group, news);
             }
@@ -197,7 +196,7 @@ impl Cluster {
     fn tell_laboratory(&mut self, at: usize, group: u32, news: CallNews) {
         if let Some((place, replica)) = self.replica_on(at as u64 + 1, group) {
             let host = &mut self.group_at(place).world.nodes[replica as usize - 1];
-            host.call_news.or_default().push(news);
+            host.call_news.push(news);
         }
     }
 }

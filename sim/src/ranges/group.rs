@@ -4,7 +4,6 @@
 //! is recorded as interventions, so the journal of the world is an ordinary run.
 
 use super::{Cluster, Machine};
-use crate::node_events::LABORATORY;
 use crate::{Intervention, Setup, World};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::placement::ReplicaStep;
@@ -132,7 +131,7 @@ impl Group {
             self.world.nodes[at].disk = new.disk;
         }
         self.seats[at].stage = stage;
-        if LABORATORY && self.world.setup.pauses && stage == Stage::Destroyed {
+        if self.world.setup.pauses && stage == Stage::Destroyed {
             Arc::make_mut(&mut self.world.setup).gone |= 1 << id;
         }
     }

@@ -16,7 +16,7 @@ use raftwerk_wire::view::NodeCondition::Crashed;
 impl Cluster {
     /// How many worlds there are.
     pub(super) fn places(&self) -> usize {
-        self.groups.len() + self.lost.peek().map_or(0, Vec::len)
+        self.groups.len() + self.lost.len()
     }
 
     pub(super) fn group_at(&mut self, place: usize) -> &mut Group {
@@ -89,7 +89,7 @@ impl Cluster {
         let (main, ranges) = self.groups.split_at_mut(1);
         let group = match ranges.len() {
             count if place <= count => &mut ranges[place - 1],
-            count => &mut self.lost.or_default()[place - 1 - count],
+            count => &mut self.lost[place - 1 - count],
         };
         (&mut main[0], group)
     }

@@ -30,7 +30,7 @@ impl Cluster {
 
     /// The worlds of the groups that a range has lost, oldest first.
     pub fn lost_worlds(&self, group: u32) -> impl Iterator<Item = &World> {
-        let lost = self.lost.peek().into_iter().flatten();
+        let lost = self.lost.iter();
         let own = lost.filter(move |it| it.number == group);
         own.map(|it| &it.world)
     }
@@ -46,14 +46,14 @@ impl Cluster {
             let new = founded_again(&self.setup, &range, self.now, self.ids);
             let mut lost = std::mem::replace(&mut self.groups[range.group as usize], new);
             lost.lost_at = self.now;
-            self.lost.or_default().push(lost);
+            self.lost.push(lost);
             self.writers.forget(range.group);
         }
     }
 
     /// The place of the world that has a replica, which may be a lost one.
     pub(super) fn place_of(&self, group: u32, replica: u64) -> usize {
-        let mut lost = self.lost.peek().into_iter().flatten();
+        let mut lost = self.lost.iter();
         let found = lost.position(|it| it.number == group && replica <= it.seats.len() as u64);
         found.map_or(group as usize, |at| self.groups.len() + at)
     }
@@ -77,7 +77,7 @@ impl Cluster {
     }
 
     pub(super) fn check_lost_groups(&self) -> Result<(), String> {
-        let mut lost = self.lost.peek().into_iter().flatten();
+        let mut lost = self.lost.iter();
         lost.try_for_each(|lost| {
             lost.check()?;
             check_writes(lost)?;

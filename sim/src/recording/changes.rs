@@ -2,7 +2,6 @@
 //! gets a new field.
 
 use crate::setup::Setup;
-use raftwerk_wire::json;
 use serde_json::{Map, Value};
 
 /// Nodes, seed, and all other changes as JSON; nothing if there are none.
@@ -70,8 +69,7 @@ fn difference(base: &Value, value: &Value) -> Option<Value> {
         let changed = difference(base.get(name).unwrap_or(&Value::Null), value)?;
         Some((name.clone(), changed))
     };
-    let mut changed = Map::new();
-    changed.extend(value.iter().filter_map(field));
+    let changed: Map<String, Value> = value.iter().filter_map(field).collect();
     (!changed.is_empty()).then_some(Value::Object(changed))
 }
 
@@ -80,8 +78,7 @@ fn read(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, String> {
     if !changes.is_null() {
         apply(&mut wanted, changes);
     }
-    // By way of its text: a second reader of all these types would make the page larger.
-    let setup: Setup = json::from_str(&wanted.to_string()).map_err(wrong)?;
+    let setup: Setup = serde_json::from_value(wanted.clone()).map_err(wrong)?;
     let got = serde_json::to_value(&setup).map_err(wrong)?;
     match difference(&got, &wanted) {
         None => Ok(setup),

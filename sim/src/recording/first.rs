@@ -1,9 +1,9 @@
 //! Runs as the first version wrote them: one line of interventions, each with its time, and no
 //! checksum.
 
-use super::{Recording, changes, letters};
+use super::{Recording, changes};
 use crate::run::{Act, Claim, Run};
-use raftwerk_wire::json;
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -31,7 +31,8 @@ struct File {
 
 /// Reads a word without its first letter.
 pub fn from_word(word: &str) -> Result<Recording, String> {
-    let packed = letters::read(word).and_then(|bytes| postcard::from_bytes::<Packed>(&bytes).ok());
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();
+    let packed = bytes.and_then(|bytes| postcard::from_bytes::<Packed>(&bytes).ok());
     let packed = packed.ok_or("This is not a run of Raftwerk, or it is damaged.")?;
     let mut run = Run {
         setup: changes::unpack(&(packed.nodes, packed.seed, packed.changes))?,
@@ -50,7 +51,7 @@ pub fn from_word(word: &str) -> Result<Recording, String> {
 /// Reads the content of a file.
 pub fn from_json(text: &str) -> Result<Recording, String> {
     let wrong = |why| format!("This is not a run of Raftwerk: {why}.");
-    let file: File = json::from_str(text).map_err(wrong)?;
+    let file: File = serde_json::from_str(text).map_err(wrong)?;
     let run = Run {
         setup: changes::from_json(&file.setup)?,
         acts: file.acts,

@@ -9,7 +9,6 @@ use super::expression::Expression;
 use super::words::live;
 use crate::setup::Setup;
 use raftwerk_core::Span;
-use raftwerk_wire::json;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -254,7 +253,7 @@ impl File {
     /// # Errors
     /// Every error in one sentence, with the file and the step.
     pub fn read(name: &str, text: &str) -> Result<File, Vec<String>> {
-        let file: File = json::from_str(text).map_err(|why| {
+        let file: File = serde_json::from_str(text).map_err(|why| {
             vec![format!(
                 "{name}: {why}. See docs/learn/writing-lessons.md for the format"
             )]
@@ -312,7 +311,7 @@ impl File {
     /// # Errors
     /// It is not a scenario.
     pub fn trusted(text: &str) -> Result<File, String> {
-        json::from_str(text).map_err(|why| why.to_string())
+        serde_json::from_str(text).map_err(|why| why.to_string())
     }
 
     /// The setup of its world.

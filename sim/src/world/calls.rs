@@ -125,7 +125,7 @@ impl World {
         let (now, is_free) = (self.nodes[at].time(self.now), self.is_free(node));
         // In a cluster, they have gone on with the rest of the process.
         if self.nodes[at].group != MAIN {
-            return std::mem::take(self.nodes[at].call_news.or_default());
+            return std::mem::take(&mut self.nodes[at].call_news);
         }
         let process = self.nodes[at].process_mut();
         let Some(process) = process.filter(|process| is_free && process.deadline() <= now) else {

@@ -83,7 +83,7 @@ impl World {
     /// [`as_server`](crate::Setup::as_server). After a crash they stay until the next start.
     pub fn host_state(&mut self, node: u64) -> Option<&mut HostState> {
         let place = usize::try_from(node.checked_sub(1)?).ok()?;
-        Some(self.nodes.get_mut(place)?.host_state.get()?)
+        self.nodes.get_mut(place)?.host_state.as_deref_mut()
     }
 
     /// What a node's own clock shows at a moment of the world.

@@ -2,7 +2,7 @@
 //!
 //! A simulated disk still decides when a write is reported as synced. The laboratory sees what is
 //! waiting, and puts it into its files before that time. After a crash, it starts the node from what
-//! those files hold. The page calls none of this, so it does not contain it.
+//! those files hold.
 
 use super::World;
 use crate::checks::{Check, Violation};

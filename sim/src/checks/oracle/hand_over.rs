@@ -5,7 +5,6 @@
 
 use super::Oracle;
 use crate::checks::Checks;
-use crate::node_events::LABORATORY;
 use raftwerk_kv::{Answer, Command, Payload, Store, StoreError};
 
 /// Whether a request was refused because a hand-over has sealed its keys, or an import all. Its session
@@ -13,9 +12,7 @@ use raftwerk_kv::{Answer, Command, Payload, Store, StoreError};
 pub(crate) fn is_turned_away(command: &Command, answer: &Answer) -> bool {
     match answer {
         Answer::Refused(StoreError::Sealed) => true,
-        Answer::Refused(StoreError::Importing) => {
-            LABORATORY && !matches!(command, Command::HandOver { .. })
-        }
+        Answer::Refused(StoreError::Importing) => !matches!(command, Command::HandOver { .. }),
         _ => false,
     }
 }
@@ -35,7 +32,7 @@ impl Checks {
 
     /// The store after the last step of a hand-over up to an index.
     pub fn store_after_step(&self, index: u64) -> Option<&Store> {
-        let stores = self.oracle.after_steps.peek()?;
+        let stores = &self.oracle.after_steps;
         stores.iter().rfind(|store| store.applied() <= index)
     }
 }
@@ -55,10 +52,8 @@ impl Oracle {
                 self.record(self.last_step, key, store.get(key).cloned());
             }
         }
-        if LABORATORY {
-            self.leases = store.leases().map(|lease| lease.id).collect();
-            self.compacted = Some(store.oldest_revision());
-            self.after_steps.or_default().push(store.clone());
-        }
+        self.leases = store.leases().map(|lease| lease.id).collect();
+        self.compacted = Some(store.oldest_revision());
+        self.after_steps.push(store.clone());
     }
 }
