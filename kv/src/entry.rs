@@ -34,9 +34,12 @@ use import::{read_step, write_step};
 pub(crate) use lease::{read_lease, write_lease};
 use transaction::{read_transaction, write_transaction};
 
-/// The newest version of the request format: imports, hand-overs, keys above [`MAX_SHORT_KEY_BYTES`], and
-/// commands above [`Limits::USUAL`].
-pub const REQUEST_VERSION: u8 = 6;
+/// The newest request format that this build reads. Use it only as an upper bound: a feature must
+/// test for the version that introduced it, or raising this constant would reinterpret stored data.
+pub const REQUEST_VERSION: u8 = IMPORT_VERSION;
+/// The version with imports, key migrations, keys above [`MAX_SHORT_KEY_BYTES`], and commands above
+/// [`Limits::USUAL`].
+pub const IMPORT_VERSION: u8 = 6;
 /// The version with settings, and values above [`MAX_VALUE_BYTES`].
 pub const SETTINGS_VERSION: u8 = 5;
 /// The version with transactions, leases and compaction. From the first request of this or a later
@@ -61,11 +64,11 @@ impl Request {
     /// The same for an entry whose answer has this detail.
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
-            (Command::Import { .. } | Command::HandOver { .. }, _) => REQUEST_VERSION,
+            (Command::Import { .. } | Command::HandOver { .. }, _) => IMPORT_VERSION,
             (command, _)
                 if command.longest_key() > MAX_SHORT_KEY_BYTES || !command.has_usual_size() =>
             {
-                REQUEST_VERSION
+                IMPORT_VERSION
             }
             (
                 Command::Transaction(_)
@@ -200,7 +203,7 @@ impl Request {
             _ => Detail::Unbounded,
         };
         if (from.long_value && version < SETTINGS_VERSION)
-            || (from.beyond_format_5 && version < REQUEST_VERSION)
+            || (from.beyond_format_5 && version < IMPORT_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
         }
@@ -322,7 +325,7 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
         },
         6 if version >= TRANSACTION_VERSION => {
             let limits = match version {
-                REQUEST_VERSION.. => Limits::HIGHEST,
+                IMPORT_VERSION.. => Limits::HIGHEST,
                 _ => Limits::USUAL,
             };
             let transaction = read_transaction(from, limits.operations)?;
@@ -349,11 +352,11 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             expect: from.number()?,
             value: read_value(from)?,
         },
-        11 if version >= REQUEST_VERSION => Command::Import {
+        11 if version >= IMPORT_VERSION => Command::Import {
             id: from.number()?,
             step: read_step(from)?,
         },
-        12 if version >= REQUEST_VERSION => Command::HandOver {
+        12 if version >= IMPORT_VERSION => Command::HandOver {
             id: from.number()?,
             step: hand_over::read_step(from)?,
         },

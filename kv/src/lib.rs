@@ -60,7 +60,7 @@ pub use codec::DecodeError;
 pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag, keys_of};
-pub use entry::{REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION};
+pub use entry::{IMPORT_VERSION, REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION};
 pub use hand_over::{HandOverStep, Piece};
 pub use history::{Change, Changes, Compacted};
 pub use import::ImportStep;

@@ -32,7 +32,7 @@ use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{Past, Store};
 
 /// Version of a store that knows only its latest changes.
-const LATEST_VERSION: u8 = 1;
+const CHANGES_VERSION: u8 = 1;
 /// Version of a store that keeps versions.
 const VERSIONS_VERSION: u8 = 2;
 /// Version of a store that has settings, too.
@@ -96,7 +96,7 @@ impl Store {
 
     fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
-        if !(LATEST_VERSION..=IMPORTS_VERSION).contains(&version) {
+        if !(CHANGES_VERSION..=IMPORTS_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -104,7 +104,7 @@ impl Store {
         store.time = from.number()?;
         let revision = from.number()?;
         store.digest = from.number()?;
-        if version == IMPORTS_VERSION {
+        if version >= IMPORTS_VERSION {
             store.imports = Some(read_imports(&mut from)?);
         }
         // Every entry makes at most one revision.
@@ -117,7 +117,7 @@ impl Store {
             store.settings = Some((from.number()?, read_value(&mut from)?));
         }
         match version {
-            LATEST_VERSION => store.read_latest(&mut from, revision)?,
+            CHANGES_VERSION => store.read_latest(&mut from, revision)?,
             _ => store.read_versions(&mut from, revision, older)?,
         }
         if (from.long_value && version < SETTINGS_VERSION)
@@ -134,7 +134,7 @@ impl Store {
 
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.past {
-            Past::Changes(_) => LATEST_VERSION,
+            Past::Changes(_) => CHANGES_VERSION,
             Past::Versions(_) if self.imports.is_some() => IMPORTS_VERSION,
             Past::Versions(_) if self.settings.is_some() => SETTINGS_VERSION,
             Past::Versions(_) => VERSIONS_VERSION,

@@ -25,7 +25,7 @@ use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
-use crate::entry::{Form, REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer};
+use crate::entry::{Form, IMPORT_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer};
 use crate::history::{Change, History};
 use crate::import::Imports;
 use crate::leases::{Lease, Leases};
@@ -133,7 +133,7 @@ impl Store {
                 if Request::version_of(entry) >= SETTINGS_VERSION {
                     self.settings.get_or_insert_default();
                 }
-                if Request::version_of(entry) >= REQUEST_VERSION {
+                if Request::version_of(entry) >= IMPORT_VERSION {
                     self.imports.get_or_insert_default();
                 }
                 self.answer(index, request, detail)
@@ -220,7 +220,7 @@ impl Store {
     /// The request format that a node must know to load a snapshot of this store; 0: any.
     pub fn request_version(&self) -> u8 {
         match self.past {
-            _ if self.imports.is_some() => REQUEST_VERSION,
+            _ if self.imports.is_some() => IMPORT_VERSION,
             _ if self.settings.is_some() => SETTINGS_VERSION,
             Past::Versions(_) => TRANSACTION_VERSION,
             Past::Changes(_) => 0,

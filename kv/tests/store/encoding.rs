@@ -280,3 +280,29 @@ fn an_entry_of_a_newer_build_is_distinguished_from_a_damaged_one() {
     }
     assert!(!Request::is_newer(b""));
 }
+
+/// The version is a literal because stored entries must keep their meaning when a format is added.
+#[test]
+fn the_features_of_format_6_stay_in_format_6() {
+    use raftwerk_kv::{HandOverStep, ImportStep, MAX_LONG_VALUE_BYTES, MAX_SHORT_KEY_BYTES};
+    for command in [
+        Command::Import {
+            id: 1,
+            step: ImportStep::Begin,
+        },
+        Command::HandOver {
+            id: 1,
+            step: HandOverStep::Drop { fence: false },
+        },
+        Command::put("k".repeat(MAX_SHORT_KEY_BYTES + 1).as_str(), "v"),
+        Command::put("k", "v".repeat(MAX_LONG_VALUE_BYTES + 1).as_str()),
+    ] {
+        let request = Request::from(command);
+        let entry = request.encode();
+        assert_eq!(Request::version_of(&entry), 6);
+        assert_eq!(Request::decode(&entry), Ok(request));
+        let mut store = Store::new();
+        store.apply(1, 0, &entry);
+        assert_eq!(store.request_version(), 6);
+    }
+}

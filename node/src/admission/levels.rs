@@ -28,7 +28,7 @@
 
 use super::Refusal;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
-use raftwerk_kv::{REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{IMPORT_VERSION, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);
@@ -149,7 +149,7 @@ impl Levels {
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
-        for format in [REQUEST_VERSION, SETTINGS_VERSION] {
+        for format in [IMPORT_VERSION, SETTINGS_VERSION] {
             // A leader that is removing itself is not among the members.
             if format > store_format
                 && format <= self.own

@@ -11,7 +11,7 @@ use crate::placement::{Ending, JobId, Refusal, Task};
 use crate::request::{AdminOutcome, AdminRequest, Reply, Request, Subject, WriteOutcome};
 use crate::settings::{Settings, hides_keys};
 use raftwerk_core::{Outcome, ReadPath, Time};
-use raftwerk_kv::{Answer, Command, HandOverStep, REQUEST_VERSION, StoreError};
+use raftwerk_kv::{Answer, Command, HandOverStep, IMPORT_VERSION, StoreError};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{RangeChange, RangeMap};
@@ -293,7 +293,7 @@ impl<C: Caller> Node<C> {
         if !next.follows(known) && !broken!(self.fault, MapOverwrites) {
             return self.end_task(now, task, Ok(Ending::OldMap));
         }
-        let is_unreadable = next.hand_overs > 0 && store.request_version() < REQUEST_VERSION;
+        let is_unreadable = next.hand_overs > 0 && store.request_version() < IMPORT_VERSION;
         let proposal = self.proposal(task);
         if is_unreadable && proposal.step != ProposalStep::RaisingLevel {
             // This changes nothing but the feature level: an older member would misread the new map.

@@ -5,7 +5,7 @@
 //! the leader compacts a revision that alone exceeds the bound of memory. The copies share their
 //! contents: together they hold at most the oldest one and what was written since.
 
-use raftwerk_kv::{Command, HandOverStep, REQUEST_VERSION, Request, Store, Watch};
+use raftwerk_kv::{Command, HandOverStep, IMPORT_VERSION, Request, Store, Watch};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -95,7 +95,7 @@ impl StoreCopies {
 
 fn compacts(store: &Store, entry: &[u8]) -> bool {
     let longest = match Request::version_of(entry) {
-        REQUEST_VERSION => HAND_OVER_BYTES,
+        IMPORT_VERSION.. => HAND_OVER_BYTES,
         _ => COMPACTION_BYTES,
     };
     entry.len() <= longest
