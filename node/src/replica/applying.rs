@@ -30,17 +30,19 @@ impl<C> Replica<C> {
     /// If `to` is not [`applicable`](Self::applicable), or a snapshot has to be installed first.
     pub fn apply(&mut self, now: Time, mut to: Index, host: &mut impl Host) {
         assert!(to <= self.applicable && !self.is_installing());
-        let entries = self.raft.entries(self.applied.next(), to);
-        if let Some(entry) = damaged(entries.clone()) {
-            self.halted.get_or_insert(Halt::Damaged(entry));
-        }
         if self.halted.is_some() {
             return;
         }
-        for entry in entries {
+        for entry in self.raft.entries(self.applied.next(), to) {
+            // The host may stop after a few entries. Verifying the whole backlog on each call would
+            // make replay quadratic.
+            if let Some(id) = damaged([entry]) {
+                self.halted = Some(Halt::Damaged(id));
+                return;
+            }
             self.leases.enter_term(entry.id.term.0, &self.store, now);
-            self.snapshots.logged += entry.size();
             let EntryBody::Command(command) = &entry.body else {
+                self.snapshots.logged += entry.size();
                 continue;
             };
             let LogId { term, index } = entry.id;
@@ -76,6 +78,7 @@ impl<C> Replica<C> {
             } else {
                 WriteOutcome::OldMap
             };
+            self.snapshots.logged += entry.size();
             // A snapshot may have skipped some.
             while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
             #[cfg(feature = "sabotage")]

@@ -5,6 +5,7 @@ use crate::admission::PeerSet;
 use crate::members::Objection;
 use crate::request::{AdminOutcome, AdminRequest, AppliedWrite, Subject, WriteOutcome};
 use crate::settings::Settings;
+use crate::turn::{Execution, Turn};
 use raftwerk_core::{
     Body, ClusterId, Config, Durable, Entry, EntryBody, Members, Payload, ReadPath, Refusal, Round,
     Span, Standing, Term,
@@ -17,8 +18,10 @@ use std::sync::Arc;
 #[derive(Default)]
 struct TestHost {
     full: bool,
-
     is_executing: bool,
+    turn: Option<Turn>,
+    /// How many commands the replica has decoded and offered for execution.
+    offered: u64,
 }
 
 impl Host for TestHost {
@@ -30,12 +33,14 @@ impl Host for TestHost {
 
     fn can_execute(
         &mut self,
-        _: &Store,
+        store: &Store,
         _: u64,
         _: &Payload,
-        _: &raftwerk_kv::DecodedEntry,
+        entry: &raftwerk_kv::DecodedEntry,
     ) -> bool {
-        !self.is_executing
+        self.offered += 1;
+        let fits = |turn: &mut Turn| turn.place(store, entry) == Execution::Now;
+        !self.is_executing && self.turn.as_mut().is_none_or(fits)
     }
 
     fn is_executing(&self) -> bool {
@@ -502,6 +507,30 @@ fn a_damaged_entry_is_not_executed_and_halts_the_replica() {
     assert_eq!(rig.ask(put()), None);
     assert_eq!(rig.replica.halted(), Some(Halt::Damaged(LogId::new(1, 3))));
     assert_eq!(rig.replica.store().revision(), 1);
+}
+
+/// The damaged entry at the end is a probe: the replica halts as soon as it verifies that far.
+#[test]
+fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
+    let mut rig = Rig::leading(Options::default());
+    (0..1_000).for_each(|_| rig.request(put()));
+    rig.propose_unchecked(damaged_command());
+    rig.sync();
+    let (first, to) = (rig.replica.applied().next(), rig.replica.applicable());
+    let size = rig.replica.raft().entries(first, to).next().unwrap().size();
+    let logged = rig.replica.snapshots.logged;
+    for slices in 1..=100 {
+        assert_eq!(rig.replica.halted(), None);
+        rig.host.turn = Some(Turn::new(10));
+        rig.replica.apply(rig.now, to, &mut rig.host);
+        assert_eq!(rig.replica.store().revision(), 1 + 10 * slices);
+        assert!(rig.host.offered <= 11 * slices);
+        assert_eq!(rig.replica.snapshots.logged, logged + 10 * slices * size);
+    }
+    assert_eq!(
+        rig.replica.halted(),
+        Some(Halt::Damaged(LogId::new(1, to.0)))
+    );
 }
 
 /// The store has the entry before it already, and the core does not know that: a snapshot would
