@@ -87,24 +87,35 @@ impl fmt::Display for StoreError {
         match self {
             Self::Compacted { revision } => write!(
                 f,
-                "the revision has been compacted; the oldest one that is left is {revision}"
+                "the revision has been compacted; the oldest available revision is {revision}"
             ),
             Self::Future { revision } => {
                 write!(
                     f,
-                    "there is no such revision yet; the newest one is {revision}"
+                    "the revision is in the future; the current revision is {revision}"
                 )
             }
-            Self::NoSuchKey => write!(f, "the key whose value or lease is kept does not exist"),
+            Self::NoSuchKey => write!(
+                f,
+                "cannot keep the value or lease of a key that does not exist"
+            ),
             Self::NoSuchLease => write!(f, "there is no such lease"),
-            Self::LeaseExists => write!(f, "there is already a lease with this id"),
+            Self::LeaseExists => write!(f, "a lease with this id already exists"),
             Self::Importing => write!(f, "a backup is being restored"),
-            Self::NotEmpty => write!(f, "the store has keys"),
-            Self::NoSuchImport => write!(f, "the restore was aborted, or another one has begun"),
-            Self::IncompleteImport => write!(f, "pieces of the backup are missing"),
+            Self::NotEmpty => write!(f, "the store is not empty"),
+            Self::NoSuchImport => write!(
+                f,
+                "the restore was aborted or superseded by another restore"
+            ),
+            Self::IncompleteImport => write!(
+                f,
+                "the restore is incomplete: parts of the backup are missing"
+            ),
             Self::Sealed => write!(f, "the keys are being handed over to another range"),
             Self::Moved => write!(f, "the keys were handed over to another range"),
-            Self::NoSuchHandOver => write!(f, "a group knows nothing of the hand-over"),
+            Self::NoSuchHandOver => {
+                write!(f, "one of the ranges has no record of this key migration")
+            }
         }
     }
 }

@@ -40,11 +40,11 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Truncated => write!(f, "the bytes end too early"),
+            Self::Truncated => write!(f, "unexpected end of data"),
             Self::Version { found } => write!(f, "unknown format version {found}"),
             Self::Damaged => write!(f, "the checksum does not match"),
-            Self::Choice { of, found } => write!(f, "{found} is not a {of}"),
-            Self::Trailing => write!(f, "there are bytes after the end"),
+            Self::Choice { of, found } => write!(f, "invalid {of}: {found}"),
+            Self::Trailing => write!(f, "unexpected trailing bytes"),
             Self::Refused(error) => write!(f, "{error}"),
             Self::Inconsistent(what) => write!(f, "inconsistent: {what}"),
         }

@@ -191,17 +191,18 @@ impl fmt::Display for CommandError {
             }
             Self::TooManyOperations => write!(
                 f,
-                "a transaction has at most {MAX_OPERATIONS} comparisons, and as many operations in \
-                 each branch; with those of transactions inside, {MAX_ALL_OPERATIONS} in all"
+                "a transaction can have at most {MAX_OPERATIONS} comparisons and {MAX_OPERATIONS} \
+                 operations per branch, and {MAX_ALL_OPERATIONS} in total including nested \
+                 transactions"
             ),
             Self::TransactionTooLong { bytes } => write!(
                 f,
-                "the keys and values of the transaction have {bytes} bytes, the limit is \
+                "the transaction has {bytes} bytes of keys and values, the limit is \
                  {MAX_TRANSACTION_BYTES}"
             ),
             Self::KeyChangedTwice => write!(f, "a transaction can change a key only once"),
             Self::BadLeaseTime => {
-                write!(f, "a lease lasts 1 to {MAX_LEASE_SECONDS} seconds")
+                write!(f, "the lease TTL must be 1 to {MAX_LEASE_SECONDS} seconds")
             }
         }
     }

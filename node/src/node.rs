@@ -295,7 +295,7 @@ impl<C: Caller> Node<C> {
                 }
                 placement::Output::CannotLeave(job, why) => {
                     self.answer_operator(job, Err(Refusal::Impossible(why.to_string())));
-                    Output::Warning(format!("stops without leaving the cluster: {why}"))
+                    Output::Warning(format!("stopping without leaving the cluster: {why}"))
                 }
                 placement::Output::Reports(reports) => Output::Reports(reports),
                 placement::Output::Info(line) => Output::Info(line),

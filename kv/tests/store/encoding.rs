@@ -261,7 +261,7 @@ fn unknown_versions_and_choices_are_named() {
     assert_eq!(Store::decode(&[9]), Err(DecodeError::Version { found: 9 }));
     assert_eq!(
         DecodeError::Choice { of, found: 9 }.to_string(),
-        "9 is not a detail"
+        "invalid detail: 9"
     );
 }
 

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Lines for the log.
-pub const PROPOSED: &str = "has proposed to found a cluster";
-pub const AGREED: &str = "has agreed to found a cluster";
+pub const PROPOSED: &str = "has proposed bootstrapping a new cluster";
+pub const AGREED: &str = "has agreed to bootstrap a new cluster";
 
 /// A cluster that is proposed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,8 +72,8 @@ pub enum Step {
 pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
     let wait = |why: &str| Step::Wait(why.to_string());
     let Some(expect) = me.expect.map(usize::from) else {
-        let why = "found no cluster to join. Only new nodes with --expect and without \
-                   --cluster found one";
+        let why = "found no cluster to join. To bootstrap a new cluster, start new nodes with \
+                   --expect and without --cluster";
         return Step::Wait([&[why.to_string()], silent].concat().join("; "));
     };
     if let Some(plan) = me.plan.as_ref().filter(|_| me.proposal().is_none()) {
@@ -84,8 +84,8 @@ pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
             Some(proposer) if proposer.plan != me.plan => Step::DropPlan,
             Some(_) => wait(AGREED),
             None => wait(
-                "waits for the node that began to found the cluster. If that is gone for good, stop \
-                 all nodes and empty their data directories",
+                "waiting for the node that started the bootstrap. If it is permanently lost and \
+                 the cluster never started, stop all nodes and empty their data directories",
             ),
         };
     }
@@ -98,13 +98,13 @@ pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
     if !silent.is_empty() {
         let silent = silent.join("; ");
         return Step::Wait(format!(
-            "founds no cluster until all nodes of --join answer: {silent}"
+            "cannot bootstrap until all --join nodes respond: {silent}"
         ));
     }
     if let Some(other) = others.iter().find(|other| other.expect != me.expect) {
         return Step::Wait(format!(
-            "founds no cluster: the node at {} has another --expect, or waits for an \
-             existing cluster",
+            "cannot bootstrap: the node at {} has a different --expect value, or is waiting to \
+             join an existing cluster",
             other.url
         ));
     }
@@ -114,13 +114,14 @@ pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
         Some(plan) if others.iter().all(|other| other.plan == me.plan) => Step::Found(plan.clone()),
         Some(_) => wait(PROPOSED),
         None if tokens.len() < expect => Step::Wait(format!(
-            "has met {} of the {expect} nodes that found a cluster; --join must lead to all of them",
+            "discovered {} of the {expect} nodes needed to bootstrap; all must be reachable \
+             through --join",
             tokens.len()
         )),
         None if tokens.first() == Some(&me.token) => {
             Step::Propose(tokens.into_iter().take(expect).collect())
         }
-        None => wait("has met enough nodes to found a cluster"),
+        None => wait("discovered enough nodes to bootstrap a cluster"),
     }
 }
 

@@ -85,7 +85,7 @@ impl fmt::Display for Refusal {
                 ours: (me, ours),
             } => write!(
                 f,
-                "wrong cluster: node {node} is of {theirs}, node {me} of {ours}"
+                "wrong cluster: node {node} belongs to {theirs}, but node {me} belongs to {ours}"
             ),
             Refusal::WrongAddress {
                 node,
@@ -97,7 +97,7 @@ impl fmt::Display for Refusal {
             ),
             Refusal::SameId(node) => write!(f, "two nodes have the id {node}"),
             Refusal::BadUrl(node, why) => {
-                write!(f, "node {node} sent an invalid address of its own: {why}")
+                write!(f, "node {node} advertised an invalid address: {why}")
             }
             Refusal::AlreadyConnected(node) => write!(
                 f,
@@ -116,7 +116,7 @@ impl fmt::Display for Refusal {
                     "nodes {node} and {me} were started with different --initial-cluster"
                 )
             }
-            Refusal::TooManyMet => f.write_str("this node remembers too many other nodes"),
+            Refusal::TooManyMet => f.write_str("this node has reached its limit of known peers"),
             Refusal::TooOld {
                 node,
                 level,

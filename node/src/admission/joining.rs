@@ -136,7 +136,7 @@ impl Search {
                 Decision::Plan(Some(Plan { cluster, founders }), founding::PROPOSED)
             }
             Step::Accept(plan) => Decision::Plan(Some(plan), founding::AGREED),
-            Step::DropPlan => Decision::Plan(None, "begins again: the nodes have changed"),
+            Step::DropPlan => Decision::Plan(None, "restarting bootstrap: the nodes have changed"),
             Step::Found(plan) => {
                 let url = |other: Newcomer| Some((plan.id_of(other.token)?, other.url));
                 Decision::Start(Assignment {
@@ -167,7 +167,7 @@ impl Search {
         let Some(first) = clusters.next() else {
             let given = given.unwrap_or_default();
             return Decision::Wait(format!(
-                "found only nodes of another cluster than {given}: check --cluster"
+                "none of the discovered nodes belongs to cluster {given}: check --cluster"
             ));
         };
         if let Some(other) = clusters.find(|other| *other != first) {

@@ -4,9 +4,9 @@ use raftwerk_wire::problem::ErrorKind;
 use std::fmt;
 
 /// What to do with a node that was removed.
-pub const REMOVED: &str = "this node was removed from the cluster and no longer takes part in it; \
-                           stop it. To use this machine again, start a new node on it, with an id \
-                           that was never used, an empty --data and --join";
+pub const REMOVED: &str = "this node was removed from the cluster; stop it. To reuse this host, \
+                           start a new node with an id that was never used, an empty --data and \
+                           --join";
 
 /// Why a node does not take part in its cluster, and serves no requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,22 +48,22 @@ impl fmt::Display for Outside {
             Outside::Removed => f.write_str(REMOVED),
             Outside::EmptyDisk { by, note } => write!(
                 f,
-                "this node takes no part in the cluster: its data directory was empty when it \
-                 started, but {} met it with other data before. If --data was wrong, start the \
-                 node with the right one. If the data is lost, remove this node from the cluster, \
+                "this node cannot rejoin the cluster: its data directory was empty when it \
+                 started, but {} met it with other data. If --data was wrong, restart with \
+                 the correct directory. If the data is lost, remove this node from the cluster, \
                  and start a new one with an id that was never used, an empty --data and --join. \
-                 Only if that cluster is no longer needed: stop its nodes, delete {note} and start \
-                 this node again",
+                 Only if that cluster is no longer needed: stop its nodes, delete {note} and \
+                 restart this node",
                 nodes(by)
             ),
             Outside::Waiting(silent) => write!(
                 f,
-                "this node does not take part in the cluster yet: its data directory is new, so \
-                 every other initial member must first confirm that it has not met this node with \
-                 other data. This node waits for {}: start the ones that are down; `raftwerk \
-                 status` shows which cannot be reached. If one is gone for good and the cluster \
-                 runs, remove this node too, and start a new one with an id that was never used \
-                 and --join",
+                "this node has not joined the cluster yet: its data directory is new, so every \
+                 other initial member must confirm that it has never seen this node with \
+                 different data. It waits for {}: start any members that are down; `raftwerk \
+                 status` shows which are unreachable. If a member is permanently lost and the \
+                 cluster is running, remove this node too, and start a new one with an id that \
+                 was never used and --join",
                 nodes(silent)
             ),
         }

@@ -130,7 +130,7 @@ fn waits(leader: &NodeView, change: &ChangeView) -> String {
     };
     let behind: Vec<String> = change.rounds.iter().filter_map(behind).collect();
     if behind.is_empty() {
-        "it waits for a majority of the voters to store it".to_string()
+        "waiting for a quorum to commit the change".to_string()
     } else {
         behind.join(", ")
     }

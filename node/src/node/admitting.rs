@@ -40,7 +40,7 @@ impl<C: Caller> Node<C> {
             return;
         }
         if self.admission.greeted(node) {
-            let line = "takes part in the cluster: all initial members have connected";
+            let line = "joined the cluster: all initial members have connected";
             self.outputs.push_back(Output::Info(line.to_string()));
         }
         self.outputs.push_back(Output::Admission);

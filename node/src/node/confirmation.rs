@@ -83,15 +83,15 @@ impl<C: Caller> Node<C> {
             last.until = asked + last.lifetime;
             self.outputs.push_back(Output::Confirmed(last.until));
             if std::mem::take(&mut last.has_warned) {
-                let line = "main has confirmed the map of ranges again, so the replicas go on";
+                let line = "range replicas resumed: main has confirmed the range map";
                 self.outputs.push_back(Output::Info(line.to_string()));
             }
             return self.pass_confirmation_on();
         }
         let has_ended = last.until > Time(0) && now >= last.until;
         if has_ended && has_replicas && !std::mem::replace(&mut last.has_warned, true) {
-            let line = "the replicas of ranges pause: this node has not reached a leader of main \
-                        lately";
+            let line = "range replicas paused: this node cannot reach the leader of main to \
+                        confirm the range map";
             self.outputs.push_back(Output::Warning(line.to_string()));
         }
     }

@@ -184,11 +184,18 @@ impl Attempt {
 fn objection(awaited: Awaited, why: StoreError) -> String {
     match why {
         StoreError::NotEmpty if awaited == Awaited::Sealing => {
-            "the source has keys outside its bounds, which would be lost; delete them with --range"
+            "the source has keys outside its bounds, which would be lost; back them up, then \
+             delete them with --range"
         }
-        StoreError::NotEmpty => "the target has keys of its own there; delete them with --range",
-        StoreError::LeaseExists => "each group has a lease of the same id; revoke one of the two",
-        StoreError::Importing => "one of the groups is being restored or recovered",
+        StoreError::NotEmpty => {
+            "the target already has keys in that interval; back them up, then \
+                                 delete them with --range"
+        }
+        StoreError::LeaseExists => {
+            "both ranges have a lease with the same id; wait for one to \
+                                    expire, or revoke it (which deletes its keys)"
+        }
+        StoreError::Importing => "one of the ranges is being restored or recovered",
         other => return other.to_string(),
     }
     .to_string()

@@ -254,7 +254,7 @@ impl Placement {
             }
             (Purpose::Decide(_), Ok(Some(reason))) => Output::Info(reason),
             (Purpose::Leave, Ok(Some(_))) => {
-                Output::Info("leaves the cluster as soon as its replicas have moved".to_string())
+                Output::Info("leaving the cluster once this node's replicas have moved".to_string())
             }
             _ => return,
         };

@@ -52,7 +52,7 @@ impl Placement {
         }
         // Above the floor, a node that may not leave still serves until the others have left.
         if self.view.nodes.len() <= self.floor_for_leaving() {
-            self.give_up_leaving("too few nodes would stay");
+            self.give_up_leaving("too few nodes would remain");
         } else if !self.has_job(|purpose| matches!(purpose, Purpose::Leave)) {
             self.begin(now, Purpose::Leave, Task::Confirm);
         }
@@ -64,9 +64,9 @@ impl Placement {
             return;
         };
         if now.since(leaving.hopeful) > self.options.timing.leave_blocked {
-            self.give_up_leaving("too few of the other nodes answer");
+            self.give_up_leaving("too few other nodes are reachable");
         } else if now.since(leaving.progress) > self.options.timing.leave {
-            self.give_up_leaving("a replica takes too long to move");
+            self.give_up_leaving("timed out while moving a replica");
         }
     }
 
