@@ -1,8 +1,9 @@
-//! The Raft machine of Raftwerk: no I/O, no clock, no threads, no hidden randomness.
+//! The Raft consensus algorithm as a deterministic state machine.
 //!
-//! **Feed inputs, then drain [`Raft::poll`] until `None`.** That is the whole contract; `io`
-//! documents it on one page. A host brings the clock, the disk, the network and the state machine.
-//! The smallest one drives a cluster of one node:
+//! It implements elections, replication, reads, membership changes and snapshots, and treats commands
+//! as opaque bytes. The host supplies the clock, disk and network: it feeds inputs, then calls
+//! [`Raft::poll`] until it returns `None`. A message is never emitted before the state it depends on is
+//! durable. This example drives a single-node cluster:
 //!
 //! ```
 //! use raftwerk_core::*;

@@ -448,7 +448,7 @@ impl Store {
         staged
     }
 
-    /// ShutdownPhases a copy of each lease that the target needs. Both know from then on where the other one is.
+    /// Stages a copy of each lease that the target needs. Both know from then on where the other one is.
     fn stage_leases(&mut self, staged: &mut Staged, parts: &[Keys], whole: bool, home: &Payload) {
         for mut lease in self.leases.clone().iter() {
             let is_anchored = lease.is_anchored_in(parts);

@@ -1,12 +1,9 @@
-//! The replicated state machine: a store of keys with all their versions, transactions, leases, and
-//! sessions for exactly-once retries. Raft thesis section 6.3 (sessions); everything else follows etcd
-//! v3, so that its clients can use the store.
+//! The replicated state machine: an MVCC key-value store with transactions, leases and client sessions.
 //!
-//! It assumes that every replica calls [`Store::apply`] with the same entries in the same order. It
-//! guarantees that such replicas give the same answers, hold equal state, encode it to equal bytes
-//! and report equal digests, natively and on wasm32. For that reason nothing in this crate reads a
-//! clock, draws a random number, uses a float or iterates over a hash map, and no `usize` is ever
-//! hashed or encoded.
+//! It follows etcd v3 semantics, and knows neither the time nor the leader. Replicas that apply the
+//! same entries produce identical responses, snapshots and digests on every platform.
+//! For that reason this crate never reads a clock, draws a random number, uses a float, iterates over
+//! a hash map, or hashes or encodes a `usize`. Sessions follow section 6.3 of the Raft thesis.
 //!
 //! Reading order: [`Command`] and [`Request`] (the content of an entry), [`Transaction`], [`Answer`]
 //! (the result), [`Range`] (reads), [`Store`] (the rules), [`Watch`] (changes), [`ImportStep`]

@@ -1,4 +1,5 @@
-//! The laboratory: whatever looks for violations in the simulator.
+//! Tools that search the simulator for bugs: randomized runs, exhaustive exploration, linearizability
+//! checking and mutation testing. None of this is linked into the server.
 //!
 //! To test the core, use [`storm`], or the binary of the same name. To reproduce a seed: `cargo run
 //! --release -p raftwerk-lab --bin storm -- --seed S --steps N`.

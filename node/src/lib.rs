@@ -1,9 +1,8 @@
-//! What a node does around the Raft core, as a machine of the same kind: it has no I/O, clock or
-//! threads, and it can be cloned. The server drives it, and so does the simulator.
+//! The logic of one server, as a deterministic state machine without I/O.
 //!
-//! A [`Node`] has one [`Replica`] for each Raft group that it is a member of, takes each request to a
-//! replica that can serve it, and carries out the placement of ranges. Begin with its documentation, which
-//! has the loop that a driver runs.
+//! A [`Node`] hosts one [`Replica`] per Raft group. It routes, batches and retries requests, and manages
+//! leases, locks, watches, cluster admission and range placement. The server and the simulator both
+//! drive it. It is also compiled into the web UI.
 //!
 //! | file        | content                                                            |
 //! |-------------|--------------------------------------------------------------------|

@@ -1,12 +1,14 @@
-//! A deterministic world around the Raft core: network, disks, clients, faults, checks, time
-//! travel.
+//! A deterministic simulator: networks, disks, clocks, clients and faults around real nodes.
+//!
+//! Invariants are checked after every event, and a seed replays identically on every platform. The
+//! simulator implements no Raft or store logic of its own.
 //!
 //! To run a world, make a [`Setup`], then call `World::new(&setup)` and `step()` as often as
 //! needed; `violation()` returns the check that failed, if any. To explore a run interactively, use
 //! [`History`], which adds stepping back, seeking and branches. The same seed gives the same run on
 //! every platform, event by event ([`hash_trail`]).
 //!
-//! The page runs on this crate. What searches for violations is the crate `raftwerk-lab`.
+//! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
 //!
 //! | file           | content                                                           |
 //! |----------------|-------------------------------------------------------------------|

@@ -1,5 +1,7 @@
-//! What crosses a boundary: peer frames and log records (binary), client API and observe
-//! stream (JSON), and the one set of view types that every screen is drawn from.
+//! Shared data formats: peer frames, WAL records, API bodies, error kinds, the range map and the view
+//! types that the web UI renders.
+//!
+//! This crate encodes and decodes, but performs no I/O. Released formats must stay readable.
 //!
 //! | file       | between                                              |
 //! |------------|------------------------------------------------------|
