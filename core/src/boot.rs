@@ -111,6 +111,7 @@ impl Raft {
             applying: covered,
             applied: covered,
             held_vote: None,
+            blocks_election: Default::default(),
             quiet: QuietPeriod::default(),
             ack: AckState::default(),
             reads: FollowerReads::default(),

@@ -43,7 +43,9 @@ impl Raft {
             self.election.due = self.election.due.max(self.quiet.until);
             return self.trace(|_| Kind::ElectionPutOff { why, left });
         }
-        if !self.may_campaign() {
+        let may_campaign = self.may_campaign();
+        self.blocks_election.0 = false;
+        if !may_campaign {
             self.trace_forgone_election();
             return self.forget_leader();
         }
@@ -60,8 +62,8 @@ impl Raft {
     /// Whether this node may campaign. It must be a voter of the newest membership. While that is
     /// not known to be committed, a voter of the one before may campaign too, without counting
     /// itself: only its log may be complete enough to commit the newest one (thesis 4.2.2, trap
-    /// M5). The disk must work (D8). The log must not be damaged (D3), nor be about to be replaced
-    /// by a snapshot (E16).
+    /// M5). So may a learner whose log blocks an election (`learner_campaign`). The disk must work
+    /// (D8). The log must not be damaged (D3), nor be about to be replaced by a snapshot (E16).
     pub(crate) fn may_campaign(&self) -> bool {
         let stalled = self.disk_stalled_due().is_some_and(|due| self.now >= due);
         let votes = |membership: &Membership| membership.members.is_voter(self.id());
@@ -71,7 +73,7 @@ impl Raft {
         !stalled
             && !self.is_installing()
             && !self.is_suspect()
-            && (newest.is_some_and(votes) || before.is_some_and(votes))
+            && (newest.is_some_and(votes) || before.is_some_and(votes) || self.blocks_election.0)
     }
 
     /// Forgets the leader, as a candidate or pre-candidate must (trap E10c).
@@ -247,6 +249,7 @@ impl Raft {
         } else {
             None
         };
+        self.note_vote_refusal(refusal);
         self.trace(|_| match refusal {
             Some(reason) => Kind::RefusedVote {
                 to,
@@ -289,6 +292,7 @@ impl Raft {
             _ if behind => Some(VoteRefusal::LogBehind { theirs, mine }),
             _ => None,
         };
+        self.note_vote_refusal(refusal);
         if let Some(reason) = refusal {
             self.trace(|_| Kind::RefusedVote {
                 to,

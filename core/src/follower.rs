@@ -81,6 +81,7 @@ impl Raft {
     /// Notes contact with the leader of this term. It counts even if the entries do not fit (trap
     /// E8).
     pub(crate) fn follow(&mut self, from: NodeId) {
+        self.blocks_election.0 = false;
         if !matches!(self.state, State::Follower) {
             let reason = FollowerReason::LeaderSpoke { leader: from };
             self.become_follower(self.hard_state.term, Some(from), reason);

@@ -44,6 +44,7 @@ impl Raft {
         let removed_peers = self.peers_to_notify(members, membership);
         let others = members.all().into_iter().filter(|node| *node != own);
         let others = others.chain(removed_peers.keys().copied());
+        self.blocks_election.0 = false;
         self.leader = Some(own);
         self.leader_heard = None;
         // A leader has no election timer (trap E12).

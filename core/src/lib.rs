@@ -100,6 +100,7 @@ core::cfg_select! {
         mod invariants;
         mod io;
         mod leader;
+        mod learner_campaign;
         mod lease;
         mod log;
         mod quorum_reads;

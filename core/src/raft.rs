@@ -8,6 +8,7 @@
 use crate::config::Config;
 use crate::durability::Durability;
 use crate::io::{Fence, Outcome, Output, Refusal, Suspicion};
+use crate::learner_campaign::BlocksElection;
 use crate::lease::QuietPeriod;
 use crate::log::Log;
 use crate::membership::{Members, Membership};
@@ -52,6 +53,7 @@ pub struct Raft {
     pub(crate) applied: Index,
     /// The candidate that this node voted for, while the vote is not on disk yet (trap E1).
     pub(crate) held_vote: Option<NodeId>,
+    pub(crate) blocks_election: BlocksElection,
     /// This node grants no vote until this period ends.
     pub(crate) quiet: QuietPeriod,
     pub(crate) ack: AckState,

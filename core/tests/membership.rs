@@ -1,6 +1,7 @@
 //! Changing the members (paper 6, thesis 4): the way of a change, and the traps M1 to M13.
 
 mod leaving;
+mod lost_promotion;
 mod outsiders;
 mod rules;
 mod way;

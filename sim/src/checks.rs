@@ -81,6 +81,8 @@ pub(crate) struct Checks {
     votes: Vec<(u64, NodeId)>,
     /// By node: the newest term in which it voted. Survives a crash.
     promised: Vec<u64>,
+    /// By node: the newest log for which a candidate has requested its vote or pre-vote.
+    solicited: BTreeMap<NodeId, LogId>,
     oracle: Oracle,
     /// Requests, as (session, sequence), whose clients were told that they failed.
     failed: BTreeSet<(u64, u64)>,

@@ -3,7 +3,7 @@
 use super::host::{Finding, Host};
 use super::world::{FIRST_READ, FIRST_TRANSFER};
 use raftwerk_core::trace::Role;
-use raftwerk_core::{EntryBody, Members, Ticket, View};
+use raftwerk_core::{Body, EntryBody, Members, Ticket, View};
 
 /// Compares a drained node with its state before the step.
 pub(crate) fn check(before: &Host, host: &Host) -> Result<(), Finding> {
@@ -67,8 +67,21 @@ fn nobody_is_forgotten(host: &Host) -> Result<(), Finding> {
     Err(Finding::new("NobodyIsForgotten", detail))
 }
 
+/// Records that a learner is asked to vote by a candidate with a newer membership and an older log.
+pub(crate) fn note_vote_request(host: &mut Host, body: &Body) {
+    let view = host.raft.view();
+    if let Body::Vote { last, .. } | Body::PreVote { last, .. } = *body
+        && let Some(membership) = view.membership()
+        && membership.members.learners.contains(&view.id())
+        && membership.id < last
+        && last < view.last()
+    {
+        host.blocked_under = Some(membership.id);
+    }
+}
+
 /// A node that campaigns is a voter in the newest membership of its log, or in the previous one
-/// while the newest is not known to be committed (trap E16).
+/// while the newest is not known to be committed (trap E16), or a learner that blocks an election.
 fn only_voters_campaign(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     if !matches!(view.role(), Role::Candidate | Role::PreCandidate) {
@@ -86,6 +99,9 @@ fn only_voters_campaign(host: &Host) -> Result<(), Finding> {
         .filter(|_| newest.is_some_and(|(at, _)| at > view.commit()));
     let votes = |members: &Members| members.is_voter(id);
     if newest.is_some_and(|(_, members)| votes(members))
+        || view
+            .membership()
+            .is_some_and(|newest| host.blocked_under == Some(newest.id))
         || before.is_some_and(|(_, members)| votes(members))
     {
         return Ok(());

@@ -17,7 +17,8 @@ use super::scope::Clocks;
 use super::shots::Shots;
 use super::step::Input;
 use raftwerk_core::{
-    Condition, Config, Durable, Index, Members, NodeId, Raft, Suspicion, Ticket, Time, View, Write,
+    Condition, Config, Durable, Index, LogId, Members, NodeId, Raft, Suspicion, Ticket, Time, View,
+    Write,
 };
 use std::collections::VecDeque;
 
@@ -104,6 +105,8 @@ pub(crate) struct Host {
     pub open: Vec<Ticket>,
     /// The disk failed: the node must be silent for the rest of this life (trap D2).
     pub failed: bool,
+    /// A membership in which it is a learner, and under which its log has blocked a candidate.
+    pub blocked_under: Option<LogId>,
 }
 
 impl Host {
@@ -125,6 +128,7 @@ impl Host {
             shots: Shots::default(),
             open: Vec::new(),
             failed: false,
+            blocked_under: None,
         };
         let ran = host.run(Input::Link(NOBODY, true), setting, false);
         ran.finding.map_or(Ok(ran.host), Err)
@@ -136,6 +140,9 @@ impl Host {
         sum.add_core(&self.raft, setting.blind);
         sum.add(&(&self.disk, self.life, self.applied, self.failed));
         sum.add(&self.open);
+        if let Some(membership) = &self.blocked_under {
+            sum.add(membership);
+        }
         if self.shots != Shots::default() {
             sum.add(&self.shots);
         }

@@ -94,7 +94,10 @@ impl StepResult {
         let now = host.now;
         match input {
             Input::Deliver(message) if shots::is_snapshot(message) => host.stage(message),
-            Input::Deliver(message) => host.raft.receive(now, message.clone()),
+            Input::Deliver(message) => {
+                conduct::note_vote_request(host, &message.body);
+                host.raft.receive(now, message.clone());
+            }
             Input::Persist(count) => self.persist(count, setting),
             Input::Timeout => host.raft.fire(now, Timer::Election),
             Input::Heartbeat => host.raft.fire(now, Timer::Heartbeat),

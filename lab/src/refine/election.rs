@@ -32,7 +32,8 @@ const OWN_LOG: Rule = Rule {
     section: "P5.4.1",
 };
 const VOTER_CAMPAIGNS: Rule = Rule {
-    says: "only a voter campaigns, or a removed one whose removal is not committed",
+    says: "only a voter campaigns, or a removed one whose removal is not committed, or a learner \
+           whose log has blocked a candidate",
     section: "P6, T4.2.2",
 };
 const NEXT_TERM: Rule = Rule {
@@ -208,7 +209,10 @@ fn may_campaign(state: &State, id: NodeId, last: LogId) -> Ruling {
     let open = newest.is_some_and(|(entry, _)| entry.index > node.commit);
     let before = state.membership_before(id).filter(|_| open);
     let may = newest.is_some_and(|(_, members)| votes(members)) || before.is_some_and(votes);
-    must(may, VOTER_CAMPAIGNS, || format!("{id} is in no {newest:?}"))
+    let blocks = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
+    must(may || blocks, VOTER_CAMPAIGNS, || {
+        format!("{id} is in no {newest:?}")
+    })
 }
 
 /// P5.2: a new term, a vote for itself, and requests to all others.

@@ -131,6 +131,7 @@ pub(super) fn booted(
         matched: BTreeMap::new(),
         snapshots,
         asked: false,
+        blocked_under: None,
         untold,
         installing: None,
         highest,

@@ -30,6 +30,8 @@ pub(super) struct Node {
     pub disk: Disk,
     /// The answers to its campaign.
     pub votes: BTreeMap<NodeId, bool>,
+    /// A membership in which it is a learner, and under which its log has blocked a candidate.
+    pub blocked_under: Option<LogId>,
     /// For a leader: how much each peer is known to have on disk (matchIndex).
     pub matched: BTreeMap<NodeId, Index>,
     /// Ends of snapshots that may be in force on its disk; 0 if there may be none. It does not

@@ -149,7 +149,7 @@ fn up_to_date(node: &Node, theirs: LogId) -> Ruling {
 
 /// P5.2, P5.4.1: the reason must be true.
 fn refused(
-    state: &State,
+    state: &mut State,
     id: NodeId,
     to: NodeId,
     pre: bool,
@@ -175,6 +175,13 @@ fn refused(
         // Its promise is judged in `silence`.
         VoteRefusal::Silent { .. } => true,
     };
+    if let VoteRefusal::LogBehind { theirs, .. } = reason
+        && let Some((entry, members)) = state.membership(id)
+        && members.learners.contains(&id)
+        && theirs > entry
+    {
+        state.node_mut(id).blocked_under = Some(entry);
+    }
     let kind = if pre { "pre-vote" } else { "vote" };
     must(fits, TRUE_REFUSAL, || {
         format!("{kind} for {to} in {proposed} because of {reason:?}")

@@ -11,12 +11,17 @@ use raftwerk_core::{NodeId, Raft};
 
 impl Checks {
     /// A node starts to campaign: it must be a voter in the membership that it knows to be
-    /// committed. (A voter that an uncommitted change removes may still be needed, trap M5.)
+    /// committed. (A voter that an uncommitted change removes may still be needed, trap M5.) A learner
+    /// may campaign only if a candidate with a newer membership has treated it as a voter.
     pub(super) fn on_campaign(&mut self, raft: &Raft) {
         let view = raft.view();
         let membership = view.membership();
         let may = membership.is_some_and(|membership| {
-            membership.index() > view.commit() || membership.members.is_voter(view.id())
+            let is_solicited = membership.members.contains(view.id())
+                && self.solicited.get(&view.id()) > Some(&membership.id);
+            is_solicited
+                || membership.index() > view.commit()
+                || membership.members.is_voter(view.id())
         });
         if !may {
             let detail = format!("{} campaigns; its members are {membership:?}", view.id());

@@ -103,8 +103,8 @@ pub(super) const ALL: [(Check, &str, &str); 39] = [
     (
         Check::Campaign,
         "Only voters in elections",
-        "A candidate is a voter of the membership that it knows to be committed, and a node that \
-         knows no members does not vote.",
+        "A candidate is a voter of the membership that it knows to be committed, or a learner \
+         whose log blocks an election. A node that knows no members does not vote.",
     ),
     (
         Check::CompleteLog,

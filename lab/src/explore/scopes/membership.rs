@@ -10,6 +10,7 @@ pub(super) fn scopes() -> Vec<Scope> {
     vec![
         single_server_change(),
         schedule_of_2015(),
+        lost_promotion(),
         leader_removed(),
         joint_change(),
         joint_read(),
@@ -89,6 +90,50 @@ fn schedule_of_2015() -> Scope {
         ..Scope::new(
             "schedule-of-2015",
             "four voters; the change of a leader of term 1 is open when another leads term 2",
+        )
+    }
+}
+
+/// Only S1 has the promotion of S4. S3 leads term 2, and only S4 has its first entry. S4 has just
+/// rejected S1 as a candidate.
+const A_BLOCKING_LEARNER: &[Before] = &[
+    Before::Timeout(1),
+    Before::Between(ALL),
+    Before::Heartbeat(1),
+    Before::Between(ALL),
+    Before::Change(1, 0),
+    Before::Lose,
+    Before::Timeout(3),
+    Before::VotesBetween(&[1, 2, 3]),
+    Before::Between(&[3, 4]),
+    Before::Lose,
+    Before::Timeout(1),
+    Before::VotesBetween(&[1, 4]),
+];
+
+/// A learner competes with the voters of both memberships, and with the previous leader.
+fn lost_promotion() -> Scope {
+    Scope {
+        nodes: 4,
+        voters: 3,
+        learners: 1,
+        targets: &[Target {
+            voters: &[1, 2, 3, 4],
+            learners: &[],
+        }],
+        terms: 5,
+        start: A_BLOCKING_LEARNER,
+        order: Order::InTurn,
+        budgets: Budgets {
+            timeouts: 2,
+            proposals: 1,
+            delays: 2,
+            ..Budgets::default()
+        },
+        lost: empty_appends,
+        ..Scope::new(
+            "lost-promotion",
+            "three voters; a learner whose promotion was lost blocks an election and campaigns",
         )
     }
 }

@@ -1,0 +1,68 @@
+//! The one case in which a learner campaigns: its log blocks an election.
+//!
+//! Take voters A, B and C, and learner L:
+//!
+//! 1. Leader A appends L's promotion to its own log only.
+//! 2. C wins the next term with B's vote, replicates its first entry to L only, and fails.
+//! 3. A needs L's vote, but L's log is newer. B needs A's vote, but A's log is longer.
+//!
+//! A, B and L are a majority of both memberships, yet only L's log can win. So a learner that rejects
+//! such a candidate campaigns once, at its next election timeout, unless it hears from a leader first.
+//! It does not count its own vote. If it wins, it commits an entry of its term and then transfers
+//! leadership, like a leader that was demoted (thesis 4.2.2).
+//!
+//! # Safety argument
+//!
+//! The rule changes who may request votes, not how votes are granted or counted. Election Safety and
+//! Leader Completeness (paper 5.2 and 5.4.3, thesis 4.1) rely on three facts:
+//!
+//! - A node votes once per term, and only for a log at least as up to date as its own.
+//! - A node needs a quorum of the newest membership in its own log, to be elected and to commit.
+//! - Quorums of consecutive memberships intersect, and a leader appends a membership only after it has
+//!   committed the previous one and an entry of its own term.
+//!
+//! None of them requires the candidate to belong to its quorum. A learner's log obeys Log Matching
+//! like a voter's, and it persists its term before requesting votes. Leases rest on the voters'
+//! promises, which hold against any candidate. No message changes, and voters never check whether a
+//! candidate is a voter, so nodes without this rule can elect and follow a learner.
+//!
+//! # Liveness argument
+//!
+//! Assume that the connected nodes are healthy and hold a quorum of every membership that one of them
+//! uses. A candidate can then be blocked only by a node with a strictly newer log. If that node
+//! campaigns in turn, the chain ends at a node that wins. A non-voter can stay passive if the candidate
+//! lacks its newest membership entry: the candidate then also lacks a committed entry, so a connected
+//! voter has a newer log, or the entry is an uncommitted removal, which `may_campaign` covers.
+
+use crate::raft::Raft;
+use crate::trace::VoteRefusal;
+use std::hash::{Hash, Hasher};
+
+/// Whether this learner has blocked a candidate since its last election timeout or leader contact.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct BlocksElection(pub bool);
+
+impl Hash for BlocksElection {
+    /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        if self.0 {
+            hasher.write_u8(1);
+        }
+    }
+}
+
+impl Raft {
+    /// Records whether the response to a vote or pre-vote request obliges this learner to campaign.
+    ///
+    /// Candidates ask only their voters. One whose log is newer than the entry that makes this node a
+    /// learner must therefore hold a promotion that this node lacks.
+    pub(crate) fn note_vote_refusal(&mut self, refusal: Option<VoteRefusal>) {
+        if let Some(VoteRefusal::LogBehind { theirs, .. }) = refusal
+            && let Some(membership) = self.membership()
+            && membership.members.learners.contains(&self.id())
+            && theirs > membership.id
+        {
+            self.blocks_election.0 = true;
+        }
+    }
+}
