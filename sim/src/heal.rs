@@ -5,7 +5,10 @@
 //! serve every key, and all nodes restart at once (`proof`). Each of these has [`HEALING_TIME`] of
 //! simulated time, plus the time to send the slowest node its missing entries one by one, because
 //! the limits may be that low. In the end, no accepted request may stay open.
+//!
+//! A copy of the world must also make progress with only a majority healed (`majority`).
 
+mod majority;
 mod outsiders;
 mod pilot;
 mod proof;
@@ -29,6 +32,17 @@ pub fn heal(world: &mut World) {
 
 /// The same with a watcher.
 pub fn heal_watched(world: &mut World, watch: &mut impl Watch) {
+    // Nodes with server options depend on the watcher to forward requests, and it cannot be copied.
+    let copy = (!world.setup().as_server).then(|| world.clone());
+    heal_all(world, watch);
+    if world.violation().is_none()
+        && let Some(detail) = copy.and_then(majority::failure)
+    {
+        world.report_stuck(detail);
+    }
+}
+
+fn heal_all(world: &mut World, watch: &mut impl Watch) {
     if !pilot::replaces(world, watch) {
         return;
     }

@@ -110,3 +110,30 @@ fn random_wishes_change_leaders_and_members() {
     assert!(seen.len() > 50, "{}", seen.len());
     assert!(seen.iter().any(|members| members.is_joint()));
 }
+
+/// Full healing would hide the deadlock, because the crashed leader can resolve it.
+#[test]
+fn a_majority_makes_progress_after_a_lost_promotion() {
+    let mut world = World::new(&Setup {
+        learners: 1,
+        ..Setup::playground(4, 11)
+    });
+    run(&mut world, 2_000_000);
+    let first = world.newest_leader().unwrap();
+    world.act(&Intervention::Isolate(first)).unwrap();
+    world.act(&reconfigure(first, &[1, 2, 3, 4], &[])).unwrap();
+    let second = loop {
+        assert!(world.step() && world.now() < 10_000_000);
+        if let Some(leader) = world.newest_leader().filter(|leader| *leader != first) {
+            break leader;
+        }
+    };
+    let third = 1 + 2 + 3 - first - second;
+    world.act(&Intervention::Isolate(third)).unwrap();
+    run(&mut world, 1_000_000);
+    world.act(&Intervention::Crash(second)).unwrap();
+    let last = |id: u64| world.raft(id).unwrap().view().last();
+    assert!(last(third) < last(first) && last(first) < last(4));
+    heal(&mut world);
+    assert_eq!(world.violation(), None);
+}

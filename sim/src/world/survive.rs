@@ -72,6 +72,15 @@ impl World {
         self.survives(PlannedChange::Members(members))
     }
 
+    /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in force.
+    pub(crate) fn has_quorum_without(&self, down: &[u64]) -> bool {
+        let is_unfit =
+            |node: &Node| !node.is_here() || node.disk.damage.hard_state || node.disk.is_damaged();
+        let lost =
+            |NodeId(id)| down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unfit);
+        survives_without(self.members_in_force(), lost, 0)
+    }
+
     fn survives(&self, coming: PlannedChange) -> bool {
         let (mut wiped, mut harmed, mut target) = (None, None, None);
         match coming {

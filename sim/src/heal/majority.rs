@@ -1,0 +1,37 @@
+//! Liveness with only a majority healed.
+//!
+//! Restarting every node hides states that only one particular node can resolve. This phase keeps as
+//! many nodes down as the memberships allow, and requires the others to commit a write.
+
+use super::prove_life;
+use crate::checks::Check;
+use crate::intervention::Intervention;
+use crate::world::World;
+use raftwerk_wire::view::NodeCondition;
+
+/// Runs the phase on a copy of a world at the end of its fault phase. Returns what went wrong.
+pub(super) fn failure(mut world: World) -> Option<String> {
+    // Prefer nodes that are already down, then the leader, whose log is the hardest to do without.
+    let mut nodes: Vec<u64> = world.present().collect();
+    nodes.sort_by_key(|id| {
+        let is_up = world.nodes[*id as usize - 1].condition == NodeCondition::Up;
+        (is_up, world.newest_leader() != Some(*id))
+    });
+    let _ = world.act(&Intervention::Calm);
+    let mut down = Vec::new();
+    for node in nodes {
+        down.push(node);
+        if !world.has_quorum_without(&down) || world.act(&Intervention::Crash(node)).is_err() {
+            down.pop();
+        }
+    }
+    if down.is_empty() || prove_life(&mut world, &mut ()) {
+        return None;
+    }
+    let violation = world.violation()?;
+    // The autopilot may have promoted a node that it had not yet seen fail.
+    let is_excused =
+        Check::named(violation.check) == Check::Progress && !world.has_quorum_without(&down);
+    let (check, detail) = (violation.check, &violation.detail);
+    (!is_excused).then(|| format!("if nodes {down:?} stay down, \"{check}\" fails: {detail}"))
+}
