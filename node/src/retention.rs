@@ -17,6 +17,10 @@ const MARKS: u64 = 60;
 /// A compaction for memory frees up to this part of the bound more, so that not every write causes one.
 const HEADROOM: u64 = 16;
 
+/// The history may always use one part in this many of the ceiling, up to [`MAX_KEPT_BYTES`], so that
+/// clients of a nearly full store can still list and then watch.
+const RESERVE: u64 = 32;
+
 /// How much history a group keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
@@ -25,7 +29,7 @@ pub struct Retention {
     /// The bound of [`Store::history_bytes`], which has precedence.
     pub bytes: u64,
     /// The size that keys and history must not reach together, such as a quota or the limit of a
-    /// snapshot. The history gives way, down to [`MAX_KEPT_BYTES`].
+    /// snapshot. The history shrinks to fit, down to a small reserve.
     pub ceiling: u64,
 }
 
@@ -34,7 +38,8 @@ impl Retention {
     /// on until a compaction is applied, and a snapshot has a removed key twice.
     fn bound(self, present_bytes: u64) -> u64 {
         let room = self.ceiling.saturating_sub(present_bytes);
-        self.bytes.min((room / 2).max(MAX_KEPT_BYTES))
+        let reserve = MAX_KEPT_BYTES.min(self.ceiling / RESERVE);
+        self.bytes.min((room / 2).max(reserve))
     }
 }
 
@@ -102,11 +107,18 @@ impl Compactor {
             (self.expired, u64::MAX, CompactionCause::Time)
         } else if bytes > bound {
             let excess = bytes - bound + bound / HEADROOM;
-            (store.revision(), excess, CompactionCause::Memory)
+            // Clients recover from a full quota by deleting keys and compacting at that revision,
+            // which fails if it is already compacted. Leave it to them while memory allows.
+            let spares_newest = bytes <= retention.bytes.min(MAX_KEPT_BYTES);
+            let until = store.revision() - u64::from(spares_newest);
+            (until.max(oldest), excess, CompactionCause::Memory)
         } else {
             return None;
         };
         let revision = store.compaction_step(oldest..until, bytes, changes);
+        if revision <= oldest {
+            self.behind = 0;
+        }
         (revision > oldest).then_some((revision, cause))
     }
 

@@ -147,3 +147,29 @@ fn a_store_with_fixed_limits_gets_no_entry() {
     leader.write_many(256);
     assert_eq!([0, 1].map(|second| leader.turn(second)), [None; 2]);
 }
+
+#[test]
+fn overwriting_one_key_never_fills_a_small_quota() {
+    let ceiling = 1 << 20;
+    let mut leader = Leader::new(Retention {
+        ceiling,
+        ..Retention::default()
+    });
+    for _ in 0..300 {
+        leader.apply(Command::put("x", vec![0; 10_000]));
+        assert!(leader.store.bytes() < ceiling);
+        leader.turn(0);
+    }
+}
+
+#[test]
+fn a_client_can_compact_at_the_deletion_that_frees_a_small_quota() {
+    let mut leader = Leader::new(Retention {
+        ceiling: 100_000,
+        ..Retention::default()
+    });
+    leader.apply(Command::put("x", vec![0; 90_000]));
+    leader.apply(Command::delete("x"));
+    while leader.turn(0).is_some() {}
+    assert!(leader.store.oldest_revision() < leader.store.revision());
+}
