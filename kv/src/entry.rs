@@ -53,6 +53,8 @@ const UNBOUNDED_VERSION: u8 = 2;
 const UNSUMMED_VERSION: u8 = 1;
 /// Length of the checksum, which ends an entry of any version.
 const SUM_BYTES: usize = 4;
+/// The tag of [`Command::RevokeLeases`].
+const REVOKE_LEASES: u8 = 9;
 
 impl Request {
     /// The bytes of a log entry, in the oldest version that can express it and is still written. Its
@@ -185,18 +187,24 @@ impl Request {
         Request::read(content)
     }
 
+    /// The leases that an entry revokes. For any other command, only the header is read.
+    #[must_use]
+    pub fn revoked_leases(entry: &[u8]) -> Vec<i64> {
+        let mut from = Reader::new(entry);
+        if read_header(&mut from).is_ok()
+            && from.byte() == Ok(REVOKE_LEASES)
+            && let Ok(request) = Request::decode(entry)
+            && let Command::RevokeLeases { leases } = request.command
+        {
+            return leases;
+        }
+        Vec::new()
+    }
+
     /// Reads a request without its checksum.
     fn read(content: &[u8]) -> Result<(Self, Detail), DecodeError> {
         let mut from = Reader::new(content);
-        let version = from.byte()?;
-        let session = if from.flag("session flag")? {
-            Some(SessionTag {
-                session: from.number()?,
-                sequence: from.number()?,
-            })
-        } else {
-            None
-        };
+        let (version, session) = read_header(&mut from)?;
         let command = read_command(&mut from, version)?;
         let detail = match version {
             DETAIL_VERSION.. => read_detail(&mut from, version)?,
@@ -268,7 +276,7 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.number(*seconds);
         }
         Command::RevokeLeases { leases } => {
-            out.byte(9);
+            out.byte(REVOKE_LEASES);
             out.number(leases.len() as u64);
             leases.iter().for_each(|lease| out.signed(*lease));
         }
@@ -288,6 +296,20 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             hand_over::write_step(out, step);
         }
     }
+}
+
+/// Reads the format version and the session tag.
+fn read_header(from: &mut Reader) -> Result<(u8, Option<SessionTag>), DecodeError> {
+    let version = from.byte()?;
+    let session = if from.flag("session flag")? {
+        Some(SessionTag {
+            session: from.number()?,
+            sequence: from.number()?,
+        })
+    } else {
+        None
+    };
+    Ok((version, session))
 }
 
 fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> {
@@ -341,7 +363,7 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             grant.validate()?;
             grant
         }
-        9 if version >= TRANSACTION_VERSION => {
+        REVOKE_LEASES if version >= TRANSACTION_VERSION => {
             let mut leases = Vec::new();
             for _ in 0..from.number()? {
                 leases.push(from.signed()?);

@@ -69,6 +69,8 @@ struct Leadership {
     unnoted: Vec<i64>,
     /// Its notes of times that are not applied yet.
     times_in_flight: usize,
+    /// Leases with an unapplied revocation by a client, and the index of that entry.
+    revoking: BTreeMap<i64, u64>,
 }
 
 impl Deadlines {
@@ -181,10 +183,7 @@ impl Deadlines {
     }
 
     fn revoke(&mut self, command: &[u8], store: &Store) {
-        let command = raftwerk_kv::Request::decode(command).map(|request| request.command);
-        let Ok(raftwerk_kv::Command::RevokeLeases { leases }) = command else {
-            return;
-        };
+        let leases = raftwerk_kv::Request::revoked_leases(command);
         let gone = leases.into_iter().filter(|id| store.lease(*id).is_none());
         for lease in gone {
             if let Some(end) = self.ends.remove(&lease) {
@@ -294,6 +293,23 @@ impl Deadlines {
             over.push(lease);
         }
         over
+    }
+
+    /// Records that the leader has proposed a client's revocation at `index`.
+    pub fn revoking(&mut self, lease: i64, index: u64) {
+        self.leader.revoking.insert(lease, index);
+    }
+
+    /// The expired leases that the leader may revoke now.
+    ///
+    /// A lease with an unapplied revocation has to wait. A new grant of its id may follow that entry,
+    /// and an expiry appended after both would revoke the new lease.
+    pub fn take_expired(&mut self, applied: u64, now: Time) -> Vec<i64> {
+        self.leader.revoking.retain(|_, index| *index > applied);
+        let over = self.over(now).into_iter();
+        let (deferred, expired) = over.partition(|id| self.leader.revoking.contains_key(id));
+        self.again(deferred);
+        expired
     }
 
     /// The end of these leases could not be put into the log: it is due again.

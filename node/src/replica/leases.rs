@@ -20,7 +20,7 @@ impl<C> Replica<C> {
     /// Proposes the end of leases whose time is over. If that entry is lost, the next leader ends
     /// them.
     pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
-        let leases = self.leases.over(now);
+        let leases = self.leases.take_expired(self.applied.0, now);
         if leases.is_empty() {
             return;
         }

@@ -439,6 +439,37 @@ fn a_lease_ends_when_its_time_since_the_last_renewal_is_over() {
 }
 
 #[test]
+fn an_expiry_does_not_revoke_a_new_lease_with_the_same_id() {
+    let mut rig = Rig::with_lease();
+    let (lease, seconds) = (7, 10);
+    let leases = vec![lease];
+    rig.request(Request::Write(encoded(Command::RevokeLeases { leases })));
+    rig.request(Request::Write(encoded(Command::GrantLease {
+        lease,
+        seconds,
+    })));
+    for is_alive in [true, false] {
+        rig.now = rig.now + Span::millis(10_000);
+        rig.run();
+        rig.run();
+        assert_eq!(rig.replica.store().lease(7).is_some(), is_alive);
+    }
+}
+
+#[test]
+fn a_lease_still_expires_after_a_rejected_revocation() {
+    let mut rig = Rig::with_lease();
+    let revoke = Command::RevokeLeases { leases: vec![7] };
+    let unknown_session = raftwerk_kv::Request::tagged(99, 1, revoke);
+    rig.request(Request::Write(unknown_session.encode().into()));
+    rig.now = rig.now + Span::millis(10_000);
+    for is_alive in [true, false] {
+        rig.run();
+        assert_eq!(rig.replica.store().lease(7).is_some(), is_alive);
+    }
+}
+
+#[test]
 fn a_node_that_has_stepped_down_says_nothing_about_the_times_of_leases() {
     for subject in [Subject::Renewal(7), Subject::LeaseTimes, Subject::Store] {
         let mut rig = Rig::with_lease();

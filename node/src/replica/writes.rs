@@ -42,8 +42,14 @@ impl<C> Replica<C> {
                 .map_err(WriteOutcome::TooOld)?,
             _ => command,
         };
+        let revoked = Request::revoked_leases(&command);
         let proposed = self.raft.propose(now, self.next_ticket(), command);
         proposed.map_err(WriteOutcome::Refused)?;
+        for lease in revoked {
+            // Start this term's leader state first, or the next call would discard the record.
+            self.count_leases(now);
+            self.leases.revoking(lease, self.raft.view().last().index.0);
+        }
         Ok(self.accepted(Accepted::Write, host))
     }
 
