@@ -80,16 +80,14 @@ impl Rounds {
     pub fn keeps_staged(&self, group: u32) -> bool {
         let state = self.map.hand_over.as_ref();
         let is_owner = state.is_some_and(|state| state.owner_and_other().0 == group);
-        (is_owner && !broken!(self.fault, BackupOmitsStaged))
-            || broken!(self.fault, BackupKeepsAllStaged)
+        let keeps = is_owner && !broken!(self.fault, BackupOmitsStaged);
+        keeps || broken!(self.fault, BackupKeepsAllStaged)
     }
 
     /// A round has found these revisions, that of `main` first.
     pub fn after_round(&mut self, now: Time, revisions: Vec<u64>) -> Next {
-        if revisions == self.last
-            || broken!(self.fault, BackupOfOneRound)
-            || (broken!(self.fault, BackupTrustsHold) && self.hold.is_some())
-        {
+        let trusts_hold = broken!(self.fault, BackupTrustsHold) && self.hold.is_some();
+        if revisions == self.last || broken!(self.fault, BackupOfOneRound) || trusts_hold {
             return Next::Confirm;
         }
         self.last = revisions;
