@@ -8,7 +8,6 @@
 //! | `view`     | a host (simulated or live) and the screen            |
 //! | `explain`  | a trace event and a reader                           |
 //! | `groups`   | cut links and a screen                               |
-//! | `json`     | a text and the types that the page reads from it     |
 //! | `observe`  | a live node, its supervisor, and the screen          |
 //! | `past`     | the nodes and a page that is opened later            |
 //! | `figures`  | the nodes and a console                              |
@@ -32,7 +31,6 @@ pub mod explain;
 pub mod figures;
 pub mod frame;
 pub mod groups;
-pub mod json;
 pub mod lease;
 mod message_view;
 pub mod newer;
