@@ -6,21 +6,50 @@
 use crate::export::Export;
 use crate::screen::Screen;
 use raftwerk_core::Switches;
-use raftwerk_sim::Intervention;
+use raftwerk_sim::{Intervention, Op};
 
-/// Shown when a fault on a real process is requested while the controls are locked.
-pub const ARM_FIRST: &str = "Arm the controls in the top bar first.";
+/// Shown when a change to a real cluster is requested while changes are locked.
+pub const LOCKED: &str = "Changes are locked. Press Unlock changes in the top bar.";
 
 /// Shown when it is requested at a moment of the past.
 pub const ONLY_NOW: &str = "This is a moment of the past: nothing in it can be changed.";
 
 /// Why nothing can be done to real processes now, if so: the controls are locked, or the past is shown.
 #[must_use]
-pub fn locked(mode: Mode, armed: bool, past: bool) -> Option<&'static str> {
+pub fn locked(mode: Mode, unlocked: bool, past: bool) -> Option<&'static str> {
     match mode {
         Mode::Live if past => Some(ONLY_NOW),
-        Mode::Live if !armed => Some(ARM_FIRST),
+        Mode::Live if !unlocked => Some(LOCKED),
         _ => None,
+    }
+}
+
+/// The faults that a cluster supports.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Faults {
+    /// A production cluster, a recording or a single range.
+    None,
+    /// Nodes started with `--enable-chaos`. Without a supervisor, nothing controls their processes.
+    Network,
+    /// The simulator, or `raftwerk play`.
+    #[default]
+    All,
+}
+
+impl Faults {
+    /// Why the action cannot work on this cluster, if it cannot.
+    #[must_use]
+    pub fn rejects(self, action: &Action) -> Option<&'static str> {
+        use Intervention::{Crash, Freeze, Restart, Thaw};
+        match (self, action) {
+            (Faults::None, Action::Do(_) | Action::Pick(Some(_))) => Some(
+                "Fault injection needs nodes started with --enable-chaos, and the view of the main range.",
+            ),
+            (Faults::Network, Action::Do(Crash(_) | Restart(_) | Freeze(_) | Thaw(_))) => {
+                Some("Only raftwerk play can stop and start node processes.")
+            }
+            _ => None,
+        }
     }
 }
 
@@ -92,6 +121,8 @@ pub enum Course {
     On,
     /// Play fast up to the next text.
     Skip,
+    /// Back to the previous text.
+    Previous,
     /// Back to its branch.
     Return,
     /// Leave it; the run stays.
@@ -158,8 +189,14 @@ pub enum Action {
     Lies(bool),
     /// Begin the run again with leaders that keep so many voters by themselves, or do not.
     Autopilot(Option<u64>),
-    /// Unlock (true) or lock faults on the live cluster.
-    Arm(bool),
+    /// Unlock (true) or lock changes to the live cluster.
+    Unlock(bool),
+    /// Unlock changes, and perform those that are waiting for confirmation.
+    Confirm,
+    /// Start the console's test load.
+    StartLoad,
+    /// Open or close the playground's panels.
+    Details(bool),
     /// Put a node elsewhere on the stage: as parts of its width and height.
     Place {
         /// Which.
@@ -197,8 +234,8 @@ pub enum Action {
     Export(Export),
     /// Open or close the list of keys.
     ShowHelp(bool),
-    /// Open or close the partition dialog.
-    ShowPartition(bool),
+    /// Choose the nodes on one side of a partition, in ascending order. `None` stops choosing.
+    Pick(Option<Vec<u64>>),
     /// Leave whatever is open, then clear the selection.
     Escape,
     /// Open or close the panel about links and files.
@@ -213,4 +250,15 @@ pub enum Action {
     Toast(String),
     /// Go to another branch of the history.
     Branch(usize),
+}
+
+impl Action {
+    /// Whether it needs the lock to be open on a real cluster.
+    #[must_use]
+    pub fn changes_cluster(&self) -> bool {
+        match self {
+            Action::Do(Intervention::Ask { op, .. }) => !matches!(op, Op::Get { .. }),
+            _ => matches!(self, Action::Do(_) | Action::Cluster(_) | Action::StartLoad),
+        }
+    }
 }

@@ -18,7 +18,7 @@ use crate::page::Page;
 use crate::ranges::{self, Link, lesson_named};
 use crate::rules;
 use crate::screen::{self, Screen};
-use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
+use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed, preset};
 use crate::stage::layout::Layout;
 use raftwerk_sim::{IN_ADDRESS, MAX_NODES, Recording, Setup};
 use wasm_bindgen::prelude::Closure;
@@ -236,6 +236,13 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
     let mut setup = Setup::playground(nodes, seed.unwrap_or(FIRST_SEED));
     setup.clients = number("clients").unwrap_or(2).clamp(1, MOST_CLIENTS);
     setup.disk.lies = number("lies").map_or(0, |lies| lies.min(64) as u32);
+    // Released links that describe a run have always used the production rules.
+    if ["nodes", "seed", "clients", "lies", "autopilot"]
+        .iter()
+        .all(|name| get(name).is_none())
+    {
+        setup.switches = preset(setup.switches, false);
+    }
     setup.with_autopilot(number("autopilot").filter(|wanted| VOTERS.contains(wanted)))
 }
 

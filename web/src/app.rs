@@ -5,7 +5,9 @@
 mod act;
 mod console;
 mod keyboard;
+mod lock;
 mod look;
+mod overview;
 mod pages;
 mod panels;
 mod parts;
@@ -178,7 +180,7 @@ pub struct App {
     waits: bool,
     mode: Mode,
     selection: Selection,
-    armed: bool,
+    unlocked: bool,
     layout: Rc<Layout>,
     move_tool: bool,
     /// Whether a person has chosen values or terms; a lesson begins with its own choice.
@@ -211,7 +213,12 @@ pub struct App {
     /// What a figure of the paper calls the nodes.
     names: Rc<Vec<String>>,
     help: bool,
-    partition: bool,
+    /// The nodes chosen for one side of a partition, while the user is choosing.
+    picked: Option<Vec<u64>>,
+    /// One gesture's changes to a real cluster, waiting for confirmation in a modal dialog.
+    pending: Vec<Action>,
+    /// Whether the playground's panels are open.
+    details: bool,
     toast: Option<Toast>,
     media: Vec<Media>,
     keys: Option<Closure<dyn FnMut(KeyboardEvent)>>,
@@ -241,6 +248,7 @@ impl Component for App {
             }
             Msg::Key(event) => return self.key(ctx, &event),
             Msg::Tab(tab) => {
+                self.need_details();
                 self.tab = tab;
                 // On a phone a lesson leaves no room for a panel.
                 let lesson = self.shared.borrow().driver.lesson().is_some();
@@ -286,6 +294,9 @@ impl Component for App {
         if self.mode == Mode::Live {
             return self.console(ctx);
         }
+        if self.is_overview() {
+            return self.overview(ctx);
+        }
         let room = match self.room {
             Room::Wide => "wide",
             Room::Medium => "medium",
@@ -329,7 +340,8 @@ impl Component for App {
 impl App {
     /// An app that has shown nothing yet.
     fn of(ctx: &Context<Self>) -> App {
-        let driver = Driver::new(address::first_run());
+        let mut driver = Driver::new(address::first_run());
+        driver.skip_first_election();
         let view = driver.view();
         let shared = Rc::new(RefCell::new(Shared::new(driver, Mode::Playground)));
         let source = shared.borrow().ranges.clone();
@@ -365,7 +377,7 @@ impl App {
             waits: false,
             mode: Mode::Playground,
             selection: Selection::Nothing,
-            armed: false,
+            unlocked: false,
             layout: Rc::default(),
             move_tool: false,
             values: None,
@@ -389,7 +401,9 @@ impl App {
             sharing: false,
             names: Rc::default(),
             help: false,
-            partition: false,
+            picked: None,
+            pending: Vec::new(),
+            details: overview::stored_details(),
             toast: None,
             media: Vec::new(),
             keys: None,

@@ -53,18 +53,28 @@ pub struct Console {
     drawn: f64,
     /// The moment under the pointer, as a part of the width of a curve.
     pointer: Option<f64>,
+    /// The time span of the charts (microseconds). `None` is the whole timeline.
+    span: Option<u64>,
+}
+
+pub enum Msg {
+    Point(Option<f64>),
+    Span(Option<u64>),
 }
 
 impl Component for Console {
-    type Message = Option<f64>;
+    type Message = Msg;
     type Properties = ConsoleProps;
 
     fn create(_: &Context<Console>) -> Console {
         Console::default()
     }
 
-    fn update(&mut self, _: &Context<Console>, pointer: Option<f64>) -> bool {
-        self.pointer = pointer;
+    fn update(&mut self, _: &Context<Console>, msg: Msg) -> bool {
+        match msg {
+            Msg::Point(pointer) => self.pointer = pointer,
+            Msg::Span(span) => self.span = span,
+        }
         true
     }
 
@@ -82,7 +92,7 @@ impl Component for Console {
         let figures = props.known.figures.as_ref();
         html! { <>
             if figures.is_some() {
-                { curves::curves(props, self.pointer, &ctx.link().callback(|pointer| pointer)) }
+                { curves::curves(props, self, &ctx.link().callback(|msg: Msg| msg)) }
             }
             if let Some(note) = note(props) { <p id="figures-note" class="soft">{ note }</p> }
             { tables::nodes(props) }

@@ -63,7 +63,7 @@ impl Spot {
 pub struct DataProps {
     pub spot: Spot,
     /// Whether changes are unlocked.
-    pub armed: bool,
+    pub unlocked: bool,
     /// Whether a moment of the past is chosen on the page Cluster.
     pub past: bool,
     pub act: Callback<Action>,
@@ -71,7 +71,7 @@ pub struct DataProps {
 
 impl PartialEq for DataProps {
     fn eq(&self, other: &DataProps) -> bool {
-        (&self.spot, self.armed, self.past) == (&other.spot, other.armed, other.past)
+        (&self.spot, self.unlocked, self.past) == (&other.spot, other.unlocked, other.past)
     }
 }
 

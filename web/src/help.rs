@@ -64,8 +64,8 @@ pub fn Help(props: &HelpProps) -> Html {
                     <dl class="signs">if props.ranges { { crate::ranges::signs() } } else { { signs::all() } }</dl>
                     <p class="soft" hidden={props.ranges}>
                         { "Click anything to see its details. Double-click to crash a node or cut a \
-                           link. Right-click or press long for more actions. Draw around nodes to \
-                           separate them, or from node to node to cut their link." }
+                           link. Right-click or press long for more actions. Swipe through the cluster to \
+                           partition it. Drag from node to node to cut their link." }
                     </p>
                 </div>
             </div>

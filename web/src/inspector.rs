@@ -13,7 +13,7 @@ mod node;
 mod peers;
 mod store;
 
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Faults, Mode, Selection};
 use crate::keys::{self, Does};
 use crate::knobs;
 use crate::lessons::words::{translated, words};
@@ -112,6 +112,11 @@ fn actions(
     key: impl Into<Option<Does>>,
     what: Vec<Intervention>,
 ) -> Html {
+    let rejected =
+        |what: &Intervention| props.supported.rejects(&Action::Do(what.clone())).is_some();
+    if what.iter().any(rejected) {
+        return html! {};
+    }
     let key = key.into();
     let title = match (props.mode, props.lock()) {
         (_, Some(why)) => why.to_string(),
@@ -136,9 +141,10 @@ fn actions(
 /// Says in live mode that the controls are locked, or that clicks reach real processes.
 fn lock_hint(props: &PanelProps) -> Html {
     let text = match (props.mode, props.lock()) {
+        _ if props.supported == Faults::None => return html! {},
         (Mode::Playground, _) => return html! {},
         (Mode::Live, Some(why)) => why,
-        (Mode::Live, None) => "Armed. These act on real processes.",
+        (Mode::Live, None) => "Changes are unlocked. These actions affect real processes.",
     };
     html! { <p class="soft hint">{ text }</p> }
 }

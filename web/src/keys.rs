@@ -2,7 +2,7 @@
 //! tooltips print and what `?` lists are all taken from it, so none can differ from the others.
 //!
 //! Keys without a modifier do nothing while a person types (`page`), and single characters can be
-//! switched off. On a live cluster a key does what the button does: nothing, unless armed.
+//! switched off. On a live cluster a key does what the button does: nothing, unless unlocked.
 
 pub mod page;
 pub mod read;
@@ -93,7 +93,7 @@ impl Does {
         )
     }
 
-    /// Whether it harms the cluster, or undoes harm: real processes must be armed for that.
+    /// Whether it harms the cluster, or undoes harm: real processes must be unlocked for that.
     #[must_use]
     pub fn is_fault(self) -> bool {
         use Does as D;

@@ -11,10 +11,10 @@ use crate::action::{Action, Mode, Selection};
 use crate::keys::{self, Does};
 use crate::lessons::words::translated;
 use crate::panel::PanelProps;
-use raftwerk_core::trace::Role;
+use crate::stage::offers::likely_leader;
 use raftwerk_sim::{Intervention, Op};
 use raftwerk_wire::client::ReadMode;
-use raftwerk_wire::view::{ClusterView, NodeCondition};
+use raftwerk_wire::view::ClusterView;
 use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
@@ -347,21 +347,6 @@ fn asked(view: &ClusterView, client: u64, mode: Mode) -> Option<u64> {
         _ => likely_leader(view),
     };
     believed.or_else(any)
-}
-
-/// The newest leader in the picture, else the first node that runs, else the first.
-fn likely_leader(view: &ClusterView) -> Option<u64> {
-    let up = || {
-        view.nodes
-            .iter()
-            .filter(|card| card.condition == NodeCondition::Up)
-    };
-    let leader = up()
-        .filter_map(|card| card.view.as_ref())
-        .filter(|view| view.role == Role::Leader)
-        .max_by_key(|view| view.term)
-        .map(|view| view.id);
-    leader.or_else(|| up().next().or(view.nodes.first()).map(|card| card.id))
 }
 
 /// A number as value counts up, so that several writes can be told apart.

@@ -163,12 +163,20 @@ pub fn list(act: &Callback<Action>) -> Html {
 
 fn entry(act: &Callback<Action>, words: &Words, lesson: &Entry, done: bool) -> Html {
     let id = lesson.id.clone();
-    let onclick = act.reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())));
+    let href = format!("?lesson={id}");
+    // A modified click is left to the browser, which opens a new tab or window.
+    let act = act.clone();
+    let onclick = move |event: MouseEvent| {
+        if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
+            event.prevent_default();
+            act.emit(Action::Lesson(Course::Begin(id.clone())));
+        }
+    };
     html! {
-        <li><button data-lesson={lesson.id.clone()} data-done={done.to_string()} {onclick}>
+        <li><a {href} data-lesson={lesson.id.clone()} data-done={done.to_string()} {onclick}>
             <span>{ &lesson.title }</span>
             if done { <span role="img" aria-label={words.done}>{ "\u{2713}" }</span> }
             <span class="soft">{ format!("{} min", lesson.minutes) }</span>
-        </button></li>
+        </a></li>
     }
 }

@@ -37,7 +37,6 @@ mod page;
 mod palette;
 mod panel;
 mod panes;
-mod partition;
 mod picture;
 mod ranges;
 mod replicas;

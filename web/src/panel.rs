@@ -3,7 +3,7 @@
 //! Panels show what the core, the simulator or a live node reported; they compute no protocol
 //! state. What they emit is an [`Action`], and the app alone carries it out.
 
-use crate::action::{Action, Mode, Selection, locked};
+use crate::action::{Action, Faults, Mode, Selection, locked};
 use crate::look::Look;
 use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
@@ -26,9 +26,11 @@ pub struct PanelProps {
     pub selection: Selection,
     /// Which source feeds the picture.
     pub mode: Mode,
-    /// Whether faults on the live cluster are unlocked.
+    /// Whether changes to the live cluster are unlocked.
     #[prop_or_default]
-    pub armed: bool,
+    pub unlocked: bool,
+    /// The faults that the cluster supports.
+    pub supported: Faults,
     /// Whether a moment of the past of a live cluster is shown.
     #[prop_or_default]
     pub past: bool,
@@ -59,7 +61,8 @@ impl PartialEq for PanelProps {
             && Rc::ptr_eq(&self.events, &other.events)
             && self.selection == other.selection
             && self.mode == other.mode
-            && (self.armed, self.past) == (other.armed, other.past)
+            && self.supported == other.supported
+            && (self.unlocked, self.past) == (other.unlocked, other.past)
             && self.calm == other.calm
             && self.large == other.large
             && self.look == other.look
@@ -76,7 +79,7 @@ impl PanelProps {
     /// Why nothing can be done to real processes now, if so.
     #[must_use]
     pub fn lock(&self) -> Option<&'static str> {
-        locked(self.mode, self.armed, self.past)
+        locked(self.mode, self.unlocked, self.past)
     }
 
     /// An event by number.

@@ -12,6 +12,7 @@
 //! | `remote`, `source` | the ranges of a live cluster, and what holds both |
 //! | `script`, `words` | the lessons, and sentences in the reader's language |
 
+mod consequences;
 mod hand_over;
 mod link;
 mod lists;
@@ -26,6 +27,7 @@ mod track;
 mod trips;
 mod words;
 
+pub use consequences::consequences;
 pub use link::{IN_ADDRESS, Link};
 pub use remote::{Remote, change};
 pub use run::Run;

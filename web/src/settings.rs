@@ -12,6 +12,18 @@ pub const MOST_CLIENTS: u64 = 6;
 /// What an autopilot can be asked to keep.
 pub const VOTERS: [u64; 3] = [3, 5, 7];
 
+/// The production rules, or those of the Raft paper, which the story uses.
+#[must_use]
+pub fn preset(current: Switches, production: bool) -> Switches {
+    Switches {
+        pre_vote: production,
+        check_quorum: production,
+        stickiness: production,
+        lease_reads: production && current.lease_reads,
+        ..current
+    }
+}
+
 /// Props of [`Settings`].
 #[derive(Properties, PartialEq)]
 pub struct SettingsProps {

@@ -3,9 +3,9 @@
 //! What stands still is drawn by Yew after each event; what moves is written by [`Layer`] on
 //! each frame. Gestures are read here and leave as actions.
 
+mod action_bar;
 pub mod captions;
 pub mod card;
-pub mod chip;
 mod chosen;
 pub mod clients;
 pub mod geometry;
@@ -18,20 +18,21 @@ pub mod links;
 pub mod node;
 pub mod offers;
 mod outlines;
+pub mod partition;
 pub mod patterns;
 mod pointer;
 pub mod shapes;
 mod sprite;
 mod tools;
 
-use crate::action::{Action, Mode, Selection, locked};
+use crate::action::{Action, Faults, Mode, ONLY_NOW, Selection};
 use crate::look::{Look, Name};
 use crate::membership;
 use crate::message;
 use crate::picture::Picture;
 use crate::size::SizeWatch;
-use card::Card;
-use chip::Chip;
+use action_bar::ActionBar;
+use card::{Card, Item};
 use clients::Clients;
 use geometry::{Geometry, Point};
 use gesture::Gesture;
@@ -42,6 +43,7 @@ use links::{Beliefs, Links};
 use node::{Face, NodeGlyph};
 use offers::Target;
 use outlines::{Outlines, Ticks};
+use partition::Cuts;
 use raftwerk_wire::view::{ClientView, NodeCard};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -76,8 +78,14 @@ pub struct StageProps {
     pub selection: Selection,
     /// Where the view comes from.
     pub mode: Mode,
-    /// Whether faults on the live cluster are unlocked.
-    pub armed: bool,
+    /// Whether it has the action bar.
+    pub actions: bool,
+    /// The faults that the cluster supports.
+    #[prop_or_default]
+    pub faults: Faults,
+    /// The nodes chosen for one side of a partition, while the user is choosing.
+    #[prop_or_default]
+    pub picked: Option<Vec<u64>>,
     /// Whether a moment of the past of a live cluster is shown.
     pub past: bool,
     /// Reduced motion.
@@ -135,8 +143,6 @@ pub enum Msg {
     Key(KeyboardEvent),
     /// The card closes.
     CloseCard,
-    /// The question after a lasso is answered.
-    Caught(Option<Vec<Action>>),
 }
 
 /// The stage component.
@@ -150,8 +156,7 @@ pub struct Stage {
     geometry: Geometry,
     card: Option<(Target, (f64, f64))>,
     gesture: Gesture,
-    caught: Vec<u64>,
-    chip_at: (f64, f64),
+    card_takes_focus: bool,
     press: Option<Timeout>,
     watch: Option<SizeWatch>,
 }
@@ -171,8 +176,7 @@ impl Component for Stage {
             geometry: Geometry::default(),
             card: None,
             gesture: Gesture::default(),
-            caught: Vec::new(),
-            chip_at: (0.0, 0.0),
+            card_takes_focus: true,
             press: None,
             watch: None,
         };
@@ -194,7 +198,7 @@ impl Component for Stage {
         }
         if let Some((target, _)) = self.card {
             let away = props.selection != old.selection && props.selection != target.selection();
-            if away && target != Target::Stage || props.mode != old.mode {
+            if away && target != Target::Stage || props.mode != old.mode || props.picked.is_some() {
                 self.card = None;
             }
         }
@@ -241,13 +245,6 @@ impl Component for Stage {
                 self.refocus(ctx.props().selection);
                 true
             }
-            Msg::Caught(actions) => {
-                self.caught.clear();
-                for action in actions.into_iter().flatten() {
-                    ctx.props().act.emit(action);
-                }
-                true
-            }
         }
     }
 
@@ -255,7 +252,6 @@ impl Component for Stage {
         let props = ctx.props();
         let link = ctx.link();
         let (width, height, unit) = (self.geometry.width, self.geometry.height, self.unit);
-        let members: Vec<u64> = props.view.nodes.iter().map(|card| card.id).collect();
         let oncontextmenu = {
             let board = self.board.clone();
             link.callback(move |event: MouseEvent| {
@@ -278,11 +274,18 @@ impl Component for Stage {
             props.calm.then_some("calm"),
             props.move_tool.then_some("moving"),
             props.large.then_some("large"),
+            props.picked.is_some().then_some("picking"),
             look.values.then_some("values"),
             (!look.clients).then_some("no-clients"),
             look.names(&Name::Timer).then_some("names-timer"),
             look.names(&Name::Majority).then_some("names-majority"),
         );
+        let has_bar = props.actions && props.faults != Faults::None && !props.view.nodes.is_empty();
+        // Without an inspector, a selection only counts while its card is open.
+        let selection = match self.card {
+            None if !look.details => Selection::Nothing,
+            _ => props.selection,
+        };
         let (cards, words) = (props.view.nodes.iter(), look.words);
         html! {
             <div {class} lang={words.code} style={format!("--unit:{unit:.2}")}>
@@ -300,6 +303,9 @@ impl Component for Stage {
                         onpointerover={link.callback(|event| Msg::Hover(event, true))}
                         onpointerout={link.callback(|event| Msg::Hover(event, false))} />
                     <svg class="above" viewBox={size}>
+                        if props.actions {
+                            <Cuts geometry={self.geometry.clone()} groups={membership::sides(&props.view)} {words} />
+                        }
                         <g class="nodes">{ for cards.map(|card| self.node(props, card, &outside)) }</g>
                         <Ticks geometry={self.geometry.clone()} {confirmed} {words} />
                         <path class="lasso" ref={self.trail.clone()} />
@@ -314,11 +320,11 @@ impl Component for Stage {
                     <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} {words}
                         act={props.act.clone()} />
                 }
-                { self.card(ctx) }
-                if !self.caught.is_empty() {
-                    <Chip at={self.on_screen(self.chip_at)} stage={self.size} {members} {words}
-                        caught={self.caught.clone()} answer={link.callback(Msg::Caught)} />
+                if has_bar || props.picked.is_some() {
+                    <ActionBar view={Picture(props.view.0.clone())} mode={props.mode} faults={props.faults} {selection}
+                        picked={props.picked.clone()} resume={props.actions && !look.details} act={props.act.clone()} />
                 }
+                { self.card(ctx) }
             </div>
         }
     }
@@ -408,7 +414,7 @@ impl Stage {
             <NodeGlyph key={card.id} {face} {at} words={props.look.words}
                 radius={self.geometry.node} side={self.geometry.side(card.id)}
                 selected={props.selection == Selection::Node(card.id)}
-                caught={self.caught.contains(&card.id)} />
+                caught={props.picked.as_ref().is_some_and(|picked| picked.contains(&card.id))} />
         }
     }
 
@@ -417,14 +423,35 @@ impl Stage {
         let Some((target, at)) = self.card else {
             return html! {};
         };
-        let lock = locked(props.mode, props.armed, props.past);
-        let Some(content) = offers::card(&props.view, target, props.mode, lock) else {
+        let lock = props.past.then_some(ONLY_NOW);
+        let Some(mut content) = offers::card(&props.view, target, props.mode, lock) else {
             return html! {};
+        };
+        content.items.retain(|item| {
+            item.does
+                .iter()
+                .all(|action| props.faults.rejects(action).is_none())
+        });
+        // Beginners get a node's basic actions, which are those with a shortcut.
+        if !props.look.details && matches!(target, Target::Node(_)) {
+            content.items.retain(|item| item.key.is_some());
+        }
+        if content.items.is_empty() && content.rows.is_empty() {
+            return html! {};
+        }
+        if !props.large && !props.look.details {
+            content
+                .items
+                .push(Item::new("Details", None, vec![Action::Details(true)]));
+        }
+        let clearance = match target {
+            Target::Node(_) => (self.geometry.node + 18.0) * self.unit,
+            _ => 14.0,
         };
         let content = content.said(props.look.words);
         let close = ctx.link().callback(|()| Msg::CloseCard);
         html! { <Card key={format!("{target:?}")} at={self.on_screen(at)} stage={self.size} {content}
-        act={props.act.clone()} {close} /> }
+        {clearance} focus={self.card_takes_focus} act={props.act.clone()} {close} /> }
     }
 
     fn draw_trail(&self, d: &str) {

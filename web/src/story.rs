@@ -2,7 +2,7 @@
 //! has arrived; each element there with `data-chapter` gets the lesson or the rule of that name as a figure.
 //!
 //! Each figure has its own run. It asks for frames only from a press of its button to its next sentence,
-//! and stops when it leaves the screen.
+//! and stops when it leaves the screen. After its last sentence, the reader can take it over.
 
 use crate::action::{Action, Course, Mode, Selection};
 use crate::driver::Driver;
@@ -64,9 +64,20 @@ enum Msg {
     Frame(f64),
 }
 
+/// The state of a figure that the reader has taken over.
+#[derive(Default)]
+struct FreePlay {
+    look: Look,
+    selection: Selection,
+    picked: Option<Vec<u64>>,
+    /// Why the last action failed.
+    error: Option<String>,
+}
+
 /// The figure of one chapter.
 struct Chapter {
     driver: Driver,
+    free: FreePlay,
     /// Whether the reader has pressed anything.
     begun: bool,
     /// How far the page may scroll after the next drawing, to show the end of the figure (CSS pixels).
@@ -91,6 +102,7 @@ impl Component for Chapter {
         let link = ctx.link().clone();
         let mut chapter = Chapter {
             driver: driver.expect("the lessons of the page are valid"),
+            free: FreePlay::default(),
             begun: false,
             reach: 0.0,
             picture: Rc::default(),
@@ -108,7 +120,7 @@ impl Component for Chapter {
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
             Msg::Act(Action::Lesson(course)) => self.follow(&course),
-            Msg::Act(_) => false,
+            Msg::Act(action) => self.play_freely(action),
             Msg::Frame(time) => self.frame(ctx.props(), time),
         };
         if changed {
@@ -124,14 +136,22 @@ impl Component for Chapter {
     }
 
     fn view(&self, ctx: &Context<Self>) -> Html {
-        let Some(lesson) = self.driver.lesson() else {
-            return html! {};
-        };
-        let rule = rules::about(&lesson.id);
+        let lesson = self.driver.lesson();
+        let id = lesson.as_ref().map_or(&ctx.props().id, |lesson| &lesson.id);
+        let rule = rules::about(id);
         let code = rule
             .as_ref()
-            .map(|rule| self.code(rule, self.begun && lesson.id == rule.id));
-        let (look, calm, act) = (Look::of_lesson(&lesson), ctx.props().calm, &self.act);
+            .map(|rule| self.code(rule, self.begun && *id == rule.id));
+        let look = match &lesson {
+            Some(lesson) => Look::of_lesson(lesson),
+            None => Look {
+                words: words(),
+                lit: Rc::default(),
+                ..self.free.look.clone()
+            },
+        };
+        let (is_free, calm, act) = (lesson.is_none(), ctx.props().calm, &self.act);
+        let restart = Action::Lesson(Course::Begin(id.clone()));
         let playing = self.driver.playing();
         let logs = PanelProps {
             view: self.picture.clone(),
@@ -139,7 +159,8 @@ impl Component for Chapter {
             faults: Rc::default(),
             selection: Selection::Nothing,
             mode: Mode::Playground,
-            armed: false,
+            unlocked: false,
+            supported: Default::default(),
             past: false,
             calm,
             large: true,
@@ -151,17 +172,27 @@ impl Component for Chapter {
         let figure = Figure {
             beside: look.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
-                <Stage view={Picture(self.driver.view())} look={look.clone()} selection={Selection::Nothing}
-                    mode={Mode::Playground} armed=false past=false {calm} menu=0 layout={self.layout.clone()}
+                <Stage view={Picture(self.driver.view())} look={look.clone()} selection={self.free.selection}
+                    actions={is_free} picked={self.free.picked.clone()}
+                    mode={Mode::Playground} past=false {calm} menu=0 layout={self.layout.clone()}
                     move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()} large=true act={act.clone()} />
             },
             words: html! {
-                <LessonStrip lesson={Rc::new(lesson)} {look} view={Picture(self.picture.clone())} {playing}
-                    chapter=true act={act.clone()} />
+                if let Some(lesson) = lesson {
+                    <LessonStrip lesson={Rc::new(lesson)} {look} view={Picture(self.picture.clone())} {playing}
+                        chapter=true act={act.clone()} />
+                } else {
+                    <div class="row free">
+                        <button onclick={act.reform(move |_| Action::Play(!playing))}>
+                            { if playing { words().time.pause } else { words().time.play } }</button>
+                        <button onclick={act.reform(move |_| restart.clone())}>{ words().again }</button>
+                        if let Some(why) = &self.free.error { <p role="alert">{ words().say(why) }</p> }
+                    </div>
+                }
             },
             nodes: self.picture.nodes.len(),
             playing,
-            inert: true,
+            inert: !is_free,
         };
         html! { <>{ code }if self.begun || rule.is_none() { { figure.view() } }</> }
     }
@@ -206,7 +237,27 @@ impl Chapter {
         // The figure of a rule appears below its button.
         let appears = matches!(course, Course::Begin(id) if rules::about(id).is_some());
         self.reach = if appears { f64::INFINITY } else { NUDGE };
+        self.free = FreePlay::default();
+        if let (Course::Leave, Some(lesson)) = (course, self.driver.lesson()) {
+            self.free.look = Look::of_lesson(&lesson);
+            self.driver.play(true);
+        }
         self.driver.follow(course).is_ok()
+    }
+
+    fn play_freely(&mut self, action: Action) -> bool {
+        match action {
+            Action::Do(what) => {
+                self.free.error = self.driver.act(what).err();
+                self.driver.play(true);
+            }
+            Action::Play(on) => self.driver.play(on),
+            Action::Select(selection) => self.free.selection = selection,
+            Action::Pick(nodes) => self.free.picked = nodes,
+            Action::Toast(why) => self.free.error = Some(why),
+            _ => return false,
+        }
+        true
     }
 
     /// Moves time by one frame; true when there is something new to draw.

@@ -9,7 +9,7 @@ use crate::lessons::words::{LANGUAGES, words};
 use crate::page::Page;
 use crate::picture::Picture;
 use crate::screen::Screen;
-use crate::settings::Settings;
+use crate::settings::{Settings, preset};
 use raftwerk_core::Switches;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
@@ -22,8 +22,6 @@ pub struct LiveLine {
     pub connected: (usize, usize),
     /// Their reports have stopped, though not yet for so long that they count as gone.
     pub silent: bool,
-    /// Whether faults can be asked for at all.
-    pub chaos: bool,
     /// What else there is to say.
     pub message: String,
     /// How long ago the moment shown was; `None`: it is now.
@@ -41,8 +39,10 @@ pub struct TopBarProps {
     pub mode: Mode,
     /// What stands behind the page.
     pub host: Host,
-    /// Whether faults on the live cluster are unlocked.
-    pub armed: bool,
+    /// Whether changes to the live cluster are unlocked.
+    pub unlocked: bool,
+    /// Whether the panels are open; `None` in views that always have them.
+    pub details: Option<bool>,
     /// State of the live source.
     pub live: LiveLine,
     /// The run: nodes, seed, clients.
@@ -165,7 +165,7 @@ fn present(props: &TopBarProps) -> Html {
 
 /// What the workbench adds.
 fn tools(props: &TopBarProps) -> Html {
-    let (nodes, seed, _) = props.run;
+    let (nodes, ..) = props.run;
     // Some may have come since the run began.
     let nodes = nodes.max(props.view.nodes.len() as u64);
     let open = props.settings;
@@ -182,10 +182,10 @@ fn tools(props: &TopBarProps) -> Html {
                 <button id="settings-open" class="setup" aria-expanded={open.to_string()}
                     title="Nodes, seed, rules, looks" onclick={toggle}>
                     <span>{ format!("{nodes} nodes") }</span>
-                    <span class="soft mono seed">{ format!("seed {seed:X}") }</span>
                     if props.lies { <b class="lies">{ "disks lie" }</b> }
                     <svg viewBox="0 0 10 6" aria-hidden="true"><path d="M1 1 5 5 9 1" /></svg>
                 </button>
+                if props.details.is_some() { { presets(props) } }
                 <button id="ranges-open" class="toggle" aria-pressed={shown.to_string()} onclick={ranges}
                     title="Many Raft groups on nodes that come and go">{ "Ranges" }</button>
             } else {
@@ -194,6 +194,11 @@ fn tools(props: &TopBarProps) -> Html {
             <span class="grow" />
             { leader(&props.view, props.live.silent) }
             { checks(props) }
+            if let Some(open) = props.details {
+                <button id="details" class="toggle" aria-pressed={open.to_string()}
+                    title="Inspector, events, clients and checks"
+                    onclick={props.act.reform(move |_| Action::Details(!open))}>{ "Details" }</button>
+            }
             { share(props) }
             { theme(props) }
             <ExportMenu act={props.act.clone()} />
@@ -211,6 +216,26 @@ fn tools(props: &TopBarProps) -> Html {
     }
 }
 
+/// Switches between the paper's rules and the production rules. With a custom mix, neither is pressed.
+fn presets(props: &TopBarProps) -> Html {
+    let button = |id: &'static str, name: &str, title: &'static str, production: bool| {
+        let switches = preset(props.switches, production);
+        let active = switches == props.switches;
+        let onclick = (!active).then(|| {
+            props
+                .act
+                .reform(move |_: MouseEvent| Action::Switches(switches))
+        });
+        html! { <button {id} {title} aria-pressed={active.to_string()} {onclick}>{ name }</button> }
+    };
+    html! {
+        <div class="segments" role="group" aria-label="Rules">
+            { button("rules-paper", "Paper", "Restart with the basic rules, as in the story", false) }
+            { button("rules-production", "Production", "Restart with pre-vote, check quorum and leader stickiness", true) }
+        </div>
+    }
+}
+
 fn logo() -> Html {
     html! {
         <svg class="logo" viewBox="0 0 32 32" aria-hidden="true">
@@ -224,8 +249,10 @@ fn logo() -> Html {
 
 fn live(props: &TopBarProps) -> Html {
     let (connected, total) = props.live.connected;
-    let armed = props.armed;
-    let arm = props.act.reform(move |_: MouseEvent| Action::Arm(!armed));
+    let unlocked = props.unlocked;
+    let toggle = props
+        .act
+        .reform(move |_: MouseEvent| Action::Unlock(!unlocked));
     if props.live.recorded {
         let close = props
             .act
@@ -251,11 +278,9 @@ fn live(props: &TopBarProps) -> Html {
                 { format!("{connected} of {total}") }
                 <span class="word">{ " nodes connected" }</span></span>
         }
-        if props.live.chaos {
-            <button id="arm" class="toggle" aria-pressed={armed.to_string()} onclick={arm}
-                title="Unlock faults on real processes">
-                if armed { { "Armed" } } else { { "Arm" }<span class="word">{ " controls" }</span> }
-                </button>
+        if total > 0 {
+            <button id="arm" class={classes!(unlocked.then_some("primary"))} onclick={toggle}>
+                { if unlocked { "Lock changes" } else { "Unlock changes" } }</button>
         }
     </> }
 }

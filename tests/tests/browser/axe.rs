@@ -14,7 +14,9 @@ const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').m
     one.nodes.map(node => `${one.id}: ${node.target} ${node.failureSummary}`)))";
 
 /// How to come to each state of the playground from the one before.
-const STATES: [(&str, &str); 15] = [
+const STATES: [(&str, &str); 18] = [
+    ("the actions of a node", "key('1'); key('Enter')"),
+    ("the panels", "key('Escape'); click('#details')"),
     ("a node", "key('1')"),
     ("a crashed node", "key('x')"),
     (
@@ -33,6 +35,10 @@ const STATES: [(&str, &str); 15] = [
     ("partition", "key('Escape'); key('p')"),
     ("present", "key('Escape'); key('f')"),
     ("the end of it", "key('Escape')"),
+    (
+        "a cut in the default view",
+        "click('#details'); key('2'); key('i')",
+    ),
 ];
 
 /// States that take a while: what to click in the one before, and what shows that it is there.
@@ -42,8 +48,9 @@ const BROKEN_RULE: [(&str, &str); 4] = [
     ("#lesson-do", "#lesson-on"),
     ("#workbench", "#banner-rule"),
 ];
-const DRILL: [(&str, &str); 2] = [
-    ("#load", "#drill-curve"),
+const DRILL: [(&str, &str); 3] = [
+    ("#load", "#confirm"),
+    ("#confirm", "#drill-curve"),
     ("#load", "#drill[data-state='kept']"),
 ];
 const LIVE: [(&str, &str); 10] = [

@@ -2,7 +2,9 @@
 
 use crate::late::{cli, cluster as play, leader};
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Signal, Viewport, artifact, cluster, until, until_true};
+use raftwerk_tests::{
+    Browser, Raftwerk, Signal, Viewport, artifact, cluster, free_port, until, until_true,
+};
 use serde_json::json;
 use std::io::{Write, read_to_string};
 use std::net::TcpStream;
@@ -31,6 +33,7 @@ fn load_keys(url: &str) -> Result<Vec<String>> {
 
 async fn start_load(browser: &Browser, url: &str) -> Result<Vec<String>> {
     browser.click("#load").await?;
+    browser.click("#confirm").await?;
     until("some writes", async || {
         Ok(Some(load_keys(url)?).filter(|keys| keys.len() >= 5))
     })
@@ -51,10 +54,8 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
     let (_play, url) = play()?;
     let first = until("a leader", async || Ok(leader(&url).ok())).await?;
     let browser = open(&url, Viewport::PHONE).await?;
-    start_load(&browser, &url).await?;
-    browser.wait_for_text("#drill", "Arm the controls").await?;
     browser.find("#kill:disabled").await?;
-    browser.click("#drill-arm").await?;
+    start_load(&browser, &url).await?;
     browser.find("#kill:enabled").await?;
     browser.click("#kill").await?;
     browser.find("#drill[data-state='kept']").await?;
@@ -69,7 +70,8 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
         ensure!(said.contains(part), "{said}");
     }
     ensure!(load_keys(&url)?.is_empty(), "the load has left keys");
-    let on_one_screen = "return document.documentElement.scrollWidth === 390 && \
+    let on_one_screen = "drill.scrollIntoView({block: 'nearest'}); \
+        return document.documentElement.scrollWidth === 390 && \
         ['#health', '#kill', '#drill-result', '#drill-curve .pause'].every(css => { \
             const box = document.querySelector(css).getBoundingClientRect(); \
             return box.top >= 0 && box.bottom <= document.querySelector('footer').offsetTop })";
@@ -94,7 +96,6 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
 
     // The last majority is not for killing.
     start_load(&browser, &url).await?;
-    browser.click("#drill-arm").await?;
     browser.wait_for_text("#drill", "no majority").await?;
     browser.find("#kill:disabled").await?;
     browser.click("#remedy").await?;
@@ -272,4 +273,56 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
         .wait_for_text("#drill-result", "Writes paused for")
         .await?;
     browser.wait_for_text("#drill-result", "None is lost").await
+}
+
+#[tokio::test]
+async fn the_lock_guards_client_writes_and_the_load() -> Result<()> {
+    let (_play, url) = play()?;
+    until_true("a write", async || {
+        Ok(cli(&url, &["put", "x", "precious"]).is_ok())
+    })
+    .await?;
+    let browser = open(&url, Viewport::DESK).await?;
+    browser.press("w").await?;
+    browser.find("#kv-key:focus").await?;
+    browser.press("Enter").await?;
+    browser.wait_for_text(".confirmation", "put x=1").await?;
+    browser.press("Enter").await?;
+    browser
+        .wait_for_text(".page:not([inert]) #arm", "Unlock changes")
+        .await?;
+    start_load(&browser, &url).await?;
+    browser.click("#arm").await?;
+    browser.find("#drill[data-state='kept']").await?;
+    ensure!(cli(&url, &["get", "x"])? == "precious");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_production_console_has_no_demo_controls() -> Result<()> {
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let url = format!("http://{address}");
+    let line = format!(
+        "node --id 1 --data {{dir}}/data --cluster beef --listen {address} --initial-cluster 1={url}"
+    );
+    let _node = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
+    until("a leader", async || Ok(leader(&url).ok())).await?;
+    let mut browser = open(&url, Viewport::DESK).await?;
+    browser
+        .wait_for("return document.title.startsWith('The cluster is healthy')")
+        .await?;
+    browser.find(&format!("#nodes a[href='{url}']")).await?;
+    browser
+        .click("#curves .segments button:nth-child(2)")
+        .await?;
+    browser.wait_for_text("#curve-store .axis", "2:00").await?;
+    browser.click(".node .body").await?;
+    browser.find("#inspector").await?;
+    let demo = "return [...document.querySelectorAll('.action-bar, .card, #drill, #to-poll, #tab-clients, \
+        #inspector .actions button')].map(one => one.textContent)";
+    let demo = browser.script(demo).await?;
+    ensure!(demo == json!([]), "{demo}");
+    browser.press("w").await?;
+    browser.find(".data").await?;
+    browser.must_be_quiet().await
 }

@@ -288,7 +288,7 @@ async fn keys_do_what_buttons_do_and_nothing_while_locked() -> Result<()> {
         select(&browser, first).await?;
         browser.press(key).await?;
         browser
-            .wait_for_text(".toast", "Arm the controls")
+            .wait_for_text(".toast", "Changes are locked")
             .await
             .with_context(|| format!("key {key}"))?;
         browser.press("Escape").await?;

@@ -4,6 +4,7 @@
 mod axe;
 mod console;
 mod data;
+mod first_visit;
 mod late;
 mod live;
 mod nodes;

@@ -96,6 +96,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
         ['users', 'u', 'v'].forEach((text, at) => all[at].value = text)";
     browser.script(fill).await?;
     browser.click("#range-add").await?;
+    browser.click("#confirm").await?;
     browser
         .wait_for_text("#decisions", "Range users begins")
         .await?;
@@ -118,6 +119,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
         )
         .await?;
     browser.click("#drain-3").await?;
+    browser.click("#confirm").await?;
     browser
         .wait_for_text("#decisions", "The move of users has ended")
         .await
@@ -140,6 +142,7 @@ async fn a_live_range_is_split_merged_and_removed_on_the_page() -> Result<()> {
         ['users', 'u', 'v'].forEach((text, at) => all[at].value = text); \
         document.getElementById('range-add').click()";
     browser.script(add).await?;
+    browser.click("#confirm").await?;
     for (ended, row, change) in [
         ("from main to users", "users", "Split"),
         ("from users to users-3", "users-3", "Merge"),
@@ -157,6 +160,10 @@ async fn a_live_range_is_split_merged_and_removed_on_the_page() -> Result<()> {
         browser
             .screenshot(&artifact(&format!("live-{change}.png")))
             .await?;
+        browser
+            .wait_for_text(".confirmation", "Past revisions are lost")
+            .await?;
+        browser.click("#confirm").await?;
     }
     browser
         .wait_for_text("#decisions", "from users to main has ended")
@@ -175,6 +182,7 @@ async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<
     browser.click("#ranges-arm").await?;
     // So the replicas 1 and 2 are on the nodes 2 and 3.
     browser.click("#drain-1").await?;
+    browser.click("#confirm").await?;
     browser
         .wait_for_text("#decisions", "S1 is being drained")
         .await?;
@@ -183,6 +191,7 @@ async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<
         ['users', 'u', 'v'].forEach((text, at) => all[at].value = text); \
         document.getElementById('range-add').click()";
     browser.script(add).await?;
+    browser.click("#confirm").await?;
     browser.find("[data-row='users'] .is-leader").await?;
     browser
         .script("fetch('v1/kv/uma', {method: 'PUT', body: 'x'.repeat(3200)})")

@@ -25,9 +25,7 @@ mod visit;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Viewport, artifact, until_true};
 use serde_json::Value;
-use visit::{
-    answered, faster, hash, leader, opened, other_leader, position, press_crash, put, set,
-};
+use visit::{answered, faster, hash, leader, opened, other_leader, position, press_crash, put};
 
 #[tokio::test]
 async fn a_leader_appears_and_after_its_crash_by_click_another_one() -> Result<()> {
@@ -61,16 +59,9 @@ async fn a_partition_by_keyboard_takes_writes_on_one_side_only_and_heals() -> Re
     let old = leader(&browser).await?;
     let friend = old % 5 + 1;
     let rest: Vec<u64> = (1..=5).filter(|n| *n != old && *n != friend).collect();
-    let names: String = rest.iter().map(ToString::to_string).collect();
-    browser.press("p").await?;
-    browser.find("#partition-input").await?;
-    set(
-        &browser,
-        "partition-input",
-        &format!("{old}{friend}/{names}"),
-    )
-    .await?;
-    browser.click("#partition-apply").await?;
+    for key in ["p", &friend.to_string(), "Enter"] {
+        browser.press(key).await?;
+    }
     browser
         .wait_for("return document.querySelectorAll('[data-group]').length === 2")
         .await?;
@@ -125,7 +116,7 @@ async fn a_partition_by_mouse() -> Result<()> {
         corner(-95.0, -55.0),
     ];
     browser.draw(&around).await?;
-    browser.click("#lasso-partition").await?;
+    browser.click("[data-action=cut-off]").await?;
     browser
         .wait_for("return document.querySelectorAll('[data-group]').length === 2")
         .await?;

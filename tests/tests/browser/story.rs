@@ -122,7 +122,7 @@ async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Resul
             ("[data-lesson='one-write']", ".reader .log-row", ""),
             ("#workbench", "#tab-events", "?mode=playground"),
             ("#rules-open", "[data-rule]", "?break"),
-            ("#mode-playground", "#tab-events", "?mode=playground"),
+            ("#mode-playground", ".overview", "?mode=playground"),
             ("#story-open", "[data-chapter] .lesson", ""),
         ] {
             browser.click(door).await?;
@@ -135,7 +135,7 @@ async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Resul
         ensure!(controls.as_u64().is_some_and(|n| n <= 10), "{controls}");
     }
     browser.script("history.back()").await?;
-    browser.find("#tab-events").await?;
+    browser.find(".overview").await?;
     browser.must_be_quiet().await
 }
 
@@ -183,9 +183,9 @@ async fn who_comes_back_gets_the_page_used_last() -> Result<()> {
     again(&browser, "").await?;
     browser.wait_for_text("#lesson h2", "step by step").await?;
     browser.click("#mode-playground").await?;
-    browser.find("#tab-events").await?;
+    browser.find(".overview").await?;
     again(&browser, "?from=elsewhere").await?;
-    browser.find("#tab-events").await?;
+    browser.find(".overview").await?;
     holds(&browser, "return !story.checkVisibility()").await?;
     browser.click("#story-open").await?;
     shows_story(&browser).await?;
@@ -298,5 +298,26 @@ async fn on_a_phone_a_figure_stays_whole_after_a_wrong_answer_and_its_logs_are_c
     browser
         .screenshot(&artifact("story-wrong-answer.png"))
         .await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_chapter_steps_back_and_ends_in_free_play() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
+    let part = |css: &str| format!("[data-chapter='one-write'] {css}");
+    play(&browser, &part(".lesson")).await?;
+    browser.tap(&part(".previous")).await?;
+    browser.find(&part(".steps i:not(.read)")).await?;
+    play(&browser, &part(".lesson")).await?;
+    browser.tap(&part(".free-play")).await?;
+    browser.tap(&part("[data-action=crash]")).await?;
+    browser.find(&part(".node.crashed")).await?;
+    browser.find(&part(".node.leader")).await?;
+    browser.tap(&part("[data-action=read]")).await?;
+    browser
+        .wait_for_text(&part(".result"), "get x \u{2192} x=1")
+        .await?;
+    browser.tap(&part(".free button:last-of-type")).await?;
+    browser.find(&part(".lesson[data-standing=going]")).await?;
     browser.must_be_quiet().await
 }

@@ -2,7 +2,7 @@
 
 use super::ranges::connect;
 use super::{App, Room, Tab};
-use crate::action::{ARM_FIRST, Action, Course, Mode, Selection};
+use crate::action::{Action, Course, Faults, Mode, Selection};
 use crate::driver::Driver;
 use crate::files;
 use crate::frame::Shared;
@@ -21,8 +21,8 @@ use yew::prelude::*;
 const LIES: u32 = 2;
 
 impl App {
-    /// Carries out one action.
-    pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
+    /// Carries out an action that has passed the lock in [`App::perform`].
+    pub(super) fn execute(&mut self, ctx: &Context<Self>, action: Action) {
         match action {
             _ if self.act_on_ranges(ctx, &action) => {}
             Action::Mode(mode) => self.visit_source(ctx, mode),
@@ -65,8 +65,14 @@ impl App {
             Action::Switches(switches) => {
                 let setup = self.shared.borrow().driver.setup_with(switches);
                 self.begin(ctx, setup);
+                self.shared.borrow_mut().driver.skip_first_election();
+                self.jumped();
             }
-            Action::Arm(on) => self.armed = on,
+            Action::Unlock(true) => self.unlocked = true,
+            Action::Unlock(false) => self.lock(),
+            Action::Confirm => self.confirm(ctx),
+            Action::StartLoad => crate::console::drill::start_load(),
+            Action::Details(open) => self.set_details(open),
             Action::Place { node, at } => Rc::make_mut(&mut self.layout).put(node, at),
             Action::Ring => self.layout = Rc::default(),
             Action::MoveTool(on) => self.move_tool = on,
@@ -88,7 +94,7 @@ impl App {
             Action::Show(screen) => self.show(ctx, screen),
             Action::Export(what) => self.export(ctx, what),
             Action::ShowHelp(on) => self.help = on,
-            Action::ShowPartition(on) => self.partition = on,
+            Action::Pick(nodes) => self.picked = nodes.filter(|_| self.faults() != Faults::None),
             Action::Escape => self.escape(),
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
@@ -138,6 +144,9 @@ impl App {
     }
 
     pub(super) fn select(&mut self, selection: Selection) {
+        if matches!(selection, Selection::Entry { .. }) {
+            self.need_details();
+        }
         self.selection = selection;
         self.close();
         self.choose_message();
@@ -199,7 +208,7 @@ impl App {
             Mode::Playground => (false, Tab::Node),
         };
         self.selection = Selection::Nothing;
-        self.armed = false;
+        self.lock();
         {
             let mut shared = self.shared.borrow_mut();
             shared.mode = mode;
@@ -221,9 +230,6 @@ impl App {
                 let (replicas, driver) = (replicas::shown(), &mut self.shared.borrow_mut().driver);
                 let done = |what| driver.act(what).map_err(|why| replicas.text(&why));
                 replicas.deed(what).and_then(done)
-            }
-            Mode::Live if !self.armed && !matches!(what, Intervention::Ask { .. }) => {
-                Err(ARM_FIRST.to_string())
             }
             Mode::Live => match &self.shared.borrow().live {
                 Some(live) => live.act(what).map(|()| None),
@@ -250,7 +256,7 @@ impl App {
         if self.page != Page::Workbench {
             self.turn(ctx, Page::Workbench);
         }
-        self.names = Rc::default();
+        (self.names, self.picked) = (Rc::default(), None);
         self.shared.borrow_mut().driver.restart(setup);
         self.selection = Selection::Nothing;
         self.toast = None;
@@ -266,8 +272,10 @@ impl App {
     fn escape(&mut self) {
         if self.help {
             self.help = false;
-        } else if self.partition {
-            self.partition = false;
+        } else if !self.pending.is_empty() {
+            self.pending.clear();
+        } else if self.picked.is_some() {
+            self.picked = None;
         } else if self.screen == Screen::Wall {
             (self.screen, self.dark, self.toast) = (Screen::Desk, false, None);
         } else if self.settings || self.sharing {

@@ -2,7 +2,7 @@
 
 use super::refresh::RIGHT;
 use super::{App, Room, Tab};
-use crate::action::{Action, LivePage, Mode};
+use crate::action::{Action, Faults, LivePage, Mode};
 use crate::console::drill::Drill;
 use crate::console::health::{self, Members};
 use crate::console::{Console, figures};
@@ -11,10 +11,15 @@ use crate::live::Live;
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// What there is a tab for below the picture of a live cluster.
-pub const BELOW: &[Tab] = &[Tab::Events, Tab::Node, Tab::Logs, Tab::Kv];
-
 impl App {
+    /// The tabs below the stage. A production cluster has no demo clients.
+    pub(super) fn console_tabs(&self) -> &'static [Tab] {
+        match self.faults() {
+            Faults::None => &[Tab::Events, Tab::Node, Tab::Logs],
+            _ => &[Tab::Events, Tab::Node, Tab::Logs, Tab::Kv],
+        }
+    }
+
     /// Cluster or Data. Ranges has a frame of its own, which the playground shares.
     pub(super) fn console(&self, ctx: &Context<Self>) -> Html {
         html! {
@@ -51,7 +56,7 @@ impl App {
                 { tab("tab-cluster", "Cluster", LivePage::Cluster) }
                 { tab("tab-data", "Data", LivePage::Data) }
                 { tab("tab-ranges", "Ranges", LivePage::Ranges) }
-                if !self.is_recorded() {
+                if self.faults() != Faults::None {
                     <a id="to-poll" href="poll" target="_blank" rel="noopener"
                         title="An example app: vote from phones while the leader is killed">{ "Poll" }</a>
                 }
@@ -85,7 +90,7 @@ impl App {
                         <p class="empty">{ "A recording has the first keys of every node: select one in Cluster." }</p>
                     </section>
                 } else {
-                    <Data spot={self.spot.clone()} armed={self.armed} past={self.is_past()}
+                    <Data spot={self.spot.clone()} unlocked={self.unlocked} past={self.is_past()}
                         act={self.wires.act.clone()} />
                 }
             </main>
@@ -96,9 +101,8 @@ impl App {
         let live = self.shared.borrow().live.clone();
         let status = live.as_ref().map(Live::status).unwrap_or_default();
         let (act, past) = (&self.wires.act, self.is_past());
-        // Faults address nodes, and a recording has no server.
-        let is_main = !self.is_recorded() && live.is_some_and(|live| live.range().is_none());
-        let can_kill = is_main && status.supervisor && status.chaos_allowed;
+        let faults = self.faults();
+        let (is_demo, can_kill) = (faults != Faults::None, faults == Faults::All);
         let known = match self.is_recorded() {
             true => Rc::default(),
             false => figures::known(status.connected_nodes > 0),
@@ -113,21 +117,21 @@ impl App {
             &self.view,
             figures,
             self.reel.silence,
-            is_main && status.chaos_allowed && !past,
+            is_demo && !past,
             act,
         );
         html! { <>
             <main class={classes!("console", self.is_recorded().then_some("recorded"), (self.tab == Tab::Kv).then_some("with-clients"))}>
                 if !is_opening { { health } }
                 <div class="numbers">
-                    if is_main && status.total > 0 {
-                        <Drill {can_kill} own={status.own} armed={self.armed} {past} {has_spare} {signed_out} {act} />
+                    if is_demo && status.total > 0 {
+                        <Drill {can_kill} own={status.own} {past} {has_spare} {signed_out} {act} />
                     }
                     <Console view={self.view.clone()} reel={self.reel.clone()} {known} {act} />
                 </div>
                 <div class="seen">
                     <section class="views">{ self.stage() }</section>
-                    <aside aria-label="Panels">{ self.tabs(ctx, BELOW, RIGHT) }</aside>
+                    <aside aria-label="Panels">{ self.tabs(ctx, self.console_tabs(), RIGHT) }</aside>
                 </div>
             </main>
             <footer>{ self.time() }</footer>

@@ -1,12 +1,13 @@
 //! From key presses to actions, unless they belong to a field, a button or a dialog.
 
 use super::{App, Room, Tab, panels};
-use crate::action::{Action, Course, Mode, Selection};
+use crate::action::{Action, Course, Faults, LivePage, Mode, Selection};
 use crate::keys::read::{Place, Wish, read};
 use crate::keys::{self, page};
 use crate::kv_panel::NO_CLIENTS;
 use crate::lessons;
 use crate::panes::{self, Pane};
+use crate::stage::partition;
 use raftwerk_sim::scenario::Standing;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
@@ -32,11 +33,17 @@ impl App {
         if !self.is_ours(&name, event) {
             return false;
         }
+        if let (Some(picked), Ok(node)) = (&self.picked, name.parse())
+            && self.members().contains(&node)
+        {
+            self.perform(ctx, partition::toggle(picked, node));
+            return true;
+        }
         let place = Place {
             view: &self.view,
             at: self.selection,
             mode: self.mode,
-            armed: self.armed,
+            unlocked: self.unlocked,
             lesson: self.lesson_view().is_some(),
         };
         let Some(wish) = read(&name, place) else {
@@ -49,7 +56,7 @@ impl App {
 
     /// Whether a press is meant for the page.
     fn is_ours(&self, name: &str, event: &KeyboardEvent) -> bool {
-        let modal = self.help || self.partition;
+        let modal = self.has_dialog();
         if name != "Escape" && (modal || page::is_typing(event)) {
             return false;
         }
@@ -62,6 +69,12 @@ impl App {
     }
 
     fn grant(&mut self, ctx: &Context<Self>, wish: Wish) {
+        if matches!(
+            wish,
+            Wish::Ask(_) | Wish::ReadMode | Wish::Panel | Wish::Arrange
+        ) {
+            self.need_details();
+        }
         match wish {
             Wish::Act(actions) => {
                 for action in actions {
@@ -91,6 +104,9 @@ impl App {
                 );
             }
             Wish::Ask(_) if self.ask_ranges() => {}
+            Wish::Ask(_) | Wish::ReadMode if self.faults() == Faults::None => {
+                self.turn_to(ctx, LivePage::Data)
+            }
             Wish::Ask(_) | Wish::ReadMode if self.view.clients.is_empty() => {
                 self.say(ctx, NO_CLIENTS.to_string(), None);
             }
@@ -148,7 +164,7 @@ impl App {
     /// The panel after the one that is shown.
     fn next_tab(&self) -> Tab {
         let tabs = match self.room {
-            _ if self.mode == Mode::Live => super::console::BELOW,
+            _ if self.mode == Mode::Live => self.console_tabs(),
             Room::Wide => panels::BESIDE,
             Room::Medium => panels::WITHOUT_LOGS,
             Room::Low | Room::Narrow => panels::ALL,

@@ -13,7 +13,12 @@ impl App {
             return Look::default();
         }
         let lesson = self.lesson_view();
-        let look = lesson.as_ref().map_or_else(Look::default, Look::of_lesson);
+        let playground = || Look {
+            values: true,
+            details: !self.is_overview(),
+            ..Look::default()
+        };
+        let look = lesson.as_ref().map_or_else(playground, Look::of_lesson);
         Look {
             words: words(),
             values: self.values.unwrap_or(look.values),

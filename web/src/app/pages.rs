@@ -13,6 +13,8 @@ impl App {
     /// Shows a page. The run of the playground waits behind those that do not show it.
     pub(super) fn turn(&mut self, ctx: &Context<Self>, page: Page) {
         self.close();
+        self.picked = None;
+        self.pending.clear();
         if page != Page::Workbench {
             self.ranges = false;
             self.set_mode(ctx, Mode::Playground);
@@ -62,10 +64,9 @@ impl App {
         // A figure has a button of its own that takes its run to the workbench.
         if elsewhere && self.teaches() {
             self.names = Default::default();
-            self.shared
-                .borrow_mut()
-                .driver
-                .restart(address::first_run());
+            let driver = &mut self.shared.borrow_mut().driver;
+            driver.restart(address::first_run());
+            driver.skip_first_election();
         }
         self.set_mode(ctx, mode);
         self.jumped();

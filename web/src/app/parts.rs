@@ -9,7 +9,6 @@ use crate::lessons::LessonStrip;
 use crate::lessons::words::words;
 use crate::live::bar::LiveBar;
 use crate::panes::{Edge, Pane};
-use crate::partition::PartitionDialog;
 use crate::picture::Picture;
 use crate::stage::Stage;
 use crate::timeline::TimelineBar;
@@ -29,8 +28,8 @@ impl App {
         let lesson = lesson.is_some_and(|lesson| crate::rules::about(&lesson.id).is_none());
         let autopilot = setup.autopilot.map(|policy| policy.target);
         html! { <>
-            <TopBar view={Picture(self.slow.view.clone())} mode={self.mode} armed={self.armed}
-                host={self.host}
+            <TopBar view={Picture(self.slow.view.clone())} mode={self.mode} unlocked={self.unlocked}
+                host={self.host} details={self.details()}
                 live={refresh::live_line(&shared)} {run} {lies} {autopilot} switches={setup.switches} sharing={self.sharing}
                 theme={self.theme} calm={self.calm} on_calm={wires.calm.clone()}
                 settings={self.settings} page={self.page} {lesson} lang={words().code} ranges={self.ranges} letters={self.letters}
@@ -106,9 +105,10 @@ impl App {
     pub(super) fn stage(&self) -> Html {
         html! {
             <Stage view={Picture(self.view.clone())} look={self.look()} selection={self.selection}
-                mode={self.mode} armed={self.armed} past={self.is_past()} calm={self.calm} menu={self.menu}
+                mode={self.mode} past={self.is_past()} calm={self.calm} menu={self.menu}
                 layout={self.layout.clone()} move_tool={self.move_tool} pushed={self.pushed}
                 layer={self.shared.borrow().layer.clone()} large={self.is_large()}
+                actions={!self.is_large()} faults={self.faults()} picked={self.picked.clone()}
                 act={self.wires.act.clone()} />
         }
     }
@@ -121,7 +121,7 @@ impl App {
 
     /// Whether a dialog is open, so that all else is out of reach.
     pub(super) fn has_dialog(&self) -> bool {
-        self.help || self.partition
+        self.help || !self.pending.is_empty()
     }
 
     /// What lies above all else, and what screen readers say.
@@ -135,9 +135,7 @@ impl App {
             if self.help {
                 <Help mode={self.mode} ranges={self.ranges} letters={self.letters} act={act.clone()} />
             }
-            if self.partition {
-                <PartitionDialog members={self.members()} act={act.clone()} />
-            }
+            { self.confirmation() }
             // A lesson says in its own words what happens.
             if !(self.is_large() && self.teaches()) {
                 <p class="visually-hidden" role="status" aria-live="polite">{ &self.announce }</p>

@@ -34,7 +34,12 @@ impl App {
                 .then(recording),
             time: shared.live.as_ref().and_then(|live| live.date()),
             layout: (*self.layout).clone(),
-            selection: self.selection,
+            // A link with a selection opens the inspector.
+            selection: if self.is_overview() {
+                Selection::Nothing
+            } else {
+                self.selection
+            },
             ranges: self
                 .ranges
                 .then(|| self.run().map_or_else(|| Link::start(""), |run| run.link())),
@@ -123,6 +128,7 @@ impl App {
         });
         self.jumped();
         let known = self.mode == Mode::Live || address::is_known(place.selection, &self.view);
+        self.details |= self.is_overview() && place.selection != Selection::Nothing;
         self.select(if known {
             place.selection
         } else {
@@ -136,7 +142,13 @@ impl App {
     fn begin_at(&mut self, start: Start) -> Option<String> {
         let driver = &mut self.shared.borrow_mut().driver;
         match start {
-            Start::New(setup) => driver.restart(*setup),
+            Start::New(setup) => {
+                let is_default = *setup == address::first_run();
+                driver.restart(*setup);
+                if is_default {
+                    driver.skip_first_election();
+                }
+            }
             Start::Lesson(id) => {
                 let begun = lessons::find(&id).and_then(|file| driver.begin_lesson(file));
                 return begun.err();

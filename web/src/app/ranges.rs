@@ -78,7 +78,7 @@ impl App {
             Some(live) => self.source.remote.scene(live),
             None => self.source.run().scene(),
         };
-        let is_open = self.mode == Mode::Playground || self.armed && !self.is_past();
+        let is_open = self.mode == Mode::Playground || self.unlocked && !self.is_past();
         html! {
             <Ranges {scene} {portion} {is_open} calm={self.calm} selection={self.selection}
                 words={words()} act={self.wires.act.clone()} />
@@ -266,7 +266,8 @@ impl App {
         }
         let main = self.parked.take_if(|_| range.is_none());
         self.shared.borrow_mut().live = Some(main.unwrap_or_else(|| connect(ctx, range)));
-        (self.selection, self.armed) = (Selection::Nothing, false);
+        self.selection = Selection::Nothing;
+        self.lock();
         self.jumped();
     }
 }

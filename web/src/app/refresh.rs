@@ -56,7 +56,6 @@ pub fn live_line(shared: &Shared) -> LiveLine {
     LiveLine {
         connected: (status.connected_nodes, status.total),
         silent: status.connected_nodes > 0 && live.silence().is_some(),
-        chaos: status.chaos_allowed,
         message: status.message,
         ago: live.ago().map(coarse),
         recorded: live.taken().is_some(),

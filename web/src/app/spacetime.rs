@@ -15,7 +15,10 @@ impl App {
 
     /// Opens it, or closes it again.
     pub(super) fn toggle_spacetime(&mut self) {
-        if self.room == Room::Wide || self.is_large() {
+        if self.is_overview() {
+            self.set_details(true);
+            (self.spacetime, self.tab) = (true, Tab::Time);
+        } else if self.room == Room::Wide || self.is_large() {
             self.spacetime = !self.spacetime;
         } else if self.tab == Tab::Time {
             self.tab = Tab::Node;

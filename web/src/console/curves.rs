@@ -1,6 +1,6 @@
 //! Four curves over the minutes of the timeline, with its marks.
 
-use super::ConsoleProps;
+use super::{Console, ConsoleProps, Msg};
 use crate::action::Action;
 use crate::live::bar::marks;
 use crate::panel::{coarse, span};
@@ -14,6 +14,13 @@ use yew::prelude::*;
 const SIDE: f64 = 1_000.0;
 /// The newest second that the nodes have recorded is at most this old (microseconds).
 const NEWEST: u64 = 4_000_000;
+
+/// The selectable time spans (microseconds). `None` is the whole timeline.
+const SPANS: [(&str, Option<u64>); 3] = [
+    ("30 s", Some(30_000_000)),
+    ("2 min", Some(120_000_000)),
+    ("All", None),
+];
 
 /// How numbers become heights.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -54,7 +61,7 @@ impl Scale {
             Scale::Linear(top) => Some(value as f64 / top as f64),
             Scale::Powers(..) if value == 0 => None,
             Scale::Powers(low, top) => {
-                let power = js_sys::Math::log10(value as f64);
+                let power = (value as f64).log10();
                 Some((power - f64::from(low)) / f64::from(top - low))
             }
         }
@@ -109,7 +116,7 @@ struct Curve {
 const CURVES: [Curve; 4] = [
     Curve {
         id: "curve-requests",
-        name: "Requests a second",
+        name: "Requests per second",
         numbers: |second| (second.requests, second.failed),
         other: "failed",
         scale: |_, most| Scale::up_to(most),
@@ -125,7 +132,7 @@ const CURVES: [Curve; 4] = [
     },
     Curve {
         id: "curve-sync",
-        name: "Time of a sync",
+        name: "fsync latency",
         numbers: |second| second.sync,
         other: "slowest",
         scale: Scale::of_times,
@@ -133,7 +140,7 @@ const CURVES: [Curve; 4] = [
     },
     Curve {
         id: "curve-store",
-        name: "Size of the store",
+        name: "Store size",
         numbers: |second| (second.bytes, 0),
         other: "",
         scale: Scale::of_bytes,
@@ -150,8 +157,26 @@ fn time(micros: u64) -> String {
 }
 
 /// The curves. Their numbers are those under the pointer, else those of the moment shown.
-pub fn curves(props: &ConsoleProps, pointer: Option<f64>, point: &Callback<Option<f64>>) -> Html {
-    let (known, strip) = (&props.known, &props.reel.strip);
+pub fn curves(props: &ConsoleProps, console: &Console, send: &Callback<Msg>) -> Html {
+    let (known, mut strip) = (&props.known, props.reel.strip.clone());
+    let (pointer, point, present) = (console.pointer, send.reform(Msg::Point), strip.to);
+    if let Some(span) = console.span {
+        // In the past, the span is centered on the moment shown.
+        strip.to = props
+            .reel
+            .cursor
+            .map_or(present, |at| present.min(at + span / 2));
+        strip.from = strip.to.saturating_sub(span);
+        strip
+            .marks
+            .retain(|mark| (strip.from..=strip.to).contains(&mark.at));
+    }
+    let strip = &strip;
+    let tick = |at: u64| match (present - at + 500_000) / 1_000_000 {
+        0 => "now".to_string(),
+        seconds => format!("\u{2212}{}:{:02}", seconds / 60, seconds % 60),
+    };
+    let ticks = [strip.from, strip.from.midpoint(strip.to), strip.to].map(tick);
     let (from, length) = (strip.from, (strip.to - strip.from).max(1) as f64);
     let moment = move |part: f64| from + (part * length) as u64;
     let part = |moment: u64| (moment as f64 - from as f64) / length;
@@ -160,6 +185,8 @@ pub fn curves(props: &ConsoleProps, pointer: Option<f64>, point: &Callback<Optio
         .as_ref()
         .map_or(&[][..], |figures| &figures.seconds);
     let seconds = &all[all.partition_point(|one| known.moment(one) + 1_000_000 < from)..];
+    let seconds =
+        &seconds[..seconds.partition_point(|one| known.moment(one) <= strip.to + 1_000_000)];
     let chosen = pointer.map(moment).or(props.reel.cursor);
     let here = chosen.unwrap_or(strip.to);
     let shown = seconds
@@ -210,18 +237,24 @@ pub fn curves(props: &ConsoleProps, pointer: Option<f64>, point: &Callback<Optio
                         <i class="here" style={format!("left:{:.2}%", 100.0 * part(chosen))} />
                     }
                 </div>
+                <p class="axis">{ for ticks.iter().map(|tick| html! { <span>{ tick }</span> }) }</p>
             </figure>
         }
     };
-    let when = match chosen {
-        Some(chosen) => format!("Numbers of {} ago", coarse(strip.to.saturating_sub(chosen))),
-        None => format!("The last {}, as on the timeline", coarse(strip.to - from)),
+    let when =
+        chosen.map(|chosen| format!("Values from {} ago", coarse(present.saturating_sub(chosen))));
+    let choice = |(name, span): (&str, Option<u64>)| {
+        html! {
+            <button aria-pressed={(span == console.span).to_string()}
+                onclick={send.reform(move |_| Msg::Span(span))}>{ name }</button>
+        }
     };
     html! {
-        <section id="curves" aria-label="Curves">
+        <section id="curves" aria-label="Charts">
             { for CURVES.iter().map(one) }
             <p class="key">
-                <span>{ when }</span>
+                <span class="segments" role="group" aria-label="Time span">{ for SPANS.map(choice) }</span>
+                <span class="grow">{ when.unwrap_or_default() }</span>
                 <span><i class="mark leads" />{ "election" }</span>
                 <span><i class="mark fault" />{ "fault" }</span>
                 <span><i class="mark recovery" />{ "recovery" }</span>

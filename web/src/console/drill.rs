@@ -28,8 +28,6 @@ pub struct DrillProps {
     pub can_kill: bool,
     /// The node that serves the page, if it is one.
     pub own: Option<u64>,
-    /// Whether faults are unlocked.
-    pub armed: bool,
     /// Whether a moment of the past is shown.
     pub past: bool,
     /// Whether a majority is left without the leader.
@@ -73,10 +71,8 @@ impl Component for Drill {
         let is_busy = matches!(phase, Phase::Writing | Phase::Checking);
         match (msg, leader) {
             (Msg::Tick, _) => return std::mem::replace(&mut self.was_busy, is_busy) || is_busy,
-            (Msg::Load, _) if phase == Phase::Writing => {
-                RUN.with_borrow_mut(|run| run.phase = Phase::Checking);
-            }
-            (Msg::Load, _) if !is_busy => load::begin(range_of_load()),
+            (Msg::Load, _) if is_busy => stop_load(),
+            (Msg::Load, _) => ctx.props().act.emit(Action::StartLoad),
             (Msg::Kill, Some(leader)) => {
                 RUN.with_borrow_mut(|run| run.killed = Some(leader));
                 ctx.props()
@@ -92,9 +88,9 @@ impl Component for Drill {
     fn view(&self, ctx: &Context<Drill>) -> Html {
         RUN.with_borrow(|run| {
             let props = ctx.props();
-            let (writes, armed) = (run.phase == Phase::Writing, props.armed);
+            let writes = run.phase == Phase::Writing;
             let is_ready = writes && run.leader.is_some() && run.killed.is_none() && run.pause.is_none();
-            let may_kill = is_ready && armed && props.has_spare && !props.past;
+            let may_kill = is_ready && props.has_spare && !props.past;
             let may_load = writes || run.phase != Phase::Checking && !props.past && !props.signed_out;
             let (result, remark) = words(run, props);
             let state = match &run.phase {
@@ -108,14 +104,10 @@ impl Component for Drill {
                     <div>
                         <div class="row">
                             if props.signed_out { { sign_in(&props.act) } }
-                            <button id="load" class={classes!((!writes).then_some("primary"))} disabled={!may_load}
+                            <button id="load" disabled={!may_load}
                                 onclick={ctx.link().callback(|_| Msg::Load)}>
                                 { if writes { "Stop load" } else { "Start load" } }</button>
                             if props.can_kill {
-                                <button id="drill-arm" class="toggle" aria-pressed={armed.to_string()}
-                                    title="Unlock faults on real processes" disabled={props.past}
-                                    onclick={props.act.reform(move |_| Action::Arm(!armed))}>
-                                    { if armed { "Armed" } else { "Arm" } }</button>
                                 <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
                                     { "Kill the leader" }</button>
                             }
@@ -127,6 +119,22 @@ impl Component for Drill {
             }
         })
     }
+}
+
+/// Starts writing test keys, unless a run is in progress.
+pub fn start_load() {
+    if !RUN.with_borrow(|run| matches!(run.phase, Phase::Writing | Phase::Checking)) {
+        load::begin(range_of_load());
+    }
+}
+
+/// Stops writing. The keys written so far are still verified and deleted.
+pub fn stop_load() {
+    RUN.with_borrow_mut(|run| {
+        if run.phase == Phase::Writing {
+            run.phase = Phase::Checking;
+        }
+    });
 }
 
 /// The range that has the keys of the load; `None`: `main`.
@@ -204,8 +212,7 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
                 "S{id} acknowledges the writes. Now kill it by hand: on its machine, run kill -9 with the \
                  process id of its raftwerk node. The page then says how long writes paused."
             ),
-            Some(id) if props.armed => format!("S{id} acknowledges the writes. Now kill it."),
-            Some(id) => format!("S{id} acknowledges the writes. Arm the controls, then kill it."),
+            Some(id) => format!("S{id} acknowledges the writes. Now kill it."),
         },
     };
     (paused, remark)

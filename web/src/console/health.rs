@@ -169,7 +169,7 @@ impl<'a> Members<'a> {
     /// What the reports of the nodes show.
     fn findings(&self, whose: &str, silence: Option<u64>) -> Vec<Finding> {
         let some = |condition| self.cards().any(|card| card.condition == condition);
-        let remedy = "Check that its server runs, or open the page of another node.";
+        let remedy = "Check that its server runs, or open another node's console.";
         if !some(NodeCondition::Up) && (some(NodeCondition::Unknown) || self.cards().count() == 0) {
             let what = "The page has no contact with the cluster.".to_string();
             return vec![finding(true, what, remedy)];
@@ -353,16 +353,16 @@ pub fn line(
         None => {
             let spare = match members.spare() {
                 Some(spare @ 1..) => format!(
-                    "{}{} may fail",
+                    "tolerates the failure of {}{}",
                     counted(spare as u64, "voter"),
                     whose_voters(figures)
                 ),
-                _ => "no voter may fail".to_string(),
+                _ => "tolerates no failures".to_string(),
             };
             let (leader, count) = (members.newest.id, members.cards().count() as u64);
             let (what, unknown) = match figures {
-                Some(_) if is_range_shown() => ("This range is well.", ""),
-                Some(_) => ("The cluster is well.", ""),
+                Some(_) if is_range_shown() => ("This range is healthy.", ""),
+                Some(_) => ("The cluster is healthy.", ""),
                 None => (
                     "The nodes have a leader.",
                     " Alarms and disks are not known.",
@@ -381,11 +381,38 @@ pub fn line(
     });
     html! {
         <section id="health" data-state={state} aria-label="Health">
-            <i />
+            <i /><TabTitle health={first.what.clone()} />
             <p><strong>{ first.what }</strong>{ " " }<span>{ first.remedy }</span></p>
             { button }
         </section>
     }
+}
+
+#[derive(Properties, PartialEq)]
+struct TabTitleProps {
+    health: String,
+}
+
+/// Shows the cluster's health in the browser tab while the console is open.
+#[function_component]
+fn TabTitle(props: &TabTitleProps) -> Html {
+    use_effect_with(props.health.clone(), |health| {
+        let previous = web_sys::window().and_then(|window| {
+            let (document, host) = (window.document()?, window.location().host().ok()?);
+            let title = document.title();
+            document.set_title(&format!(
+                "{} \u{b7} {host} \u{b7} Raftwerk",
+                health.trim_end_matches('.')
+            ));
+            Some((document, title))
+        });
+        move || {
+            if let Some((document, title)) = previous {
+                document.set_title(&title);
+            }
+        }
+    });
+    html! {}
 }
 
 #[cfg(test)]

@@ -21,11 +21,11 @@ fn table(id: &'static str, heads: &[&'static str], rows: Vec<Html>) -> Html {
     }
 }
 
-fn row(class: &'static str, name: Html, cells: &[String]) -> Html {
+fn row(class: &'static str, name: Html, cells: &[impl Into<Html> + Clone]) -> Html {
     html! {
         <tr {class}>
             <th scope="row">{ name }</th>
-            { for cells.iter().map(|cell| html! { <td>{ cell }</td> }) }
+            { for cells.iter().map(|cell| html! { <td>{ Into::<Html>::into(cell.clone()) }</td> }) }
         </tr>
     }
 }
@@ -43,51 +43,52 @@ pub fn nodes(props: &ConsoleProps) -> Html {
     let unknown = NodeFigures::default();
     // Role and lag come from the picture, and all else from the figures.
     let is_shown = |column: usize| props.known.figures.is_some() || matches!(column, 0 | 1 | 4);
-    let one = |card: &NodeCard| {
-        let mut all = props
-            .known
-            .figures
-            .iter()
-            .flat_map(|figures| &figures.nodes);
-        let node = all.find(|node| node.id == card.id).unwrap_or(&unknown);
-        let (class, role) = match (card.condition, &card.view) {
-            (NodeCondition::Crashed, _) => ("absent", "down"),
-            (NodeCondition::Frozen, _) => ("absent", "frozen"),
-            (NodeCondition::Unknown, _) | (_, None) => ("absent", "no contact"),
-            _ if members.is_learner(card.id) => ("", "learner"),
-            (_, Some(view)) => (role_name(view.role), role_name(view.role)),
+    let one =
+        |card: &NodeCard| {
+            let mut all = props
+                .known
+                .figures
+                .iter()
+                .flat_map(|figures| &figures.nodes);
+            let node = all.find(|node| node.id == card.id).unwrap_or(&unknown);
+            let (class, role) = match (card.condition, &card.view) {
+                (NodeCondition::Crashed, _) => ("absent", "down"),
+                (NodeCondition::Frozen, _) => ("absent", "frozen"),
+                (NodeCondition::Unknown, _) | (_, None) => ("absent", "no contact"),
+                _ if members.is_learner(card.id) => ("", "learner"),
+                (_, Some(view)) => (role_name(view.role), role_name(view.role)),
+            };
+            let known = |bytes: u64| {
+                if bytes > 0 {
+                    size(bytes)
+                } else {
+                    String::new()
+                }
+            };
+            let cells = [
+                role.to_string(),
+                node.url.trim_start_matches("http://").to_string(),
+                node.version.clone() + if node.older { ", older" } else { "" },
+                members.lag(card).map(grouped).unwrap_or_default(),
+                known(node.disk_used),
+                known(node.disk_free),
+                known(node.memory),
+            ];
+            let cells = (1..).zip(cells).filter(|(column, _)| is_shown(*column));
+            // Addresses come from the cluster, so any other scheme stays text.
+            let is_web = node.url.starts_with("http://") || node.url.starts_with("https://");
+            let cells = Vec::from_iter(cells.map(|(column, cell)| match column {
+_ if cell.is_empty() => Html::from(DASH),
+2 if is_web => html! { <a href={node.url.clone()} title="Open this node's console">{ cell }</a> },
+_ => Html::from(cell),
+}));
+            let select = Action::Select(Selection::Node(card.id));
+            row(
+                class,
+                button(format!("S{}", card.id), select, props),
+                &cells,
+            )
         };
-        let known = |bytes: u64| {
-            if bytes > 0 {
-                size(bytes)
-            } else {
-                String::new()
-            }
-        };
-        let cells = [
-            role.to_string(),
-            node.url.trim_start_matches("http://").to_string(),
-            node.version.clone() + if node.older { ", older" } else { "" },
-            members.lag(card).map(grouped).unwrap_or_default(),
-            known(node.disk_used),
-            known(node.disk_free),
-            known(node.memory),
-        ];
-        let cells = (1..).zip(cells).filter(|(column, _)| is_shown(*column));
-        let cells = Vec::from_iter(cells.map(|(_, cell)| {
-            if cell.is_empty() {
-                DASH.to_string()
-            } else {
-                cell
-            }
-        }));
-        let select = Action::Select(Selection::Node(card.id));
-        row(
-            class,
-            button(format!("S{}", card.id), select, props),
-            &cells,
-        )
-    };
     let heads = [
         "Node", "Role", "Address", "Version", "Lag", "Disk", "Free", "Memory",
     ];
@@ -136,7 +137,7 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
     let more = figures.lease_count > figures.leases.len() as u64;
     let leases = lines(
         leases,
-        "No key has an owner that must stay alive.",
+        "No leases.",
         more.then_some("raftwerk lease list shows all."),
     );
     let named = |(name, remark): (&String, String)| (html! { <code>{ name }</code> }, remark);

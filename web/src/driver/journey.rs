@@ -3,7 +3,19 @@
 use super::{Driver, Undo};
 use raftwerk_sim::scenario::Pace;
 
+/// Bounds the search for a first leader.
+const MAX_ELECTION_EVENTS: u64 = 1_000;
+
 impl Driver {
+    /// Advances a new run to its first leader. The election stays on the timeline.
+    pub fn skip_first_election(&mut self) {
+        while self.history.world().leaders().next().is_none()
+            && self.history.position() < MAX_ELECTION_EVENTS
+            && self.history.forward()
+        {}
+        self.settle();
+    }
+
     /// Back one event.
     pub fn back(&mut self) -> bool {
         let moved = self.history.back();

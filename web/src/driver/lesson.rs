@@ -34,6 +34,7 @@ impl Driver {
             Course::Way(name) => self.take_way(name)?,
             Course::On => self.go_on(),
             Course::Skip => self.hurry(),
+            Course::Previous => self.back_in_lesson(),
             Course::Return => self.return_to_lesson(),
             Course::Leave => self.lesson = None,
         }

@@ -1,10 +1,10 @@
 //! From a key press to what is to be carried out, given what is shown and selected.
 
 use super::{Does, asked};
-use crate::action::{ARM_FIRST, Action, Mode, Selection};
+use crate::action::{Action, LOCKED, Mode, Selection};
 use crate::message;
 use crate::screen::Screen;
-use crate::stage::offers;
+use crate::stage::{offers, partition};
 use raftwerk_sim::Intervention as I;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 
@@ -40,8 +40,8 @@ pub struct Place<'a> {
     pub at: Selection,
     /// Where the view comes from.
     pub mode: Mode,
-    /// Whether faults on real processes are unlocked.
-    pub armed: bool,
+    /// Whether changes to the live cluster are unlocked.
+    pub unlocked: bool,
     /// Whether a lesson is under way.
     pub lesson: bool,
 }
@@ -50,8 +50,8 @@ pub struct Place<'a> {
 #[must_use]
 pub fn read(name: &str, place: Place<'_>) -> Option<Wish> {
     let does = asked(name, place.mode)?;
-    if place.mode == Mode::Live && !place.armed && does.is_fault() {
-        return one(Action::Toast(ARM_FIRST.to_string()));
+    if place.mode == Mode::Live && !place.unlocked && does.is_fault() {
+        return one(Action::Toast(LOCKED.to_string()));
     }
     match does {
         Does::Node => node(name, place.view),
@@ -91,7 +91,7 @@ fn anywhere(does: Does, place: Place<'_>) -> Option<Wish> {
         Does::Menu => Some(Wish::Menu),
         Does::Escape => one(Action::Escape),
         Does::Split => split(place.view),
-        Does::Partition => one(Action::ShowPartition(true)),
+        Does::Partition => one(partition::begin(place.view)),
         Does::Heal => act(I::Heal),
         Does::Write => Some(Wish::Ask("put")),
         Does::Read => Some(Wish::Ask("get")),
@@ -258,12 +258,12 @@ mod tests {
         }
     }
 
-    fn press_in(mode: Mode, armed: bool, key: &str, at: Selection) -> Option<Wish> {
+    fn press_in(mode: Mode, unlocked: bool, key: &str, at: Selection) -> Option<Wish> {
         let place = Place {
             view: &five(),
             at,
             mode,
-            armed,
+            unlocked,
             lesson: false,
         };
         read(key, place)
@@ -308,13 +308,13 @@ mod tests {
     }
 
     #[test]
-    fn real_processes_must_be_armed_for_faults() {
+    fn real_processes_must_be_unlocked_for_faults() {
         let (live, node) = (Mode::Live, Selection::Node(2));
-        let toast = one(Action::Toast(ARM_FIRST.to_string()));
+        let toast = one(Action::Toast(LOCKED.to_string()));
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
             assert_eq!(press_in(live, false, key, node), toast, "{key}");
-            let armed = press_in(live, true, key, node);
-            assert!(armed.is_some() && armed != toast, "{key}");
+            let unlocked = press_in(live, true, key, node);
+            assert!(unlocked.is_some() && unlocked != toast, "{key}");
         }
         // Looking is always possible; what no real cluster can do never.
         assert_eq!(press_in(live, false, "Enter", node), Some(Wish::Menu));
@@ -331,7 +331,7 @@ mod tests {
             view: &five(),
             at: Selection::Nothing,
             mode: Mode::Playground,
-            armed: false,
+            unlocked: false,
             lesson: true,
         };
         assert_eq!(read("PageDown", place), Some(Wish::Lesson(false)));

@@ -135,7 +135,11 @@ pub const KEYS: &[(&str, &[Row])] = {
         (
             "Whole cluster",
             &[
-                row(&[("P", D::Partition)], "partition, such as 12/345", Same),
+                row(
+                    &[("P", D::Partition)],
+                    "partition: choose nodes by number, then Enter",
+                    Same,
+                ),
                 row(&[("H", D::Heal)], "heal every link", Same),
                 row(
                     &[("Shift+T", D::Split)],

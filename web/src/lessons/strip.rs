@@ -178,6 +178,13 @@ fn others(props: &StripProps, words: &Words) -> Html {
     let has_replay = over && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
     html! { <>
         if lesson.here { { for lesson.ways.iter().map(way) } }
+        if props.chapter && over && rules::about(&lesson.id).is_none() {
+            <button class="primary free-play" onclick={props.course(Course::Leave)}>{ words.bar.yourself }</button>
+        }
+        if props.chapter && lesson.place.0 > 1 {
+            <button class="quiet previous" aria-label={words.say("Previous step")} title={words.say("Previous step")}
+                onclick={props.course(Course::Previous)}>{ "\u{2190}" }</button>
+        }
         if let Some(rule) = rule {
             <button id="lesson-break" class="way" onclick={props.course(Course::Begin(rule.to_string()))}>
                 { words.break_rule }</button>

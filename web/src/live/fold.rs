@@ -16,7 +16,7 @@ use raftwerk_wire::groups::groups;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
 use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How many events of each worth the panels get.
 const SHOWN_EVENTS: usize = 80;
@@ -147,7 +147,30 @@ impl Fold {
     /// Adds what the nodes kept themselves of a time that the page has missed.
     pub fn fill(&mut self, kept: Fold, from: u64, to: u64) {
         self.past.fill(kept.past, Gap { from, to }, self.next_event);
+        // A stream that opens later replays some of these events.
+        let listed = self
+            .past
+            .tracks()
+            .flat_map(|(_, track)| track.events().matters());
+        let listed = BTreeSet::from_iter(listed.map(|record| record.event.id));
+        for (key, number) in kept.numbers {
+            let number = number + self.next_event;
+            if listed.contains(&number) {
+                self.remember(key, number);
+            }
+        }
         self.next_event += kept.next_event;
+    }
+
+    /// Maps an event's (node, boot, id) to its number in the UI.
+    fn remember(&mut self, key: (u64, u64, u64), number: u64) {
+        if self.keys.len() >= MOST_NUMBERS
+            && let Some(old) = self.keys.pop_front()
+        {
+            self.numbers.remove(&old);
+        }
+        self.numbers.insert(key, number);
+        self.keys.push_back(key);
     }
 
     /// Whether an item is an event that the page has.
@@ -463,13 +486,7 @@ impl Fold {
             .and_then(|cause| self.numbers.get(&(id, boot, cause)).copied());
         let offset = self.nodes.get(&id).and_then(|node| node.offset);
         event.event.at.0 = moved(event.event.at.0, offset.unwrap_or(0));
-        if self.keys.len() >= MOST_NUMBERS
-            && let Some(old) = self.keys.pop_front()
-        {
-            self.numbers.remove(&old);
-        }
-        self.numbers.insert(key, event.id);
-        self.keys.push_back(key);
+        self.remember(key, event.id);
         self.past.event(at, id, event);
         if self.has_state(id) && worth(&original.event.kind) != Worth::Routine {
             self.follow(at, id, &original.event);

@@ -449,3 +449,25 @@ fn what_is_read_late_is_old_and_no_sign_of_a_silent_node() {
     let (_, track) = fold.past().tracks().next().unwrap();
     assert!(track.gaps().iter().all(|gap| gap.from <= gap.to));
 }
+
+#[test]
+fn replayed_events_are_listed_once_and_in_the_order_they_happened() {
+    const SECOND: u64 = 1_000_000;
+    let mut kept = Fold::default();
+    kept.recalled(
+        50 * SECOND,
+        50 * SECOND,
+        50 * SECOND,
+        report(1, 7, 900, event(1, None)),
+    );
+    let mut fold = Fold::default();
+    fold.fill(kept, 0, 60 * SECOND);
+    for (node, uptime) in [(1, 10), (2, 40)] {
+        let state = says(node, 1, Role::Follower);
+        fold.report(60 * SECOND, report(node, 7, uptime * SECOND, state));
+        fold.report(60 * SECOND, report(node, 7, 900, event(1, None)));
+    }
+    let events = fold.past().events(61 * SECOND, 10);
+    let seconds = Vec::from_iter(events.iter().map(|one| one.event.at.0 / SECOND));
+    assert_eq!(seconds, [20, 50]);
+}

@@ -197,7 +197,11 @@ impl Past {
             last.sort_by_key(|record| record.at);
             all.extend(&last[last.len().saturating_sub(most)..]);
         }
-        all.sort_by_key(|record| record.at);
+        // A new stream replays old events. They belong where they happened, not where they arrived.
+        all.sort_by_key(|record| match record.event.event.at.0 {
+            happened if record.at.saturating_sub(happened) > super::OLD_NEWS => happened,
+            _ => record.at,
+        });
         all.iter().map(|record| (*record.event).clone()).collect()
     }
 

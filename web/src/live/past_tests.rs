@@ -194,7 +194,7 @@ fn one_travels_by_event_by_time_and_back_to_now() {
     );
     assert_eq!(go(Action::Play(false)).1, Some(now));
     assert_eq!(go(Action::End), (Arrival::Elsewhere, None));
-    assert_eq!(go(Action::Arm(true)).0, Arrival::NotTime);
+    assert_eq!(go(Action::Unlock(true)).0, Arrival::NotTime);
 }
 
 /// An hour in which somebody else leads every twenty seconds, while the log grows all the time.

@@ -89,7 +89,7 @@ pub fn executor(what: &Intervention) -> String {
             "Every node stops sending across the split.".into()
         }
         Intervention::Heal => "Every node restores its links.".into(),
-        Intervention::Ask { node, .. } => format!("S{node} gets the request over HTTP."),
+        Intervention::Ask { node, op, .. } => format!("S{node} receives the request: {op}"),
         Intervention::Transfer { .. } | Intervention::Reconfigure { .. } => MEMBERS.into(),
         Intervention::Drop(_)
         | Intervention::Deliver(_)

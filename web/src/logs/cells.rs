@@ -236,6 +236,9 @@ fn name(props: &PanelProps, card: &NodeCard) -> Html {
         (_, NodeCondition::Frozen) => ("frozen".to_string(), "frozen"),
         (_, NodeCondition::Unknown) | (None, _) => ("unknown".to_string(), "no contact"),
         (Some(view), _) if view.role == Role::Leader => ("leader".to_string(), "leader"),
+        (Some(view), _) if view.role == Role::PreCandidate => {
+            ("pre-vote".to_string(), "asks for pre-votes")
+        }
         (Some(view), _) if view.role != Role::Follower => {
             ("candidate".to_string(), "asks for votes")
         }

@@ -19,20 +19,13 @@ const FIELDS: [(&str, &str); 3] = [
 ];
 /// The same for a write.
 const KEY: (&str, &str) = ("range-key", "Key");
-const WHAT_CLIENTS_NOTICE: &str = "When keys change their range, requests for them wait and their watches \
-    begin again. No transaction crosses a border, and etcd's clients need a port for each range.";
 
 impl Board {
     pub(super) fn actions(&self) -> Html {
-        let arm = if self.is_open {
-            "Lock changes"
-        } else {
-            "Allow changes"
-        };
         html! {
             <div class="row deeds">
                 if self.scene.is_live {
-                    { self.button("ranges-arm", arm, Action::Arm(!self.is_open)) }
+                    if !self.is_open { { self.button("ranges-arm", "Unlock changes", Action::Unlock(true)) } }
                 } else {
                     { self.button("ranges-join", "Add a node", Action::Cluster(Event::Join)) }
                     { self.button("ranges-reset", "Start again", Action::NewCluster) }
@@ -53,7 +46,6 @@ impl Board {
                 { self.form(&[KEY], ("range-write", "Write"), || write(&typed(KEY.0))) }
             }
             if self.is_open { { self.form(&FIELDS, ("range-add", "Add range"), add) } }
-            if self.is_open && self.scene.is_live { <p class="soft">{ WHAT_CLIENTS_NOTICE }</p> }
         </> }
     }
 

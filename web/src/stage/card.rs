@@ -5,7 +5,7 @@ use crate::keys::{self, Does};
 use crate::lessons::words::Words;
 use yew::prelude::*;
 
-/// Width of a card in CSS pixels, as in the style sheet.
+/// Maximum width of a card in CSS pixels.
 const WIDTH: f64 = 236.0;
 
 /// Something that can be done from a card.
@@ -64,6 +64,10 @@ impl Content {
 pub struct CardProps {
     /// Where the pointer was.
     pub at: (f64, f64),
+    /// The horizontal distance to keep from `at`.
+    pub clearance: f64,
+    /// Whether it takes the keyboard focus.
+    pub focus: bool,
     /// Size of the stage.
     pub stage: (f64, f64),
     /// What it says.
@@ -80,17 +84,24 @@ pub fn Card(props: &CardProps) -> Html {
     let card = use_node_ref();
     {
         let card = card.clone();
-        use_effect_with((), move |()| {
-            if let Some(element) = card.cast::<web_sys::HtmlElement>() {
+        use_effect_with(props.focus, move |focus| {
+            if let Some(element) = card.cast::<web_sys::HtmlElement>().filter(|_| *focus) {
                 let _ = element.focus();
             }
         });
     }
     let ((x, y), (width, height)) = (props.at, props.stage);
-    let left = (x + 14.0).min(width - WIDTH - 8.0).max(8.0);
-    let room = height - 16.0;
-    let top = (y + 10.0).min(height - 8.0 - tall(&props.content)).max(8.0);
-    let style = format!("left:{left:.0}px;top:{top:.0}px;max-height:{room:.0}px");
+    // It must not open under the finger: the click that follows a tap would press one of its buttons.
+    let (before, after) = (x - props.clearance, width - x - props.clearance);
+    let wide = WIDTH.min(before.max(after) - 4.0);
+    let left = if after > wide {
+        x + props.clearance
+    } else {
+        before - wide
+    };
+    let top = (y - 30.0).min(height - 8.0 - tall(&props.content)).max(8.0);
+    let room = height - top - 8.0;
+    let style = format!("left:{left:.0}px;top:{top:.0}px;width:{wide:.0}px;max-height:{room:.0}px");
     let onkeydown = {
         let (card, close) = (card.clone(), props.close.clone());
         Callback::from(move |event: KeyboardEvent| match event.key().as_str() {

@@ -42,6 +42,7 @@ impl Stage {
             }
             _ => (Target::Stage, Some(self.geometry.center)),
         };
+        self.card_takes_focus = true;
         self.card = at.map(|at| (target, (at.x, at.y)));
     }
 

@@ -1,4 +1,4 @@
-//! What a pointer means: a click, a lasso from empty ground, a band from node to node.
+//! What a pointer means: a click, a swipe or a lasso from empty ground, a band from node to node.
 
 use super::geometry::{self, Geometry, Point};
 use super::offers::Target;
@@ -34,6 +34,8 @@ pub enum Outcome {
     Band(u64, u64),
     /// Around these nodes.
     Lasso(Vec<u64>),
+    /// A stroke through the cluster, with these nodes on one side.
+    Swipe(Vec<u64>),
     /// A node was carried elsewhere.
     Carried,
 }
@@ -107,8 +109,8 @@ impl Gesture {
                 let ends = [geometry.place(id), self.path.last().copied()];
                 ends.into_iter().flatten().collect()
             }
-            Some((Target::Stage, _)) => self.path.clone(),
-            _ => return d,
+            Some(_) => self.path.clone(),
+            None => return d,
         };
         for (i, point) in points.iter().enumerate() {
             let _ = write!(
@@ -135,7 +137,10 @@ impl Gesture {
             Target::Node(from) => near(geometry, at.into())
                 .filter(|to| *to != from)
                 .map_or(Outcome::Nothing, |to| Outcome::Band(from, to)),
-            Target::Stage => {
+            _ => {
+                if let Some(side) = swiped(&self.path, geometry) {
+                    return Outcome::Swipe(side);
+                }
                 let caught: Vec<u64> = geometry
                     .places()
                     .iter()
@@ -148,9 +153,19 @@ impl Gesture {
                     Outcome::Lasso(caught)
                 }
             }
-            _ => Outcome::Nothing,
         }
     }
+}
+
+/// The nodes on one side of a stroke, if it is roughly straight and longer than the ring's radius.
+fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
+    let (from, to) = (path.first()?, path.last()?);
+    let (dx, dy) = (to.x - from.x, to.y - from.y);
+    let step = |pair: &[Point]| (pair[1].x - pair[0].x).hypot(pair[1].y - pair[0].y);
+    let length: f64 = path.windows(2).map(step).sum();
+    let places = geometry.places().iter();
+    let side = places.filter(|(_, at)| dx * (at.y - from.y) < dy * (at.x - from.x));
+    (dx.hypot(dy) > geometry.ring.max(0.8 * length)).then(|| side.map(|(id, _)| *id).collect())
 }
 
 fn near(geometry: &Geometry, at: Point) -> Option<u64> {
@@ -186,6 +201,9 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
     }
     if let Some(id) = find("data-node").and_then(|id| id.parse().ok()) {
         return Target::Node(id);
+    }
+    if find("data-cut").is_some() {
+        return Target::Cut;
     }
     let ends = find("data-link");
     let ends = ends.as_deref().and_then(|text| text.split_once('-'));

@@ -164,9 +164,7 @@ impl Layer {
 
     /// Removes every message, for another size or another page.
     fn clear(&mut self) {
-        let all = std::mem::take(&mut self.sprites)
-            .into_iter()
-            .map(|(_, sprite)| sprite);
+        let all = std::mem::take(&mut self.sprites).into_values();
         for sprite in all.chain(std::mem::take(&mut self.spares)) {
             sprite.remove();
         }

@@ -176,9 +176,14 @@ impl Face {
     /// How many have voted for it.
     fn tally(&self) -> String {
         let yes = self.votes.iter().filter(|vote| vote.granted == Some(true));
+        let kind = if self.role == Some(Role::PreCandidate) {
+            "pre-vote"
+        } else {
+            "vote"
+        };
         match yes.count() {
-            1 => "1 vote".to_string(),
-            count => format!("{count} votes"),
+            1 => format!("1 {kind}"),
+            count => format!("{count} {kind}s"),
         }
     }
 }
@@ -247,7 +252,7 @@ pub struct NodeProps {
     pub side: i8,
     /// Whether it is selected.
     pub selected: bool,
-    /// Whether a lasso holds it.
+    /// Whether it is chosen for one side of a partition.
     pub caught: bool,
     /// The language.
     pub words: &'static Words,
@@ -289,7 +294,7 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
     let pulse = format!("{}{}", role_attribute(face), condition_name(face.condition));
     html! {
         <g {class} tabindex="0" role="button"
-            aria-pressed={selected.to_string()}
+            aria-pressed={(*selected || *caught).to_string()}
             transform={format!("translate({:.1} {:.1})", at.x, at.y)}
             data-node={face.id.to_string()} data-role={role_attribute(face)}
             data-commit={face.progress.0.to_string()}

@@ -1,7 +1,7 @@
 //! What the card of a node, a link, a message or the empty stage offers.
 
 use super::card::{Content, Item};
-use super::shapes;
+use super::{partition, shapes};
 use crate::action::{Action, Mode, Selection};
 use crate::keys::Does;
 use crate::membership::{self, Part};
@@ -9,7 +9,7 @@ use crate::message::{self, Message};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Intervention as I;
 use raftwerk_wire::explain::role_name;
-use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 
 /// What was clicked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub enum Target {
     Link(u64, u64),
     /// A message, by flight id.
     Message(u64),
+    /// The line between the sides of a partition, or the label of one side.
+    Cut,
     /// Nothing.
     Stage,
 }
@@ -32,7 +34,7 @@ impl Target {
             Target::Node(id) => Selection::Node(id),
             Target::Link(from, to) => Selection::Link(from, to),
             Target::Message(id) => Selection::Message(id),
-            Target::Stage => Selection::Nothing,
+            Target::Cut | Target::Stage => Selection::Nothing,
         }
     }
 }
@@ -45,7 +47,7 @@ pub fn card(view: &ClusterView, target: Target, mode: Mode, lock: Option<&str>) 
         Target::Node(id) => node(view, id, mode)?,
         Target::Link(from, to) => link(view, from, to, mode),
         Target::Message(id) => on_the_way(view, id, mode)?,
-        Target::Stage => stage(view, mode),
+        Target::Cut | Target::Stage => stage(view, mode),
     };
     if !content.items.is_empty() {
         content.locked = lock.map(ToString::to_string);
@@ -147,13 +149,7 @@ pub fn hold_or_release(message: &Message<'_>) -> I {
 /// cannot lead.
 #[must_use]
 pub fn transfer_to(view: &ClusterView, id: u64) -> Option<I> {
-    let up = view
-        .nodes
-        .iter()
-        .filter(|card| card.condition == NodeCondition::Up);
-    let leaders = up.filter_map(|card| card.view.as_ref());
-    let leaders = leaders.filter(|node| node.role == Role::Leader);
-    let leader = leaders.max_by_key(|node| node.term)?;
+    let leader = newest_leader(view)?;
     let other = leader.id != id && leader.voters.contains(&id);
     let runs = condition(view, id) == NodeCondition::Up;
     (other && runs).then_some(I::Transfer {
@@ -162,7 +158,31 @@ pub fn transfer_to(view: &ClusterView, id: u64) -> Option<I> {
     })
 }
 
-fn condition(view: &ClusterView, id: u64) -> NodeCondition {
+/// The running leader with the highest term.
+#[must_use]
+pub fn newest_leader(view: &ClusterView) -> Option<&NodeView> {
+    let up = view
+        .nodes
+        .iter()
+        .filter(|card| card.condition == NodeCondition::Up);
+    let nodes = up.filter_map(|card| card.view.as_ref());
+    nodes
+        .filter(|node| node.role == Role::Leader)
+        .max_by_key(|node| node.term)
+}
+
+/// The newest leader, otherwise the first running node, otherwise the first node.
+#[must_use]
+pub fn likely_leader(view: &ClusterView) -> Option<u64> {
+    let running = view
+        .nodes
+        .iter()
+        .find(|card| card.condition == NodeCondition::Up);
+    let fallback = running.or(view.nodes.first()).map(|card| card.id);
+    newest_leader(view).map(|node| node.id).or(fallback)
+}
+
+pub(super) fn condition(view: &ClusterView, id: u64) -> NodeCondition {
     view.nodes
         .iter()
         .find(|card| card.id == id)
@@ -343,7 +363,7 @@ fn stage(view: &ClusterView, mode: Mode) -> Content {
     let mut items = vec![Item::new(
         "Partition\u{2026}",
         Some(Does::Partition),
-        vec![Action::ShowPartition(true)],
+        vec![partition::begin(view)],
     )];
     if !view.cuts.is_empty() || !view.clogs.is_empty() {
         items.push(Item::new(

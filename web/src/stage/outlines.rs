@@ -147,7 +147,8 @@ fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
             data-group={group} data-half={outline.half}
             data-quorum={outline.quorum.to_string()}>
             <path d={hull::outline(&points, outline.margin)} />
-            <g class="sum" transform={format!("translate({:.0} {:.0})", at.x, at.y)}>
+            <g class="sum" data-cut={outline.half.is_none().then_some("")}
+                transform={format!("translate({:.0} {:.0})", at.x, at.y)}>
                 <rect x={(-width / 2.0).to_string()} y={(-height / 2.0).to_string()}
                     width={width.to_string()} height={height.to_string()} rx="11" />
                 <text y="4.5">{ sum }</text>

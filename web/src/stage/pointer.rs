@@ -2,7 +2,7 @@
 
 use super::gesture::{self, Outcome};
 use super::offers::{self, Target};
-use super::{Msg, Stage};
+use super::{Msg, Stage, partition};
 use crate::action::{Action, Mode, Selection};
 use gloo_timers::callback::Timeout;
 use raftwerk_sim::Intervention;
@@ -19,8 +19,8 @@ impl Stage {
         }
         let target = gesture::target_of(event.target());
         let at = gesture::place(&self.board, self.unit, event.client_x(), event.client_y());
-        let had_card = self.card.take().is_some() || !self.caught.is_empty();
-        self.caught.clear();
+        let had_card = self.card.take().is_some();
+        self.card_takes_focus = true;
         if let Target::Message(_) = target {
             // A moving thing is gone when the button comes up: take it now.
             ctx.props().act.emit(Action::Play(false));
@@ -69,9 +69,19 @@ impl Stage {
         self.press = None;
         let at = gesture::place(&self.board, self.unit, event.client_x(), event.client_y());
         self.draw_trail("");
-        let act = &ctx.props().act;
+        let (props, act) = (ctx.props(), &ctx.props().act);
         match self.gesture.end(at, &self.geometry) {
             Outcome::Nothing | Outcome::Carried => false,
+            Outcome::Click(Target::Node(id)) => {
+                // The focus stays on the node, so that keyboard shortcuts keep working.
+                self.activate(ctx, id, false);
+                true
+            }
+            Outcome::Click(_) if props.picked.is_some() => false,
+            Outcome::Click(Target::Cut) => {
+                act.emit(Action::Do(Intervention::Heal));
+                false
+            }
             Outcome::Click(target) => {
                 act.emit(Action::Select(target.selection()));
                 if matches!(target, Target::Link(..)) {
@@ -79,21 +89,41 @@ impl Stage {
                 }
                 true
             }
+            Outcome::Swipe(side) => {
+                if let Some(cut) = partition::cut_off(&props.view, &side) {
+                    act.emit(Action::Pick(None));
+                    act.emit(Action::Do(cut));
+                }
+                false
+            }
             Outcome::Band(from, to) => {
                 for action in offers::toggle_link(&ctx.props().view, from, to) {
                     act.emit(action);
                 }
                 true
             }
-            Outcome::Lasso(caught) => {
-                self.caught = caught;
-                self.chip_at = at;
-                true
+            Outcome::Lasso(mut caught) => {
+                caught.sort_unstable();
+                act.emit(Action::Pick(Some(caught)));
+                false
             }
         }
     }
 
+    /// Opens a node's actions, or toggles it while the user is choosing one side of a partition.
+    fn activate(&mut self, ctx: &Context<Self>, id: u64, focus: bool) {
+        let props = ctx.props();
+        if let Some(picked) = &props.picked {
+            return props.act.emit(partition::toggle(picked, id));
+        }
+        props.act.emit(Action::Select(Selection::Node(id)));
+        let at = self.geometry.place(id).unwrap_or_default();
+        self.card = Some((Target::Node(id), (at.x, at.y)));
+        self.card_takes_focus = focus;
+    }
+
     pub(super) fn menu(&mut self, ctx: &Context<Self>, target: Target, at: (f64, f64)) -> bool {
+        self.card_takes_focus = true;
         self.gesture.cancel();
         self.press = None;
         if matches!(target, Target::Message(_)) {
@@ -109,6 +139,7 @@ impl Stage {
     pub(super) fn double(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {
+            _ if props.picked.is_some() => return false,
             Target::Node(id) => vec![Action::Do(offers::crash_or_restart(&props.view, id))],
             Target::Link(from, to) => offers::toggle_link(&props.view, from, to),
             Target::Message(id) if props.mode == Mode::Playground => {
@@ -133,13 +164,11 @@ impl Stage {
             Selection::Link(..) | Selection::Message(_) | Selection::Client(_)
         );
         if event.key() != "Enter" || other {
-            return false;
+            return self.card.take().is_some();
         }
         event.prevent_default();
         event.stop_propagation();
-        ctx.props().act.emit(Action::Select(Selection::Node(id)));
-        let at = self.geometry.place(id).unwrap_or_default();
-        self.card = Some((Target::Node(id), (at.x + self.geometry.node, at.y)));
+        self.activate(ctx, id, true);
         true
     }
 }

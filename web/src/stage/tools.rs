@@ -1,4 +1,4 @@
-//! Tools at the edge of the stage: dragging nodes, putting them back on the ring, the way to the ranges.
+//! Tools at the edge of the stage: dragging nodes, putting them back on the ring.
 
 use crate::action::Action;
 use crate::keys::{self, Does};
@@ -20,11 +20,7 @@ pub struct ToolsProps {
 
 const MOVE: &str = "M12 3 15 6.5H13V11H17.5V9L21 12 17.5 15V13H13V17.5H15L12 21 9 17.5H11V13H6.5V15L3 \
                     12 6.5 9V11H11V6.5H9Z";
-const PART: &str = "M4 11H20V13H4ZM7 4a2.5 2.5 0 1 1 0 5 2.5 2.5 0 0 1 0-5ZM17 4a2.5 2.5 0 1 1 0 5 2.5 2.5 0 0 1 \
-                    0-5ZM12 15a2.5 2.5 0 1 1 0 5 2.5 2.5 0 0 1 0-5Z";
 const RING: &str = "M12 4.5a7.5 7.5 0 1 0 7.5 7.5H17.3A5.3 5.3 0 1 1 12 6.7V9.5L16.8 5.6 12 1.7Z";
-const ARCS: &str = "M13 3A9 9 0 0 1 20.2 15.6L17 13.8A5.3 5.3 0 0 0 13 6.8ZM19.2 17.4A9 9 0 0 1 4.8 17.4L8 15.5\
-                    A5.3 5.3 0 0 0 16 15.5ZM3.8 15.6A9 9 0 0 1 11 3V6.8A5.3 5.3 0 0 0 7 13.8Z";
 
 /// The tools.
 #[function_component]
@@ -32,10 +28,6 @@ pub fn Tools(props: &ToolsProps) -> Html {
     let on = props.move_tool;
     let toggle = props.act.reform(move |_: MouseEvent| Action::MoveTool(!on));
     let ring = props.act.reform(|_: MouseEvent| Action::Ring);
-    let ranges = props.act.reform(|_: MouseEvent| Action::Ranges(true));
-    let part = props
-        .act
-        .reform(|_: MouseEvent| Action::ShowPartition(true));
     let picture =
         |d: &'static str| html! { <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg> };
     let say = |english: &str| props.words.say(english);
@@ -44,11 +36,6 @@ pub fn Tools(props: &ToolsProps) -> Html {
             <button id="move-tool" class="icon" aria-pressed={on.to_string()} onclick={toggle}
                 title={keys::tip(&say("Move nodes; or drag them with Alt"), Does::Arrange)}
                 aria-label={say("Move nodes")} aria-keyshortcuts={keys::name(Does::Arrange)}>{ picture(MOVE) }</button>
-            <button id="part-tool" class="icon" onclick={part}
-                title={keys::tip(&say("Partition the network; or draw a line around nodes"), Does::Partition)}
-                aria-label={say("Partition the network")} aria-keyshortcuts={keys::name(Does::Partition)}>{ picture(PART) }</button>
-            <button id="ranges-tool" class="icon" onclick={ranges} title={say("Ranges")} aria-label={say("Ranges")}>
-                { picture(ARCS) }</button>
             if props.moved {
                 <button id="ring" class="icon" onclick={ring} title={keys::tip(&say("Nodes back on the ring"), Does::Ring)}
                     aria-label={say("Nodes back on the ring")} aria-keyshortcuts={keys::name(Does::Ring)}>

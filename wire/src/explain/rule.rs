@@ -152,7 +152,10 @@ fn became_follower(reason: FollowerReason) -> &'static str {
             "A candidate that hears the leader of its term gives up its candidacy."
         }
         FollowerReason::Voted { .. } => "A vote is a promise of silence.",
-        FollowerReason::VoteLost => "A candidate that cannot reach a majority gives up.",
+        FollowerReason::VoteLost => {
+            "As an optimization, Raftwerk ends a candidacy that a majority has rejected. In basic Raft, \
+             the candidate waits for its timeout."
+        }
         FollowerReason::QuorumSilent { .. } => {
             "A leader that hears no majority steps down, so that its clients can look elsewhere."
         }

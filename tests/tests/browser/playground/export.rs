@@ -34,6 +34,7 @@ async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
+    browser.click("[data-values='false']").await?;
     browser.screenshot(&artifact("export-page.png")).await?;
     let folder = with_folder(&browser).await?;
     let svg = take(&browser, folder.path(), "#export-svg", "raftwerk.svg").await?;

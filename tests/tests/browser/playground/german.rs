@@ -69,7 +69,7 @@ async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<
     browser.wait_for(whole).await?;
     for (key, shows, text) in [
         ("?", ".dialog", "Tasten und Zeichen"),
-        ("p", ".dialog", "Wer hört noch wen?"),
+        ("p", ".action-bar", "abtrennen"),
         ("h", ".toast", "Neuer Zweig"),
     ] {
         if key == "h" {

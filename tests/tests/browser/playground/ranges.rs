@@ -300,7 +300,7 @@ async fn its_lesson_crashes_a_leader_in_the_middle_of_a_split() -> Result<()> {
 #[tokio::test]
 async fn on_a_phone_a_range_is_added_unless_it_overlaps() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
-    browser.tap("#ranges-tool").await?;
+    browser.tap("#ranges-open").await?;
     browser.find("#range-name").await?;
     set(&browser, "range-name", "zoo").await?;
     let add = "document.getElementById('range-add').click()";
@@ -317,6 +317,6 @@ async fn on_a_phone_a_range_is_added_unless_it_overlaps() -> Result<()> {
     browser
         .script("document.getElementById('ranges-close').click()")
         .await?;
-    browser.find("#ranges-tool").await?;
+    browser.find(".stage").await?;
     browser.must_be_quiet().await
 }

@@ -124,3 +124,12 @@ async fn a_phone_has_a_tab_and_both_themes() -> Result<()> {
     ensure!(wide == 390, "the page is {wide} px wide");
     browser.must_be_quiet().await
 }
+
+#[tokio::test]
+async fn the_present_line_spans_all_nodes() -> Result<()> {
+    let (browser, _server) = opened(Viewport::DESK).await?;
+    browser.press("s").await?;
+    let spans = "const line = document.querySelector('.spacetime .cover'); \
+        return line?.offsetWidth > 400 && line.offsetWidth === line.parentElement.offsetWidth";
+    browser.wait_for(spans).await.map(drop)
+}

@@ -136,7 +136,7 @@ async fn letters_are_no_keys_when_that_is_switched_off() -> Result<()> {
     browser.press("?").await?;
     browser.press("p").await?;
     browser.press("1").await?;
-    let none = "return document.querySelector('[role=\"dialog\"]') === null \
+    let none = "return document.querySelector('[role=\"dialog\"], .picking') === null \
         && document.querySelector('.node.selected') === null";
     ensure!(browser.script(none).await? == json!(true));
     // Other keys still work.

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use raftwerk_tests::{Browser, FileServer, Viewport, dist, until};
+use serde_json::json;
 
 /// The page in the playground, running fast so that the test need not wait.
 pub async fn opened(viewport: Viewport) -> Result<(Browser, FileServer)> {
@@ -20,10 +21,15 @@ pub async fn opened_at(viewport: Viewport, query: &str) -> Result<(Browser, File
     Ok((browser, server))
 }
 
-/// Any address, without waiting for what it shows.
+/// Any address, without waiting for what it shows. The visitor left the panels open last time.
 pub async fn loaded(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
     let server = FileServer::start(&dist())?;
     let browser = Browser::open(viewport).await?;
+    let details =
+        json!({"source": "if (origin !== 'null') localStorage['raftwerk-details'] = true"});
+    browser
+        .devtools("Page.addScriptToEvaluateOnNewDocument", details)
+        .await?;
     browser.goto(&(server.url() + query)).await?;
     Ok((browser, server))
 }
@@ -113,7 +119,7 @@ pub async fn answered(browser: &Browser, text: &str, outcome: &str) -> Result<()
 
 /// Clicks the button of the selected node that crashes it.
 pub async fn press_crash(browser: &Browser) -> Result<()> {
-    let script = "const b = [...document.querySelectorAll('button')]\
+    let script = "const b = [...document.querySelectorAll('.card button')]\
         .find(b => b.textContent.trim().startsWith('Crash')); \
         if (!b) return false; b.click(); return true;";
     browser.wait_for(script).await?;

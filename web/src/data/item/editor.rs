@@ -89,20 +89,20 @@ impl Item {
     /// What a button that changes the cluster does, if it may now.
     pub(super) fn may(&self, ctx: &Context<Item>, msg: Msg) -> Option<Callback<MouseEvent>> {
         let props = ctx.props();
-        (props.armed && !props.past && !self.busy).then(|| does(ctx, msg))
+        (props.unlocked && !props.past && !self.busy).then(|| does(ctx, msg))
     }
 
     /// These buttons, or what it takes to get them.
     pub(super) fn guarded(ctx: &Context<Item>, id: &'static str, buttons: Html) -> Html {
         let props = ctx.props();
-        let why = match (props.past, props.armed) {
+        let why = match (props.past, props.unlocked) {
             (true, _) => "Nothing can be changed while Cluster shows the past.",
-            (_, false) => "to change the data.",
+            (_, false) => "to edit this key.",
             _ => return buttons,
         };
         html! { <>
             if !props.past {
-                { button(id, "Arm controls", Some(props.act.reform(|_| Action::Arm(true)))) }
+                { button(id, "Unlock changes", Some(props.act.reform(|_| Action::Unlock(true)))) }
             }
             <span class="soft">{ why }</span>
         </> }
@@ -123,7 +123,6 @@ impl Item {
             (Some(now), None) => html! { <>
                 if text_of(now).is_some() { { button("data-edit", "Edit", edit) } }
                 { button("data-delete", "Delete", self.may(ctx, Msg::Delete)) }
-                { button("data-disarm", "Disarm", Some(ctx.props().act.reform(|_| Action::Arm(false)))) }
             </> },
             (None, _) if is_read => button("data-edit", "Create it", edit),
             (None, _) => return html! {},

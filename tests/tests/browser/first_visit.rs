@@ -1,0 +1,167 @@
+//! A first-time visitor writes, crashes, partitions, heals and reads, using only visible labels.
+
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, dist, free_port, until};
+
+/// A phone, without the height that the browser's own bars take.
+const PHONE: Viewport = Viewport {
+    height: 664,
+    ..Viewport::PHONE
+};
+const LEADER: &str = ".node.leader.up";
+const HEALED: &str = "return !document.querySelector('.link.cut')";
+
+struct Visitor {
+    browser: Browser,
+    touch: bool,
+}
+
+impl Visitor {
+    /// Opens the front page and follows a label in the top bar.
+    async fn arrive(url: &str, viewport: Viewport, page: &str) -> Result<Visitor> {
+        let browser = Browser::open(viewport).await?;
+        browser.goto(url).await?;
+        let visitor = Visitor {
+            browser,
+            touch: viewport.mobile,
+        };
+        visitor.press(page).await?;
+        visitor.browser.find(LEADER).await?;
+        Ok(visitor)
+    }
+
+    async fn tap(&self, css: &str) -> Result<()> {
+        if self.touch {
+            self.browser.tap(css).await
+        } else {
+            self.browser.click(css).await
+        }
+    }
+
+    /// Presses the button whose label starts with `label`. It must be visible without scrolling.
+    async fn press(&self, label: &str) -> Result<()> {
+        let find = format!(
+            "document.querySelector('[data-found]')?.removeAttribute('data-found'); \
+             return [...document.querySelectorAll('button:enabled')].find(button => {{ \
+                const {{x, y, width, height}} = button.getBoundingClientRect(); \
+                return button.innerText.startsWith('{label}') \
+                    && button.contains(document.elementFromPoint(x + width / 2, y + height / 2)) \
+             }})?.toggleAttribute('data-found')"
+        );
+        self.browser.wait_for(&find).await?;
+        self.tap("[data-found]").await
+    }
+
+    async fn sees(&self, text: &str) -> Result<()> {
+        self.browser.wait_for_text(".stage", text).await
+    }
+
+    /// The steps that follow the write. `value` is how the stage shows the result of the read.
+    async fn break_and_read(&mut self, value: &str) -> Result<()> {
+        self.sees("=1 \u{2192} committed").await?;
+        self.press("Crash").await?;
+        self.sees("crashed").await?;
+        self.browser.find(LEADER).await?;
+        self.press("Partition").await?;
+        self.press("Cut off").await?;
+        self.sees("no majority").await?;
+        self.press("Heal").await?;
+        self.browser.wait_for(HEALED).await?;
+        self.sees("Read the value back").await?;
+        self.press("Read").await?;
+        self.sees(value).await?;
+        self.tap(".node.crashed .body").await?;
+        self.press("Restart").await?;
+        self.browser
+            .wait_for("return document.querySelectorAll('.node.up').length === 5")
+            .await?;
+        self.browser.must_be_quiet().await
+    }
+}
+
+async fn playground(viewport: Viewport) -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let mut visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
+    let layout = "const area = css => (e => e.offsetWidth * e.offsetHeight)(document.querySelector(css)); \
+        const controls = [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')] \
+            .filter(one => one.checkVisibility() && !one.matches('.node, .log-name')); \
+        return [controls.length, (area('.app .stage') + area('.app .logs')) / area('body')]";
+    let (controls, share): (u32, f64) =
+        serde_json::from_value(visitor.browser.script(layout).await?)?;
+    ensure!(controls <= 25, "{controls} controls besides the nodes");
+    ensure!(share >= 0.6, "stage and logs fill {share} of the window");
+    visitor.press("Write").await?;
+    visitor.break_and_read("get x \u{2192} x=1").await
+}
+
+async fn live(viewport: Viewport) -> Result<()> {
+    let port = free_port()?;
+    let line = format!("play --no-open --nodes 5 --port {port} --data {{dir}}/data");
+    let _play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
+    let url = format!("http://127.0.0.1:{port}");
+    until("a leader", async || Ok(crate::late::leader(&url).ok())).await?;
+    let mut visitor = Visitor::arrive(&url, viewport, "Live").await?;
+    visitor.browser.wait_for_text("main", "healthy").await?;
+    visitor.press("Write").await?;
+    visitor.press("Unlock and continue").await?;
+    visitor
+        .break_and_read("get raftwerk-demo \u{2192} 1")
+        .await?;
+    ensure!(crate::late::cli(&url, &["get", "raftwerk-demo"])? == "1");
+    Ok(())
+}
+
+#[tokio::test]
+async fn playground_on_a_desktop() -> Result<()> {
+    playground(Viewport::DESK).await
+}
+
+#[tokio::test]
+async fn playground_on_a_phone() -> Result<()> {
+    playground(PHONE).await
+}
+
+#[tokio::test]
+async fn live_on_a_desktop() -> Result<()> {
+    live(Viewport::DESK).await
+}
+
+#[tokio::test]
+async fn live_on_a_phone() -> Result<()> {
+    live(PHONE).await
+}
+
+#[tokio::test]
+async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let browser = &visitor.browser;
+    browser.find("#rules-paper[aria-pressed=true]").await?;
+    visitor.press("Production").await?;
+    let (x, y) = browser.middle(".board").await?;
+    browser
+        .drag((x - 380.0, y + 30.0), (x + 380.0, y + 30.0))
+        .await?;
+    browser.find("[data-group='34']").await?;
+    visitor.sees("pre-vote").await?;
+    visitor.tap(".divide").await?;
+    browser.wait_for(HEALED).await.map(drop)
+}
+
+#[tokio::test]
+async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let (browser, playground) = (&visitor.browser, server.url() + "?mode=playground");
+    let run = "2BQcAAQACZJSTIhYBAQABeAExhwHZpCcAAQChAQABoQHlyiu-6KH6CQAAcv_Qzw";
+    browser
+        .goto(&format!("{playground}&select=S1#run={run}"))
+        .await?;
+    browser.wait_for_text("#hash", "60bad0c19f48743e").await?;
+    browser.wait_for_text("#inspector", "S1").await?;
+    browser.goto(&playground).await?;
+    browser.find(".overview").await?;
+    visitor.press("Details").await?;
+    browser.goto(&playground).await?;
+    browser.find("#inspector").await.map(drop)
+}

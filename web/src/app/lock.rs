@@ -1,0 +1,101 @@
+//! The lock that guards changes to a real cluster, and the dialog that confirms them.
+
+use super::App;
+use crate::action::{Action, Faults, Mode, ONLY_NOW};
+use crate::console::drill;
+use crate::live::requests::executor;
+use crate::ranges::consequences;
+use raftwerk_sim::ranges::Event;
+use yew::prelude::*;
+
+impl App {
+    /// The faults that the cluster on screen supports.
+    pub(super) fn faults(&self) -> Faults {
+        let Some(live) = self.shared.borrow().live.clone() else {
+            return Faults::All;
+        };
+        let status = live.status();
+        if !status.chaos_allowed || live.range().is_some() || self.is_recorded() {
+            Faults::None
+        } else if status.supervisor {
+            Faults::All
+        } else {
+            Faults::Network
+        }
+    }
+
+    /// Performs an action, or holds it back until the user has unlocked or confirmed it.
+    pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
+        if self.mode == Mode::Playground || !action.changes_cluster() {
+            self.execute(ctx, action);
+        } else if self.is_past() {
+            self.say(ctx, ONLY_NOW.to_string(), None);
+        } else if let Some(why) = self.faults().rejects(&action) {
+            self.say(ctx, why.to_string(), None);
+        } else if self.unlocked && !matches!(action, Action::Cluster(_)) {
+            self.execute(ctx, action);
+        } else {
+            self.pending.push(action);
+        }
+    }
+
+    pub(super) fn confirm(&mut self, ctx: &Context<Self>) {
+        self.unlocked = true;
+        for action in std::mem::take(&mut self.pending) {
+            self.execute(ctx, action);
+        }
+    }
+
+    pub(super) fn lock(&mut self) {
+        self.unlocked = false;
+        self.pending.clear();
+        drill::stop_load();
+    }
+
+    pub(super) fn confirmation(&self) -> Html {
+        html! {
+            if !self.pending.is_empty() {
+                <Confirmation actions={self.pending.clone()} unlocked={self.unlocked} act={&self.wires.act} />
+            }
+        }
+    }
+}
+
+#[derive(Properties, PartialEq)]
+struct ConfirmationProps {
+    actions: Vec<Action>,
+    unlocked: bool,
+    act: Callback<Action>,
+}
+
+#[function_component]
+fn Confirmation(props: &ConfirmationProps) -> Html {
+    // A stray Enter must not confirm.
+    use_effect_with((), |()| super::focus("#confirm-cancel"));
+    let (mut title, mut effects) = ("Unlock changes?".to_string(), Vec::new());
+    for action in &props.actions {
+        match action {
+            Action::Cluster(Event::Change(change)) => (title, effects) = consequences(change),
+            Action::Do(what) => effects.push(executor(what)),
+            Action::StartLoad => {
+                effects.push("The console writes test keys, then deletes them.".to_string())
+            }
+            _ => {}
+        }
+    }
+    html! {
+        <div class="dialog confirmation" role="alertdialog" aria-modal="true" aria-label={title.clone()}
+            aria-describedby="effects">
+            <h2>{ title }</h2>
+            <ul id="effects">{ for effects.iter().map(|effect| html! { <li>{ effect }</li> }) }</ul>
+            if !props.unlocked {
+                <p class="soft">{ "This is a real cluster. Changes stay unlocked until you lock them or reload." }</p>
+            }
+            <div class="row end">
+                <button id="confirm-cancel" onclick={props.act.reform(|_| Action::Escape)}>{ "Cancel" }</button>
+                <button id="confirm" class="primary" onclick={props.act.reform(|_| Action::Confirm)}>
+                    { if props.unlocked { "Confirm" } else { "Unlock and continue" } }</button>
+            </div>
+        </div>
+    }
+}

@@ -1,0 +1,250 @@
+//! The buttons below the cluster (Write, Read, Crash, Partition, Heal), the latest result and a hint.
+
+use super::{clients, offers, partition};
+use crate::action::{Action, Faults, Mode, Selection};
+use crate::lessons::words::{translated, words};
+use crate::look::cut;
+use crate::picture::Picture;
+use raftwerk_sim::{Intervention, Op};
+use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::view::{ClusterView, NodeCondition, OperationView};
+use wasm_bindgen::JsCast;
+use web_sys::{Element, HtmlElement};
+use yew::prelude::*;
+
+/// Maximum characters of a result. The Clients panel shows all of it.
+const MAX_RESULT: usize = 160;
+
+/// Props of [`ActionBar`].
+#[derive(Properties, PartialEq)]
+pub struct ActionBarProps {
+    pub view: Picture,
+    pub mode: Mode,
+    pub faults: Faults,
+    pub selection: Selection,
+    /// The nodes chosen for one side of a partition, while the user is choosing.
+    pub picked: Option<Vec<u64>>,
+    /// Whether a button also resumes a paused simulation.
+    pub resume: bool,
+    pub act: Callback<Action>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Button {
+    Write,
+    Read,
+    Crash,
+    Partition,
+    Heal,
+    CutOffPicked,
+    CrashPicked,
+    Cancel,
+}
+
+/// Remembers what the user has tried, to suggest the next step.
+#[derive(Default)]
+pub struct ActionBar {
+    root: NodeRef,
+    last_value: u64,
+    saw_crash: bool,
+    saw_partition: bool,
+    was_picking: bool,
+}
+
+impl Component for ActionBar {
+    type Message = Button;
+    type Properties = ActionBarProps;
+
+    fn create(_: &Context<Self>) -> ActionBar {
+        ActionBar::default()
+    }
+
+    fn update(&mut self, ctx: &Context<Self>, button: Button) -> bool {
+        let props = ctx.props();
+        let (view, picked) = (&*props.view, props.picked.as_deref().unwrap_or_default());
+        // A real cluster may have a key `x` that matters.
+        let key = String::from(match props.mode {
+            Mode::Playground => "x",
+            Mode::Live => "raftwerk-demo",
+        });
+        let crash = |node| Action::Do(Intervention::Crash(node));
+        let actions = match button {
+            Button::Write => {
+                self.last_value = self.last_value.max(stored(view, &key)).saturating_add(1);
+                let value = self.last_value.to_string();
+                vec![request(view, Op::Put { key, value })]
+            }
+            Button::Read => vec![request(
+                view,
+                Op::Get {
+                    key,
+                    mode: ReadMode::default(),
+                },
+            )],
+            Button::Crash => Vec::from_iter(crash_target(props).map(crash)),
+            Button::Partition => vec![partition::begin(view)],
+            Button::Heal => vec![Action::Do(Intervention::Heal)],
+            Button::CutOffPicked => {
+                Vec::from_iter(partition::cut_off(view, picked).map(Action::Do))
+            }
+            Button::CrashPicked => picked.iter().copied().map(crash).collect(),
+            Button::Cancel => Vec::new(),
+        };
+        let done = props.picked.is_some().then_some(Action::Pick(None));
+        let resume = props.resume.then_some(Action::Play(true));
+        for action in actions.into_iter().chain(done).chain(resume) {
+            props.act.emit(action);
+        }
+        false
+    }
+
+    fn view(&self, ctx: &Context<Self>) -> Html {
+        let (props, view) = (ctx.props(), &*ctx.props().view);
+        let (hint, suggested) = self.hint(props);
+        let button = |id: &'static str, label: &str, button: Button, enabled: bool| {
+            html! {
+                <button data-action={id} class={classes!((id == suggested).then_some("primary"))} disabled={!enabled}
+                    onclick={ctx.link().callback(move |_| button)}>{ label }</button>
+            }
+        };
+        let can_crash = props.faults == Faults::All;
+        let buttons = match &props.picked {
+            Some(picked) => {
+                let names: String = picked.iter().map(|id| format!(" S{id}")).collect();
+                let separates = partition::cut_off(view, picked).is_some();
+                html! { <>
+                    { button("cut-off", &format!("Cut off{names}"), Button::CutOffPicked, separates) }
+                    if can_crash && picked.len() > 1 {
+                        { button("crash-picked", &format!("Crash these {}", picked.len()), Button::CrashPicked, true) }
+                    }
+                    { button("cancel", "Cancel", Button::Cancel, true) }
+                </> }
+            }
+            None => html! { <>
+                if !view.clients.is_empty() {
+                    { button("write", "Write", Button::Write, true) }
+                    { button("read", "Read", Button::Read, true) }
+                }
+                if can_crash { { button("crash", "Crash", Button::Crash, crash_target(props).is_some()) } }
+                { button("partition", "Partition", Button::Partition, view.nodes.len() > 1) }
+                { button("heal", "Heal", Button::Heal, !view.cuts.is_empty() || !view.clogs.is_empty()) }
+            </> },
+        };
+        let latest = latest_operation(view);
+        translated! {
+            <div ref={&self.root} class={classes!("action-bar", props.picked.is_some().then_some("picking"))}>
+                <p class="result" role="status" translate="no" data-outcome={latest.and_then(|op| op.outcome.clone())}>
+                    { latest.map(result).unwrap_or_default() }</p>
+                <div role="group" aria-label="Actions">{ buttons }</div>
+                <p class="suggestion">{ hint }</p>
+            </div>
+        }
+    }
+
+    fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
+        let props = ctx.props();
+        self.saw_crash |= crashed(&props.view) > 0;
+        self.saw_partition |= !props.view.cuts.is_empty();
+        let picking = props.picked.is_some();
+        if std::mem::replace(&mut self.was_picking, picking) != picking {
+            self.focus(if picking { "cut-off" } else { "partition" });
+        }
+    }
+}
+
+impl ActionBar {
+    fn focus(&self, action: &str) -> Option<()> {
+        let selector = format!("[data-action={action}]");
+        let button = self
+            .root
+            .cast::<Element>()?
+            .query_selector(&selector)
+            .ok()??;
+        button.dyn_ref::<HtmlElement>()?.focus().ok()
+    }
+
+    /// What to try next, and the name of the button that does it.
+    fn hint(&self, props: &ActionBarProps) -> (&'static str, &'static str) {
+        let view = &*props.view;
+        let (down, latest) = (crashed(view), latest_operation(view));
+        if props.picked.is_some() {
+            ("Tap nodes to choose which ones to cut off.", "cut-off")
+        } else if !view.cuts.is_empty() {
+            ("Try a write. Then press Heal, or tap the cut.", "heal")
+        } else if 2 * down >= view.nodes.len() {
+            ("Tap a crashed node to restart it.", "")
+        } else if offers::newest_leader(view).is_none() {
+            ("No leader. Watch the nodes elect one.", "")
+        } else if latest.is_none() && !view.clients.is_empty() {
+            ("Write a value and watch it replicate.", "write")
+        } else if latest.is_some_and(|op| op.ended.is_none()) {
+            ("The leader needs a response from a majority.", "")
+        } else if !self.saw_crash && props.faults == Faults::All {
+            ("Now crash the leader, or tap any node.", "crash")
+        } else if !self.saw_partition {
+            ("Partition the network, or swipe through it.", "partition")
+        } else if latest.is_some_and(|op| op.mode.is_none()) {
+            ("Read the value back. Did it survive?", "read")
+        } else if down > 0 {
+            ("Tap a crashed node to restart it.", "")
+        } else {
+            ("Tap a node, link or message for more actions.", "")
+        }
+    }
+}
+
+fn crashed(view: &ClusterView) -> usize {
+    let nodes = view.nodes.iter();
+    nodes
+        .filter(|card| card.condition == NodeCondition::Crashed)
+        .count()
+}
+
+/// The selected node if it is running, otherwise the leader.
+fn crash_target(props: &ActionBarProps) -> Option<u64> {
+    let runs = |id: &u64| offers::condition(&props.view, *id) != NodeCondition::Crashed;
+    match props.selection {
+        Selection::Node(id) if runs(&id) => Some(id),
+        _ => offers::likely_leader(&props.view).filter(runs),
+    }
+}
+
+/// The highest number that any node stores under `key`.
+fn stored(view: &ClusterView, key: &str) -> u64 {
+    let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
+    let items = nodes
+        .flat_map(|node| &node.store.items)
+        .filter(|item| item.key == key);
+    items
+        .filter_map(|item| item.value.parse().ok())
+        .max()
+        .unwrap_or(0)
+}
+
+/// Sends `op` to the leader from an idle client.
+fn request(view: &ClusterView, op: Op) -> Action {
+    let idle = view.clients.iter().find(|client| client.current.is_none());
+    match idle
+        .map(|client| client.id)
+        .zip(offers::likely_leader(view))
+    {
+        Some((client, node)) => Action::Do(Intervention::Ask { client, node, op }),
+        None => Action::Toast("All clients are still waiting for a response.".to_string()),
+    }
+}
+
+fn latest_operation(view: &ClusterView) -> Option<&OperationView> {
+    let clients = view.clients.iter();
+    let operations = clients.filter_map(|client| client.current.as_ref().or(client.done.last()));
+    operations.max_by_key(|op| op.started)
+}
+
+/// For example "put x=1 → committed".
+fn result(op: &OperationView) -> String {
+    let response = match (&op.answer, op.outcome.as_deref(), &op.mode) {
+        (None, ..) => words().say(&format!("waiting for S{}", op.node)),
+        (_, Some("ok"), None) => words().say("committed"),
+        (Some(answer), ..) => clients::answer(answer, words()),
+    };
+    cut(&format!("{} \u{2192} {response}", op.text), MAX_RESULT)
+}
