@@ -21,11 +21,11 @@ impl QuickBuild {
         command
             .args(["-n", "10"])
             .arg(workspace.cargo().get_program());
-        command.args(["build", "-p", "raftwerk-native"]);
+        command.args(["build", "--profile=quick", "-p", "raftwerk-native"]);
         // Two progress bars would overwrite each other.
         command.env("CARGO_TERM_PROGRESS_WHEN", "never");
         let cargo = command.spawn().context("cannot start `nice cargo build`")?;
-        let binary = workspace.target.join("debug/raftwerk");
+        let binary = workspace.target.join("quick/raftwerk");
         Ok(Self { cargo, binary })
     }
 

@@ -25,7 +25,7 @@ impl Checkout {
         for (built, name) in [
             (target().join(wasm), wasm),
             (target().join(stamp), stamp),
-            (binary()?.canonicalize()?, "debug/raftwerk"),
+            (binary()?.canonicalize()?, "quick/raftwerk"),
         ] {
             let link = folder.path().join(name);
             fs::create_dir_all(link.parent().context("a folder")?)?;
