@@ -1,6 +1,6 @@
 //! An event of the core in JSON: a sentence for people, and the event itself as one word.
 //!
-//! Reading every field of every event by name would make the page a fifth larger. People who look
+//! This encoding is part of the released observe protocol. People who look
 //! at a stream read the sentence, not the fields. The word is the event in postcard, in
 //! hexadecimal; it is of this version of the protocol only, as the stream is (`observe`).
 

@@ -80,7 +80,7 @@ page is written by
     cargo run --release -p raftwerk-lab --features sabotage --bin sabotage -- --write
 
 which plays seed after seed, from 0, until a check fails. With `--check` it repeats only what this
-page names, and `cargo xtask test` does that. Both seeds of a rule and its search must end in the
+page names, and `cargo xtask test sabotage` does that. Both seeds of a rule and its search must end in the
 same checks, the search after the same number of steps, and the result must give the same page. Two
 things are not verified again: that a seed is the first one, and that an empty cell is really empty.
 
@@ -95,7 +95,7 @@ things are not verified again: that a seed is the first one, and that an empty c
   about the rule; with the check of the explorer that fails (`lab/src/explore`), and the length of
   the shortest path to it. A scope whose opening fails was not searched and does not count. A core
   that stops itself counts only if nothing else notices; then the check is `NoPanic`.
-- *core's own test*: a test of the core alone that fails without the rule; `cargo xtask test` runs
+- *core's own test*: a test of the core alone that fails without the rule; `cargo xtask test sabotage` runs
   each without its rule.
 ";
 
