@@ -21,7 +21,7 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{compose, image, installed, sabotage, tidy, tools};
+use crate::{bundle, compose, image, installed, sabotage, tidy, tools};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +97,12 @@ const fn step(
 /// All checks.
 pub const STEPS: &[Step] = &[
     step("format", When::Fast, "rustfmt", |workspace| {
-        cargo(workspace, "fmt --all --check")
+        cargo(workspace, "fmt --all --check")?;
+        // rustfmt 1.95 does not find the core's modules, which are declared inside a macro.
+        let core = bundle::list(&workspace.root.join("core/src"))?.into_values();
+        let mut rustfmt = workspace.command("rustfmt");
+        rustfmt.args(["--edition=2024", "--check"]);
+        passed(must(rustfmt.args(core)))
     })
     .needing(&[&[setup::RUSTFMT]]),
     step("tidy", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),

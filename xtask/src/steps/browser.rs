@@ -19,6 +19,7 @@ pub const NEEDS: &[Need] = &[
 
 /// The default set: at least one test for each view.
 const VIEWS: &[&str] = &[
+    "first_visit::",
     "page::starts_without",
     "start::the_playground_opens_first",
     "story::the_text_is_there_before",
