@@ -52,25 +52,31 @@ use std::sync::LazyLock;
 use tokio::runtime::{Builder, Runtime};
 
 const STATUS_HELP: &str = "\
+Examples:
+  raftwerk play              # start a local cluster
+  raftwerk put city Basel
+  raftwerk get city
+  raftwerk status
+
 Exit status:
-  0  success
-  1  failure: the command changed nothing; for `get`: the key does not exist, and nothing else
-  2  unknown: the write may or may not have happened, or was only partly done; for `get`: the key
-     could not be read
-  3  the condition of a write (--if-...) does not hold, and nothing was changed
+  0  Success.
+  1  Failure; nothing was changed. For `get`, this always means that the key does not exist.
+  2  Unknown outcome: the write may have been applied, in whole or in part. For `get`, the read
+     failed.
+  3  A write condition (--if-...) was not met; nothing was changed.
 
-A request that did nothing, for instance because there was no leader, is repeated until --timeout.
+Requests that had no effect, for example during an election, are retried until --timeout.";
 
-Start with `raftwerk play`, then try `raftwerk put city Basel` and `raftwerk status`.";
+/// Release and commit. Ends in `debug` for an unoptimized build.
+const VERSION: &str = env!("RAFTWERK_VERSION");
 
-/// The version, with the feature level by which a node names the program that it needs.
+/// Includes the feature level, because upgrade errors refer to it.
 fn version() -> &'static str {
-    static VERSION: LazyLock<String> =
-        LazyLock::new(|| format!("{} (feature level {LEVEL})", env!("CARGO_PKG_VERSION")));
-    &VERSION
+    static TEXT: LazyLock<String> = LazyLock::new(|| format!("{VERSION} (feature level {LEVEL})"));
+    &TEXT
 }
 
-/// Raft you can watch, break and run.
+/// An etcd-compatible key-value store with a Raft playground.
 #[derive(Debug, Parser)]
 #[command(name = "raftwerk", version = version(), after_help = STATUS_HELP, max_term_width = 100)]
 struct Cli {
@@ -80,131 +86,151 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Start a cluster of real processes on this machine, with a page to watch and break it.
+    /// Start a local cluster with a web UI for observing it and injecting faults.
+    #[command(after_help = examples(&["play", "play --nodes 3 --data /tmp/demo --no-open"]))]
     Play(PlayFlags),
-    /// Run one node of a cluster.
+    /// Run a cluster node.
     #[command(after_help = config::HELP)]
     Node(Box<node::NodeFlags>),
-    /// Show the flags that `node` would get, and where each value comes from.
+    /// Show the effective node configuration and the source of each value.
     #[command(after_help = config::HELP)]
     Config(config::ConfigFlags),
     /// Set a key.
     #[command(after_help = WRITE_HELP)]
     Put(Box<kv::PutFlags>),
-    /// Print the value of a key, byte for byte. On a terminal, a line end is added.
+    /// Print a key's value. A newline is appended only on a terminal.
+    #[command(after_help = examples(&["get city", "get city --revision 2 --json", "get city --read stale"]))]
     Get(kv::GetFlags),
-    /// Delete a key, or all keys with a prefix. Deleting a key that does not exist is not an error.
+    /// Delete a key, or all keys with a prefix. Succeeds even if the key does not exist.
     #[command(after_help = WRITE_HELP)]
     Del(Box<kv::DelFlags>),
     /// List keys and values, sorted by key, one per line.
+    #[command(after_help = examples(&["list user/", "list --keys --limit 1000"]))]
     List(Box<kv::ListFlags>),
-    /// Read and change several keys at once, if conditions hold.
+    /// Run an atomic, conditional transaction on multiple keys.
     #[command(after_help = txn::HELP)]
     Txn(txn::TxnFlags),
-    /// Print the changes of a key, or of all keys with a prefix, as they happen.
+    /// Stream changes to a key or prefix.
     #[command(after_help = watch::HELP)]
     Watch(watch::WatchFlags),
-    /// Manage leases, whose keys are deleted unless they are kept alive.
+    /// Manage leases. Keys attached to a lease are deleted when it expires.
     #[command(subcommand, after_help = lease::HELP)]
     Lease(lease::What),
-    /// Wait for a lock, and hold it while a command runs.
+    /// Acquire a distributed lock and hold it while a command runs.
     #[command(after_help = lock::HELP)]
     Lock(lock::LockFlags),
-    /// Campaign in an election among clients, or show its leader.
+    /// Campaign in a client leader election, or show its leader.
     #[command(after_help = lock::HELP)]
     Elect(elect::ElectFlags),
-    /// Keep the DNS record of a service while a command runs.
+    /// Register a service in DNS while a command runs.
     #[command(after_help = register::HELP)]
     Register(register::RegisterFlags),
-    /// Show the leader, and the status of every member.
+    /// Show the leader and the status of each member.
+    #[command(after_help = examples(&["status", "status --check --endpoint host1:7001"]))]
     Status {
-        /// Exit with status 1 unless there is a leader, every member is healthy and every range works.
+        /// Exit with status 1 unless the cluster has a leader and all members and ranges are
+        /// healthy.
         #[arg(long)]
         check: bool,
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Check whether a node is alive: the exit status is 0 if it answers.
+    /// Check node liveness. Exits with status 0 if the node responds.
     #[command(after_help = HEALTH_HELP)]
     Health {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Show or change the members of the cluster.
+    /// Manage cluster membership.
+    #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4"]))]
     Member {
         #[command(subcommand)]
         what: member::What,
     },
-    /// Show or change the ranges, which partition the keys over the nodes.
-    #[command(subcommand)]
+    /// Manage ranges, which shard the keyspace across nodes.
+    #[command(subcommand, after_help = examples(&["range add users u..v", "range split users --dry-run"]))]
     Range(range::What),
-    /// Move all replicas of ranges off a node, before it is removed.
+    /// Move all range replicas off a node to prepare it for removal.
     Drain(range::DrainFlags),
-    /// Show or change users and roles.
+    /// Manage authentication, users and roles.
     #[command(after_help = access::HELP)]
     Access(access::AccessFlags),
-    /// Show what a node's data directory or a backup holds and what is damaged, without changing it.
+    /// Examine a data directory or backup for corruption without modifying it.
     ///
-    /// Stop the node first: data that a running node is writing may look incomplete, and the output
-    /// says so. While this command runs, no node can start on the directory.
+    /// Stop the node first: data that is still being written may appear incomplete. A node cannot
+    /// start on the directory while this command runs.
+    #[command(after_help = examples(&["inspect n1 --entries 17..20", "inspect monday.backup --check"]))]
     Inspect(inspect::InspectFlags),
-    /// Write the keys, leases and users of one revision to a file, while the cluster is running.
+    /// Save a consistent backup of a running cluster's keys, leases and users.
+    #[command(after_help = examples(&["backup monday.backup", "backup - --prefix config/"]))]
     Backup(backup::BackupFlags),
-    /// Write what happened in the last ten minutes to a file that the page opens.
+    /// Save the last ten minutes of cluster events for replay in the web UI.
     Record(record::RecordFlags),
     /// Restore a backup to a running cluster.
     #[command(after_help = restore::HELP)]
     Restore(restore::RestoreFlags),
-    /// Turn the last data directory that is left into a new cluster of one node.
+    /// Recover from quorum loss by creating a single-node cluster from a surviving data directory.
     #[command(after_help = recover::HELP)]
     Recover(recover::RecoverFlags),
-    /// Transfer the leadership of main, or of --range, to another voter.
+    /// Transfer leadership of main, or of --range, to another voter.
     Transfer {
-        /// The new leader [default: the voter that has most of the log].
+        /// Node ID of the new leader [default: the most up-to-date voter].
         to: Option<u64>,
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Put load on a cluster of Raftwerk or etcd, and measure speed and latency.
+    /// Measure the throughput and latency of a Raftwerk or etcd cluster.
     #[command(after_help = bench::HELP)]
     Bench(bench::BenchFlags),
-    /// Print a script with which a shell completes verbs and flags.
+    /// Generate a shell completion script.
     #[command(after_help = "For bash, add to ~/.bashrc: source <(raftwerk completion bash)")]
     Completion {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
-    /// Write the man pages of all verbs.
+    /// Generate man pages for all subcommands.
     Man {
-        /// Their folder, such as ~/.local/share/man/man1; it is created if missing.
+        /// Output directory, such as ~/.local/share/man/man1. Created if missing.
         dir: std::path::PathBuf,
     },
 }
 
+fn examples(commands: &[&str]) -> String {
+    format!("Examples:\n  raftwerk {}", commands.join("\n  raftwerk "))
+}
+
 const WRITE_HELP: &str = "\
-Exit status 2 means that the outcome is unknown: the request was sent and no answer came, so the
-write may or may not have happened. It is not repeated automatically. Read the key to find out, or
-repeat the command if writing twice does no harm.";
+Examples:
+  raftwerk put city Basel
+  raftwerk put config - < config.json
+  raftwerk put city Bern --if-value Basel    # compare-and-swap
+  raftwerk del city
+  raftwerk del cache/ --prefix --dry-run
+
+Exit status 2 means that the request was sent but its outcome is unknown. It is not retried
+automatically. Read the key to check, or rerun the command if the write is idempotent.";
 
 const HEALTH_HELP: &str = "\
-For probes, such as the health check of a container. A live node may have no leader: `raftwerk
-status` shows that. With several endpoints, one live node is enough.";
+Intended for liveness probes, such as a container health check. With several endpoints, one live node
+is enough. A live node may have no leader; use `raftwerk status --check` to check the cluster.";
 
-/// The flags of all commands that talk to a cluster.
+/// Flags shared by all subcommands that connect to a cluster.
 #[derive(Clone, Debug, Args)]
 struct ClientFlags {
-    /// Address of a node or of `raftwerk play`, such as 127.0.0.1:7001. Separate several with
-    /// commas: one that answers gets the request [env: RAFTWERK_ENDPOINT] [default: 127.0.0.1:7878]
+    /// Address of a node or of `raftwerk play`, such as 127.0.0.1:7001. Use a comma-separated list
+    /// for failover [env: RAFTWERK_ENDPOINT] [default: 127.0.0.1:7878]
     // Not `env` and `default_value` of clap: its usage errors would show the flag as required.
     #[arg(long = "endpoint", value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// Time limit for the command, in seconds. A request that did nothing is repeated until then.
+    /// Command timeout. Requests that are known to have had no effect are retried until it expires.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = units::within::<i64>(units::seconds, 1..=600))]
     timeout: i64,
-    /// Log in; other people on this machine can see a flag [env: RAFTWERK_USER]
+    /// Credentials. Prefer the environment variable, because other local users can see command-line
+    /// arguments [env: RAFTWERK_USER]
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     login: Option<String>,
-    /// Use the store of this range, or `main`; needed for its leases, locks and backups [default: by key]
+    /// Range to operate on, or `main`. Required for a range's leases, locks and backups [default:
+    /// route by key]
     #[arg(long, value_name = "NAME", value_parser = raftwerk_server::options::placement::name)]
     range: Option<String>,
     /// Print JSON.
@@ -233,11 +259,12 @@ impl ClientFlags {
 const ENDPOINT: &str = "RAFTWERK_ENDPOINT";
 
 fn read_mode(name: &str) -> Result<ReadMode, String> {
-    ReadMode::parse(name).ok_or_else(|| format!("it must be {}", ReadMode::NAMES))
+    ReadMode::parse(name).ok_or_else(|| format!("expected {}", ReadMode::NAMES))
 }
 
-/// All commands with their flags.
-fn program() -> Command {
+/// The definition of all subcommands and flags.
+#[must_use]
+pub fn program() -> Command {
     unused::explained(Cli::command(), "")
 }
 

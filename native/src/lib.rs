@@ -1,4 +1,4 @@
-//! The `raftwerk` program as a library: its commands, and the page that it carries.
+//! The `raftwerk` binary as a library: the CLI, the `raftwerk play` supervisor and the embedded web UI.
 //!
 //! | module | is                                                                     |
 //! |--------|------------------------------------------------------------------------|

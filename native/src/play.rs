@@ -101,8 +101,8 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
             phases,
         ));
         say(&format!(
-            "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless users are \
-             enabled, whoever reaches it can change all keys and users."
+            "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless \
+             authentication is enabled, anyone who can reach it can change all keys and users."
         ));
     }
     if let Some(warning) = few_files {
@@ -113,7 +113,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     }
     let failed = tokio::select! {
         _ = signals.next() => None,
-        served = &mut serving => Some(format!("the server on port {port} ended: {served:?}")),
+        served = &mut serving => Some(format!("the server on port {port} stopped: {served:?}")),
     };
     phase.send_replace(ShutdownPhase::Closing);
     say("Stopping all nodes.");
@@ -143,7 +143,7 @@ fn adopt(listener: std::net::TcpListener) -> Result<TcpListener, String> {
 
 fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {
     let program = std::env::current_exe()
-        .map_err(|why| format!("cannot find this program on disk: {why}"))?;
+        .map_err(|why| format!("cannot locate the raftwerk binary: {why}"))?;
     let data = (1..=cluster.nodes)
         .map(|node| (node, folder.node(node)))
         .collect();
@@ -179,7 +179,7 @@ async fn start(
                 .any(|p| p.node == *node && p.pid.is_none())
         };
         if silent.iter().any(|node| down(node) && taken(node)) {
-            say("Another program took a port; starting again with others.");
+            say("A port is already in use; retrying with different ports.");
             fleet.kill_all().await;
             continue;
         }
@@ -191,7 +191,7 @@ async fn start(
         }
         return Ok(());
     }
-    Err("other programs keep taking the ports of the nodes; try again".to_string())
+    Err("cannot find free ports for the nodes; try again".to_string())
 }
 
 /// Waits for all nodes at the same time; returns those that do not answer.
@@ -213,11 +213,11 @@ fn describe(fleet: &Fleet, folder: &Folder, port: u16, new: bool) -> String {
         // Writing to a string does not fail.
         let _ = match process.pid {
             Some(pid) => writeln!(text, "  node {node}  process {pid}  {url}"),
-            None => writeln!(text, "  node {node}  down; restart it in the page"),
+            None => writeln!(text, "  node {node}  down; restart it in the web UI"),
         };
     }
-    text + "A node that ends by itself stays down until you restart it in the page.\nCtrl-C stops \
-            all."
+    text + "A node that exits stays down until you restart it in the web UI.\nCtrl-C stops all \
+            nodes."
 }
 
 /// Prints a line for the person at the terminal. If no one is there, that is not a reason to end.

@@ -50,7 +50,7 @@ pub fn routes() -> Router {
 
 async fn serve(uri: Uri, headers: HeaderMap) -> Response {
     file(uri.path(), &headers, PLAY).unwrap_or_else(|| {
-        let detail = format!("there is nothing at {}", uri.path());
+        let detail = format!("no route for {}", uri.path());
         ApiError::new(ErrorKind::NoSuchPath, detail).into_response()
     })
 }

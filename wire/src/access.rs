@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What may be done with keys.
+/// Permission type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum), value(rename_all = "lower"))]
@@ -14,7 +14,7 @@ pub enum Right {
     Read,
     /// Put and delete.
     Write,
-    /// Both.
+    /// Read and write.
     ReadWrite,
 }
 
@@ -23,19 +23,19 @@ pub enum Right {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Login {
-    /// The name of the user.
+    /// User name.
     pub user: String,
-    /// Its password.
+    /// Password.
     pub password: String,
 }
 
-/// A token for the header `Authorization: Bearer`.
+/// A token for the `Authorization: Bearer` header.
 #[derive(Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Token {
     /// The token.
     pub token: String,
-    /// All nodes accept it for this long, and each for this long after its last use there.
+    /// Token TTL. Each use restarts the TTL on the node that receives it.
     pub seconds: u64,
 }
 
@@ -45,21 +45,21 @@ pub struct Token {
 #[cfg_attr(feature = "clap", derive(clap::Subcommand))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum AccessChange {
-    /// Require a user for every request. The user root must have the role root.
+    /// Enable authentication. The root user must have the root role.
     Enable {},
-    /// Admit everybody again.
+    /// Disable authentication.
     Disable {},
-    /// Add a user. Without a password, only a certificate identifies it.
+    /// Add a user. A user without a password can authenticate only with a client certificate.
     AddUser {
-        /// Its name.
+        /// User name.
         user: String,
-        /// Its password.
+        /// Password. Must not be empty.
         #[cfg_attr(feature = "openapi", schema(min_length = 1))]
         password: Option<String>,
     },
-    /// Change the password of a user, which ends its tokens.
+    /// Change a user's password and invalidate their tokens.
     SetPassword {
-        /// The user.
+        /// User name.
         user: String,
         /// The new password.
         #[cfg_attr(feature = "openapi", schema(min_length = 1))]
@@ -67,84 +67,84 @@ pub enum AccessChange {
     },
     /// Delete a user.
     DeleteUser {
-        /// The user.
+        /// User name.
         user: String,
     },
     /// Add a role.
     AddRole {
-        /// Its name.
+        /// Role name.
         role: String,
     },
-    /// Delete a role, and take it from all users.
+    /// Delete a role and revoke it from all users.
     DeleteRole {
-        /// The role.
+        /// Role name.
         role: String,
     },
-    /// Give a user a role.
+    /// Grant a role to a user.
     Grant {
-        /// The user.
+        /// User name.
         user: String,
-        /// The role.
+        /// Role name.
         role: String,
     },
-    /// Take a role from a user.
+    /// Revoke a role from a user.
     Revoke {
-        /// The user.
+        /// User name.
         user: String,
-        /// The role.
+        /// Role name.
         role: String,
     },
-    /// Let a role read or write a key.
+    /// Grant a role permission on a key or prefix.
     Permit {
-        /// The role.
+        /// Role name.
         role: String,
-        /// What it may do.
+        /// Permission type.
         right: Right,
         /// The key.
         key: String,
-        /// All keys that begin with it.
+        /// Treat the key as a prefix.
         #[serde(default)]
         #[cfg_attr(feature = "clap", arg(long))]
         prefix: bool,
-        /// With --prefix: allow an empty KEY, which matches every key.
+        /// With --prefix, allow an empty KEY, which matches every key.
         #[serde(skip)]
         #[cfg_attr(feature = "clap", arg(long, requires = "prefix"))]
         all: bool,
     },
-    /// Take back a permission.
+    /// Revoke a permission from a role.
     Forbid {
-        /// The role.
+        /// Role name.
         role: String,
-        /// The key, as it was permitted.
+        /// Key, exactly as it was granted.
         key: String,
-        /// It was permitted as a prefix.
+        /// Treat the key as a prefix.
         #[serde(default)]
         #[cfg_attr(feature = "clap", arg(long))]
         prefix: bool,
     },
 }
 
-/// Answer of `GET /v1/access`.
+/// Response to `GET /v1/access`.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AccessList {
-    /// Whether requests need a user.
+    /// Whether authentication is enabled.
     pub enabled: bool,
-    /// Each user with its roles.
+    /// Roles by user name.
     pub users: BTreeMap<String, Vec<String>>,
-    /// Each role with its permissions.
+    /// Permissions by role name.
     pub roles: BTreeMap<String, Vec<KeyPermission>>,
 }
 
-/// A right for an interval of keys.
+/// A permission on a key interval.
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyPermission {
-    /// What may be done.
+    /// Permission type.
     pub right: Right,
-    /// The first key.
+    /// Start key (inclusive).
     pub key: String,
-    /// The key after the last. Empty: only the first key; U+0000: there is no end.
+    /// End key (exclusive). Empty for a single key; U+0000 for no upper bound.
     pub end: String,
 }
 

@@ -29,7 +29,7 @@ pub const HEADER_SEQUENCE: &str = "raftwerk-sequence";
 /// Set on a forwarded request, so that it is forwarded only once.
 pub const HEADER_FORWARDED: &str = "raftwerk-forwarded";
 
-/// How fresh a read must be: `?read=`.
+/// Read consistency, selected with `?read=`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
@@ -37,13 +37,13 @@ pub enum ReadMode {
     /// ReadIndex at the leader; the default.
     #[default]
     Leader,
-    /// ReadIndex through the node asked, which serves the read itself.
+    /// ReadIndex at the leader, with the read served by the receiving node.
     Follower,
-    /// What the node asked has applied, with its age. Not linearizable.
+    /// The receiving node's applied state. Not linearizable.
     Stale,
-    /// From a majority of the voters, without the leader; the node asked serves the read.
+    /// Confirmed by a quorum without the leader, and served by the receiving node.
     Quorum,
-    /// From the leader's lease, where leases are switched on.
+    /// Served under the leader lease. Requires `--lease-reads`.
     Lease,
 }
 
@@ -92,62 +92,62 @@ impl ReadMode {
     }
 }
 
-/// One key in JSON.
+/// A key-value pair with its metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Item {
     /// The key as text.
     pub key: String,
-    /// The key in base64, if it is not the text.
+    /// Key in base64, if it is not valid text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
     /// The value as text.
     pub value: String,
-    /// The value in base64, if it is not the text.
+    /// Value in base64, if it is not valid text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// Set when key or value is not the text.
+    /// Whether `key` or `value` is inexact. If so, use the base64 field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lossy: bool,
-    /// Revision that created it.
+    /// Revision at which the key was created.
     pub create_revision: u64,
-    /// Revision that last changed it.
+    /// Revision at which the key was last modified.
     pub mod_revision: u64,
-    /// Changes since it was created.
+    /// Number of writes since the key was created.
     pub version: u64,
-    /// The lease that removes it when it ends, if it has one.
+    /// ID of the attached lease, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<i64>,
 }
 
-/// Answer of `PUT` and `DELETE`.
+/// Response to `PUT` and `DELETE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Written))]
 pub struct WriteResult {
-    /// Revision of the store after it.
+    /// Store revision after the write.
     pub revision: u64,
-    /// What was there before, if asked for with `?prev`.
+    /// Previous key-value pair, if requested with `?prev`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Item>,
-    /// For `DELETE`: whether something was there.
+    /// For `DELETE`, whether the key existed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted: Option<bool>,
 }
 
-/// Answer of `GET /v1/kv?prefix=`.
+/// Response to `GET /v1/kv?prefix=`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ListPage {
     /// Keys in order.
     pub items: Vec<Item>,
-    /// More follow.
+    /// Whether more keys follow.
     pub more: bool,
-    /// Where the next page begins, if more follow: ask for it with `?next=`.
+    /// Cursor for the next page. Pass it as `?next=`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
     /// Revision of the store; 0 if the prefix spans several ranges.
     pub revision: u64,
-    /// Then: the revision at which each range of this page was read.
+    /// Revision at which each range was read, if the prefix spans several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revisions: Vec<RangeRevision>,
 }
@@ -156,17 +156,17 @@ pub struct ListPage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RangeRevision {
-    /// The range.
+    /// Range name.
     pub range: String,
-    /// Its revision.
+    /// Store revision.
     pub revision: u64,
 }
 
-/// Answer of `POST /v1/sessions`.
+/// Response to `POST /v1/sessions`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionOpened {
-    /// Its id, for the header.
+    /// Session ID for the `Raftwerk-Session` header.
     pub session: u64,
 }
 
@@ -190,135 +190,136 @@ pub struct Problem {
     pub status: u16,
     /// Short name, such as `no_leader` or `outcome_unknown`.
     pub kind: String,
-    /// What is wrong and what to do.
+    /// Human-readable cause and remedy. The wording may change.
     pub detail: String,
-    /// The leader, where that helps.
+    /// The current leader, if relevant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Revision the key has, for a failed comparison.
+    /// The key's current revision, if a condition failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// With `wrong_range`: the range that has the keys, unless the refusal is that of a range which gave them away.
+    /// For `wrong_range`, the range that owns the keys. Absent if the keys migrated out of the
+    /// requested range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range: Option<String>,
 }
 
-/// Answer of `GET /v1/cluster`: what this node says about itself and its cluster.
+/// Response to `GET /v1/cluster`: one node's view of itself and the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Status {
-    /// Cluster id in hexadecimal.
+    /// Cluster ID in hexadecimal.
     pub cluster: String,
-    /// The node that answers.
+    /// ID of the responding node.
     pub node: u64,
-    /// Its role: `follower`, `pre_candidate`, `candidate` or `leader`.
+    /// Raft role: `follower`, `pre_candidate`, `candidate` or `leader`.
     pub role: String,
-    /// Its term.
+    /// Current term.
     pub term: u64,
-    /// The leader it believes in.
+    /// ID of the leader known to this node.
     pub leader: Option<u64>,
-    /// Last index in its log.
+    /// Last log index.
     pub last: u64,
-    /// Commit index it knows.
+    /// Commit index.
     pub commit: u64,
     /// Applied index.
     pub applied: u64,
-    /// Revision of its store.
+    /// Store revision.
     pub revision: u64,
-    /// Version of the program.
+    /// Raftwerk version.
     pub version: String,
-    /// The lowest feature level that is known of a member: a leader writes nothing that needs a higher
-    /// one.
+    /// Lowest known feature level among the members. The leader writes no entries that need a
+    /// higher level.
     #[serde(default)]
     pub level: u8,
-    /// What the checksums said about its log when it started: `clean`, or what was cut off.
+    /// Result of the WAL checksum verification at startup: `clean`, or a description of what was
+    /// truncated.
     #[serde(default)]
     pub disk: String,
-    /// Its disk is full: as leader it takes no writes of clients.
+    /// Whether the disk is full. A leader with a full disk rejects client writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_full: bool,
-    /// Its memory is full: the cluster takes no more data.
+    /// Whether the node has reached its memory limit, which makes the cluster reject new data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub memory_full: bool,
-    /// Its data directory was removed or renamed while it runs.
+    /// Whether the data directory was deleted or renamed while the node was running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_gone: bool,
-    /// What its log has lost, in words, until it has everything again: meanwhile the node is
-    /// silent in votes and quorum reads.
+    /// Description of lost log data. Until it is recovered, the node does not vote or confirm
+    /// quorum reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspect: Option<String>,
-    /// Members and where each is reached.
+    /// Members and their addresses.
     pub members: Vec<MemberStatus>,
-    /// Ids of the first members; a node that joins takes them over.
+    /// IDs of the initial members.
     #[serde(default)]
     pub founders: Vec<u64>,
-    /// It knows that it was removed from the cluster, and takes part in nothing.
+    /// Whether this node was removed from the cluster.
     #[serde(default)]
     pub removed: bool,
-    /// Why it takes no part in the cluster, in words, and what to do.
+    /// Why the node is not participating in the cluster, and the remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<String>,
-    /// A warning, in words: other machines can reach it, and it lacks TLS or users.
+    /// Warning that the node is reachable over the network without TLS or authentication.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unguarded: Option<String>,
-    /// A warning, in words, for each of its certificates that expires soon or has expired.
+    /// One warning per expired or expiring certificate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expiring: Vec<String>,
-    /// The ranges whose leader it has not heard lately.
+    /// Ranges with no recent report from a leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaderless_ranges: Vec<String>,
-    /// For each range that cannot work without an operator: why not, and what to do.
+    /// Cause and remedy for each range that needs operator intervention.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub range_advice: Vec<String>,
-    /// Ids that members ever had, as ranges, each from its first to its last id. A new node gets
-    /// another one.
+    /// All member IDs ever used, as inclusive intervals. These cannot be reused.
     #[serde(default)]
     pub used_ids: Vec<[u64; 2]>,
 }
 
-/// Body of `POST /v1/cluster/members`. Each may be asked for twice.
+/// Body of `POST /v1/cluster/members`. All changes are idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum MemberChange {
-    /// A new node enters as a learner.
+    /// Add a node as a learner.
     Add {
-        /// Its id, which was never used before.
+        /// Node ID. IDs cannot be reused.
         id: u64,
-        /// Where it is reached.
+        /// Peer URL.
         url: String,
     },
-    /// A learner becomes a voter, once it keeps up.
+    /// Promote a learner to voter once it has caught up.
     Promote {
-        /// The learner.
+        /// ID of the learner.
         id: u64,
     },
-    /// A voter becomes a learner.
+    /// Demote a voter to learner.
     Demote {
-        /// The voter.
+        /// ID of the voter.
         id: u64,
     },
-    /// A voter or learner leaves.
+    /// Remove a voter or learner.
     Remove {
-        /// The member.
+        /// ID of the member.
         id: u64,
     },
-    /// A learner takes the place of a voter, which leaves.
+    /// Promote a learner and remove a voter in one change.
     Replace {
-        /// The voter.
+        /// ID of the voter.
         id: u64,
-        /// The learner.
+        /// ID of the learner.
         by: u64,
     },
 }
 
-/// Answer of `GET` and `POST /v1/cluster/members`.
+/// Response to `GET` and `POST /v1/cluster/members`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberList {
     /// The leader, if one is known.
     pub leader: Option<u64>,
-    /// The members in force.
+    /// Current members.
     pub members: Vec<MemberStatus>,
 }
 
@@ -327,12 +328,12 @@ pub struct MemberList {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TransferTo {
-    /// The node that shall lead. Without it, the leader picks the best one.
+    /// ID of the new leader. Defaults to the most up-to-date voter.
     #[serde(default)]
     pub to: Option<u64>,
 }
 
-/// Answer of `POST /v1/cluster/transfer`.
+/// Response to `POST /v1/cluster/transfer`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Transferred {
@@ -340,22 +341,22 @@ pub struct Transferred {
     pub leader: u64,
 }
 
-/// One member as the answering node knows it.
+/// A member as seen by the responding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberStatus {
-    /// Its id.
+    /// Node ID.
     pub id: u64,
-    /// Where it is reached.
+    /// Peer URL.
     pub url: String,
-    /// `voter`, `learner`, or `outgoing`: a voter that a joint change leaves behind.
+    /// `voter`, `learner`, or `outgoing` for a voter that is leaving through joint consensus.
     pub kind: String,
-    /// Whether the answering node has a connection to it.
+    /// Whether the responding node is connected to this member.
     pub connected: bool,
-    /// Why not, or what was last wrong with it, in words.
+    /// The most recent connection or replication error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
-    /// Its feature level: what its version understands. 0: the answering node has never met it.
+    /// Feature level, or 0 if the responding node has never connected to this member.
     #[serde(default)]
     pub level: u8,
 }

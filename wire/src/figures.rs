@@ -16,79 +16,79 @@ pub const LEASE_KEYS: usize = 8;
 /// Leases, and the keys of a lease, are counted up to this number.
 pub const COUNTED: usize = 10_000;
 
-/// Answer of `GET /v1/figures`.
+/// Response to `GET /v1/figures`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Figures {
-    /// When this was taken, in milliseconds since 1970.
+    /// Collection time in Unix milliseconds.
     pub taken: u64,
-    /// The whole cluster second by second, oldest first. A second that no node recorded is left out.
+    /// Cluster-wide samples, one per second, oldest first. Seconds without data are omitted.
     pub seconds: Vec<Second>,
-    /// The members, in the order of their ids.
+    /// Members, sorted by ID.
     pub nodes: Vec<NodeFigures>,
     /// `main`, and then the ranges.
     pub ranges: Vec<RangeFigures>,
-    /// The raised alarms: `NOSPACE` or `CORRUPT`.
+    /// Active alarms: `NOSPACE` or `CORRUPT`.
     pub alarms: Vec<String>,
-    /// Whether requests need a user.
+    /// Whether authentication is enabled.
     pub users_enabled: bool,
-    /// Whether the lists below are empty because the caller lacks the role `root`.
+    /// Whether leases, watches and users are hidden because the caller lacks the `root` role.
     pub hidden: bool,
-    /// How many leases there are; each range counts up to 10,000.
+    /// Number of leases, capped at 10,000 per range.
     pub lease_count: u64,
-    /// The first leases.
+    /// Up to 50 leases.
     pub leases: Vec<LeaseFigures>,
-    /// What is watched, as `key`, `prefix*` or `from .. to`, with the number of its watchers.
+    /// Watch targets (`key`, `prefix*` or `from .. to`) with their watcher counts.
     pub watched: Vec<(String, u64)>,
-    /// How many users there are.
+    /// Number of users.
     pub user_count: u64,
-    /// The first users, each with its roles, separated by commas.
+    /// Up to 50 users, each with comma-separated roles.
     pub users: Vec<(String, String)>,
 }
 
-/// One second of the whole cluster. Times are microseconds, and 0 if nothing was timed.
+/// A one-second cluster-wide sample. Durations are in microseconds, or 0 if nothing was measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Second {
-    /// When it began, in seconds since 1970.
+    /// Start time in Unix seconds.
     pub at: u64,
-    /// Requests about keys and leases that were answered.
+    /// Completed key and lease requests.
     pub requests: u64,
-    /// Those that failed through the fault of the cluster.
+    /// Requests that failed with a server error.
     pub failed: u64,
-    /// Mean and longest time from a request to its answer.
+    /// Mean and maximum request latency.
     pub latency: (u64, u64),
-    /// Mean and longest time to write and sync a batch of the log.
+    /// Mean and maximum WAL write and fsync latency.
     pub sync: (u64, u64),
-    /// Size of one copy of all keys and values, with their past versions.
+    /// Size of all keys and values including history, before replication.
     pub bytes: u64,
 }
 
-/// One member. Sizes are bytes, and 0 if they are not known.
+/// Statistics for one member. Sizes are in bytes, or 0 if unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeFigures {
-    /// Its id.
+    /// Node ID.
     pub id: u64,
-    /// Where it is reached.
+    /// Peer URL.
     pub url: String,
-    /// Version of its program; empty if it has not answered.
+    /// Raftwerk version, or empty if the node did not respond.
     pub version: String,
-    /// Its version keeps no figures.
+    /// Whether the node's version is too old to report statistics.
     pub older: bool,
-    /// What its data directory takes.
+    /// Size of the data directory.
     pub disk_used: u64,
-    /// What is free on that disk.
+    /// Free disk space.
     pub disk_free: u64,
-    /// Resident memory of its process.
+    /// Resident memory.
     pub memory: u64,
-    /// The limit for the store of each range.
+    /// Storage quota per range.
     pub quota: u64,
     /// Open watches.
     pub watches: u64,
-    /// What is wrong with it; empty if nothing is.
+    /// Current problem, or empty if the node is healthy.
     pub trouble: String,
-    /// What to do about that.
+    /// Suggested remedy.
     pub remedy: String,
 }
 
@@ -96,27 +96,28 @@ pub struct NodeFigures {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RangeFigures {
-    /// Its name.
+    /// Range name.
     pub name: String,
-    /// Its first key, and the first key after it, which is empty if there is none. `main` has neither.
+    /// Start key (inclusive) and end key (exclusive, empty if unbounded). Both are empty for
+    /// `main`.
     pub interval: (String, String),
-    /// The node that leads it; 0 if none was heard lately.
+    /// Leader's node ID, or 0 if no leader has reported recently.
     pub leader: u64,
-    /// How many keys it has.
+    /// Number of keys.
     pub keys: u64,
-    /// Size of its keys and values, with their past versions.
+    /// Size of keys and values, including history.
     pub bytes: u64,
-    /// Writes a second, as the mean of the last three seconds.
+    /// Writes per second, averaged over three seconds.
     pub writes: u64,
-    /// Reads a second, in the same way.
+    /// Reads per second, averaged over three seconds.
     pub reads: u64,
-    /// What an operator should know about it; empty if nothing.
+    /// Current problem, or empty if the range is healthy.
     pub trouble: String,
-    /// What to do about that.
+    /// Suggested remedy.
     pub remedy: String,
-    /// The trouble is that it serves no client.
+    /// Whether the range is unavailable.
     pub stopped: bool,
-    /// The trouble is only that it takes more than its share of the writes.
+    /// Whether the only problem is a disproportionate share of writes.
     pub hot: bool,
 }
 
@@ -124,12 +125,12 @@ pub struct RangeFigures {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LeaseFigures {
-    /// Its id in decimal digits; with ranges, behind the name of its range and a colon.
+    /// Decimal lease ID, prefixed with `RANGE:` if the cluster has ranges.
     pub name: String,
-    /// How long it lasts after it was kept alive.
+    /// Granted TTL.
     pub seconds: u64,
-    /// How many keys it has, counted up to 10,000.
+    /// Number of attached keys, capped at 10,000.
     pub count: u64,
-    /// The first of them.
+    /// The first attached keys.
     pub keys: Vec<String>,
 }

@@ -134,14 +134,14 @@ impl fmt::Display for FrameError {
                     "a frame of {bytes} bytes; the limit is {MAX_FRAME_BYTES}"
                 )
             }
-            FrameError::TooShort => f.write_str("a frame that ends too early"),
+            FrameError::TooShort => f.write_str("a truncated frame"),
             FrameError::Version { theirs } => write!(
                 f,
-                "it speaks version {theirs} of the peer protocol, this node version {PROTOCOL}: \
+                "it uses peer protocol version {theirs}, but this node uses version {PROTOCOL}: \
                  run the same version of raftwerk on all nodes"
             ),
-            FrameError::Damaged => f.write_str("a frame that was damaged on the way"),
-            FrameError::Malformed => f.write_str("a frame whose content makes no sense"),
+            FrameError::Damaged => f.write_str("a frame that was damaged in transit"),
+            FrameError::Malformed => f.write_str("a malformed frame"),
             FrameError::TooManyEntries => {
                 write!(f, "an append with more than {MAX_FRAME_ENTRIES} entries")
             }

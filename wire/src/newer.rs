@@ -30,8 +30,8 @@ impl fmt::Display for Newer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} was written by a newer version of raftwerk ({}): start that version on this node. \
-             Its `raftwerk --version` names a feature level above {LEVEL}. Nothing was lost",
+            "{} was written by a newer version of raftwerk ({}): run a version whose `raftwerk \
+             --version` shows a feature level above {LEVEL}. Nothing was lost",
             self.what, self.unknown
         )
     }

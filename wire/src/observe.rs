@@ -132,59 +132,58 @@ pub struct ProcessView {
     pub url: String,
 }
 
-/// Body of `POST /v1/chaos`, to a node or to the supervisor.
+/// Body of `POST /v1/chaos`.
 ///
-/// A node carries out `Cut`, `Heal` and `TimeOut` for itself; the supervisor carries out the
-/// rest and passes these on.
+/// Nodes inject network faults and election timeouts. Process faults require `raftwerk play`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "fault", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Chaos {
     /// Kill the process (SIGKILL).
     Crash {
-        /// Which.
+        /// Node ID.
         node: u64,
     },
-    /// Start it again on the same data.
+    /// Restart the process with its existing data.
     Restart {
-        /// Which.
+        /// Node ID.
         node: u64,
     },
-    /// Stop it (SIGSTOP).
+    /// Suspend the process (SIGSTOP).
     Freeze {
-        /// Which.
+        /// Node ID.
         node: u64,
     },
-    /// Let it go on (SIGCONT).
+    /// Resume the process (SIGCONT).
     Thaw {
-        /// Which.
+        /// Node ID.
         node: u64,
     },
-    /// Nothing more goes from one node to another, in this direction.
+    /// Drop all messages from one node to another, in one direction.
     Cut {
-        /// From.
+        /// Sender node ID.
         from: u64,
-        /// To.
+        /// Recipient node ID.
         to: u64,
     },
     /// Undo a cut.
     Restore {
-        /// From.
+        /// Sender node ID.
         from: u64,
-        /// To.
+        /// Recipient node ID.
         to: u64,
     },
-    /// Cut everything between groups; nodes not named form a group of their own.
+    /// Partition the network. Unlisted nodes form one additional group.
     Partition {
-        /// The groups.
+        /// Node IDs in each group.
         groups: Vec<Vec<u64>>,
     },
     /// Undo every cut.
     // With braces, since serde ignores the fields of a unit variant: `"node": 2` would heal all.
     Heal {},
-    /// Let a node's election timer fire now.
+    /// Trigger a node's election timeout.
     TimeOut {
-        /// Which.
+        /// Node ID.
         node: u64,
     },
 }

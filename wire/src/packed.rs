@@ -37,7 +37,7 @@ pub fn serialize<S: Serializer>(event: &Event, to: S) -> Result<S::Ok, S::Error>
 /// For `#[serde(with = "packed")]`.
 pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Event, D::Error> {
     let Input { word } = Input::deserialize(from)?;
-    let broken = || D::Error::custom("this is not an event of this version");
+    let broken = || D::Error::custom("unsupported event format");
     let digit = |digit: u8| char::from(digit).to_digit(16);
     let pair = |pair: &[u8; 2]| Some((digit(pair[0])? << 4 | digit(pair[1])?) as u8);
     let (pairs, rest) = word.as_bytes().as_chunks();

@@ -15,17 +15,17 @@ pub const VERSION: u32 = 1;
 /// Longest time between two states that a running node keeps (microseconds).
 pub const STATE_PAUSE: u64 = 10_000_000;
 
-/// The last minutes of a cluster.
+/// A recording of recent cluster events.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterPast {
-    /// Version of the format. No other file of Raftwerk has a field of this name.
+    /// Format version. This field also identifies the file as a recording.
     pub past: u32,
-    /// Cluster id in hexadecimal.
+    /// Cluster ID in hexadecimal.
     pub cluster: String,
-    /// When this was taken, in milliseconds since 1970.
+    /// Collection time in Unix milliseconds.
     pub taken: u64,
-    /// What happened, oldest first.
+    /// Events, oldest first.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
     pub items: Vec<PastItem>,
 }

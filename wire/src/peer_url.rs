@@ -19,7 +19,7 @@ impl PeerUrl {
     /// # Errors
     /// What is wrong with it and what it should look like.
     pub fn parse(text: &str) -> Result<PeerUrl, String> {
-        let form = "it must look like http://host:port";
+        let form = "expected the form http://host:port";
         let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") else {
             return Err(format!(
                 "\"{text}\" does not begin with http:// or https://; {form}"

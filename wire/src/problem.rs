@@ -28,6 +28,15 @@ macro_rules! kinds {
                 }
             }
 
+            /// The cause and remedy, as shown in the error reference.
+            #[must_use]
+            pub fn description(self) -> &'static str {
+                match self {
+                    $(ErrorKind::$kind => $meaning,)*
+                    ErrorKind::Unrecognized(_) => "An error from a newer version or a proxy.",
+                }
+            }
+
             /// Its name in a [`Problem`].
             #[must_use]
             pub fn name(self) -> &'static str {
@@ -41,104 +50,152 @@ macro_rules! kinds {
 }
 
 kinds! {
-    BadRequest = 400 "bad_request": "The request is not HTTP/1.1.",
-    BadHost = 400 "bad_host": "It does not have exactly one `Host` header.",
-    BadKey = 400 "bad_key": "A key is empty, too long, or not encoded properly.",
-    BadParameter = 400 "bad_parameter": "A parameter or a header cannot be used.",
-    BadCondition = 400 "bad_condition": "A conditional header cannot be used.",
-    BadLease = 400 "bad_lease": "The id or the time of a lease is not valid.",
+    BadRequest = 400 "bad_request":
+        "The request is not valid HTTP. Over HTTP/2, this includes an invalid `:authority`.",
+    BadHost = 400 "bad_host": "An HTTP/1.1 request must have exactly one `Host` header.",
+    BadKey = 400 "bad_key": "The key is empty, too long or incorrectly encoded.",
+    BadParameter = 400 "bad_parameter":
+        "A parameter or header is missing, unknown, repeated, malformed or too long.",
+    BadCondition = 400 "bad_condition": "A conditional header is malformed or unsupported.",
+    BadLease = 400 "bad_lease": "The lease ID or TTL is invalid.",
     BadTxn = 400 "bad_txn": "The body is not a valid transaction.",
-    BadSession = 400 "bad_session": "The id or the sequence number of a session is not valid.",
-    BadChange = 400 "bad_change": "The body is not a change of members, ranges or users.",
-    BadTransfer = 400 "bad_transfer": "The body is not a transfer of leadership.",
-    BadFault = 400 "bad_fault": "The body is not a fault.",
-    BadBackup = 400 "bad_backup": "The body is not a piece of a backup.",
-    BadNode = 400 "bad_node": "The id of a node is not valid.",
-    BadUrl = 400 "bad_url": "The URL of a node is not valid.",
-    BadMembers = 400 "bad_members": "The membership would not be valid.",
-    FutureRevision = 400 "future_revision": "There is no such revision yet.",
-    BrokenBody = 400 "broken_body": "The connection broke during the body.",
-    WrongNode = 400 "wrong_node": "The request is for another node.",
-    UnknownNode = 400 "unknown_node": "A fault names a node that does not exist.",
-    NotHere = 400 "not_here": "Only `raftwerk play` can inject this fault.",
-    Inapplicable = 400 "not_possible": "The request names a node or a mode that this cluster does not have.",
-    NotVoter = 400 "not_voter": "A learner cannot lead.",
-    UnreadableEvent = 400 "answer_too_large": "An event of a watch over ranges is too long, or cannot be read.",
-    Unauthenticated = 401 "unauthenticated": "Credentials are missing or wrong.",
-    Denied = 403 "denied": "The user lacks the right.",
-    ForeignHost = 403 "foreign_host": "The node does not have the name in the `Host` header.",
-    ForeignOrigin = 403 "foreign_origin": "A page of another server has sent the request.",
-    Forbidden = 403 "forbidden": "What `raftwerk play` calls the last two.",
-    NodesOnly = 403 "nodes_only": "Only another node may send this.",
-    ChaosDisabled = 403 "chaos_disabled": "Faults need `--enable-chaos`.",
-    NotFound = 404 "not_found": "There is no such key.",
-    NoSuchPath = 404 "no_such_path": "There is no such route.",
-    NoSuchNode = 404 "no_such_node": "There is no such node.",
-    NoSuchRange = 404 "no_such_range": "There is no such range.",
-    UnknownMember = 404 "unknown_member": "There is no such member.",
-    UnknownLease = 404 "unknown_lease": "The lease has ended.",
-    NoSuchSession = 404 "unknown_session": "The session to be closed does not exist.",
-    WrongMethod = 405 "wrong_method": "The route has other methods.",
-    SlowBody = 408 "slow_body": "The body did not arrive in time.",
-    UnknownSession = 409 "unknown_session": "The session of a write has ended.",
-    StaleSequence = 409 "stale_sequence": "The session has reached a later write.",
-    NotPossible = 409 "not_possible": "The present state does not allow the change.",
-    NoLongerVoter = 409 "not_voter": "The target of a transfer was demoted or removed meanwhile.",
-    AcrossRanges = 409 "across_ranges": "The request needs one revision, and spans two ranges.",
-    WrongRange = 409 "wrong_range": "The keys are in a range that the request has to name.",
-    ChangePending = 409 "change_pending": "Another membership change is in progress.",
-    SilentMember = 409 "silent_member": "The learner does not answer the leader.",
-    NotCaughtUp = 409 "not_caught_up": "The learner is too slow.",
-    CalledOff = 409 "called_off": "The learner was demoted or removed before it could vote.",
-    TooOld = 409 "too_old": "A member runs a version that does not understand the request.",
-    IdInUse = 409 "id_in_use": "Another node has this id.",
-    IdUsed = 409 "id_used": "An earlier member had this id.",
-    NoLivingMajority = 409 "no_living_majority": "The cluster would stop after the change.",
-    Refused = 409 "refused": "`raftwerk play` cannot inject the fault now.",
-    OtherCluster = 409 "other_cluster": "The request is for another cluster.",
-    NotEmpty = 409 "not_empty": "A whole backup is restored only to a cluster without keys and other ranges.",
-    Compacted = 410 "compacted": "The revision is too old.",
-    PreconditionFailed = 412 "precondition_failed": "The condition of a write does not hold.",
-    TooLarge = 413 "too_large": "A body or a command is too long.",
-    UriTooLong = 414 "uri_too_long": "The URL is too long.",
-    NotLeader = 421 "not_leader": "A forwarded request has reached a node that does not lead.",
-    WebsocketNeeded = 426 "websocket_needed": "The route is a WebSocket.",
-    HeadTooLarge = 431 "head_too_large": "There are too many headers, or too long ones.",
-    Internal = 500 "internal": "A bug.",
-    Failed = 500 "failed": "A process of `raftwerk play` did not start or end.",
-    AnswerTooLarge = 502 "answer_too_large": "The answer of another node is too long to be passed on.",
-    NotEverywhere = 502 "not_everywhere": "Some nodes did not inject the fault.",
-    RelayFailed = 502 "unreachable": "The node whose stream was asked for does not answer.",
-    RefusedByNode = 502 "refused": "A node of `raftwerk play` has refused the fault.",
-    NoAnswer = 502 "no_answer": "A node of `raftwerk play` did not answer.",
-    Unreachable = 503 "unreachable": "The chosen node does not answer.",
-    NoLeader = 503 "no_leader": "No leader is known, or it cannot be reached.",
+    BadSession = 400 "bad_session": "The session ID or sequence number is invalid.",
+    BadChange = 400 "bad_change": "The body is not a valid membership, range or access change.",
+    BadTransfer = 400 "bad_transfer": "The body is not a valid leadership transfer.",
+    BadFault = 400 "bad_fault": "The body is not a valid fault.",
+    BadBackup = 400 "bad_backup": "The body is not a valid backup chunk.",
+    BadNode = 400 "bad_node": "A node ID must be between 1 and 2^53 - 1.",
+    BadUrl = 400 "bad_url":
+        "A node URL must have the form `http://host:port` or `https://host:port`.",
+    BadMembers = 400 "bad_members":
+        "The resulting membership would be invalid, for example with no voters.",
+    FutureRevision = 400 "future_revision": "The requested revision does not exist yet.",
+    BrokenBody = 400 "broken_body":
+        "The connection closed before the body was complete. Resend the request.",
+    WrongNode = 400 "wrong_node":
+        "The request is for another node. Send it there, or add `everywhere` for a fault.",
+    UnknownNode = 400 "unknown_node": "The fault refers to a node that does not exist.",
+    NotHere = 400 "not_here": "Only `raftwerk play` can inject process faults such as `crash`.",
+    Inapplicable = 400 "not_possible":
+        "The node or mode is not available, for example `read=lease` without `--lease-reads`.",
+    NotVoter = 400 "not_voter": "A learner cannot become the leader. Promote it first.",
+    UnreadableEvent = 400 "answer_too_large":
+        "An event in a multi-range watch is too large or cannot be decoded.",
+    Unauthenticated = 401 "unauthenticated": "Credentials are missing, invalid or expired.",
+    Denied = 403 "denied": "The user lacks the required permission.",
+    ForeignHost = 403 "foreign_host":
+        "The `Host` header is not allowed. Use an IP address, or add the name to \
+         `--allowed-hosts`.",
+    ForeignOrigin = 403 "foreign_origin": "Cross-origin writes and WebSockets are not allowed.",
+    Forbidden = 403 "forbidden":
+        "`raftwerk play` only: equivalent to `foreign_host` or `foreign_origin`.",
+    NodesOnly = 403 "nodes_only": "The route is reserved for peers.",
+    ChaosDisabled = 403 "chaos_disabled": "Fault injection requires `--enable-chaos`.",
+    NotFound = 404 "not_found": "The key does not exist.",
+    NoSuchPath = 404 "no_such_path": "The route does not exist.",
+    NoSuchNode = 404 "no_such_node": "The node does not exist.",
+    NoSuchRange = 404 "no_such_range": "The range does not exist.",
+    UnknownMember = 404 "unknown_member": "The node is not a cluster member.",
+    UnknownLease = 404 "unknown_lease":
+        "The lease expired, was revoked or never existed. This is final, and its keys are \
+         deleted. Grant a new lease.",
+    NoSuchSession = 404 "unknown_session": "The session is already closed or was evicted.",
+    WrongMethod = 405 "wrong_method":
+        "The route does not support this method. See the `Allow` header.",
+    SlowBody = 408 "slow_body": "The body did not arrive within 5 seconds.",
+    UnknownSession = 409 "unknown_session":
+        "The session was closed or evicted, so open a new one. An earlier attempt may have been \
+         applied.",
+    StaleSequence = 409 "stale_sequence":
+        "The session has processed a later sequence number. An earlier attempt may have been \
+         applied.",
+    NotPossible = 409 "not_possible":
+        "The current state does not allow the change, for example removing the only voter.",
+    NoLongerVoter = 409 "not_voter":
+        "The target was demoted or removed during the leadership transfer.",
+    AcrossRanges = 409 "across_ranges":
+        "The request needs a single revision but spans several ranges. Select one range.",
+    WrongRange = 409 "wrong_range":
+        "The keys belong to another range. Select the one in the `range` field. If it is absent, \
+         the keys have migrated out of the selected range.",
+    ChangePending = 409 "change_pending":
+        "Another membership change is in progress. Wait for it to complete.",
+    SilentMember = 409 "silent_member":
+        "The learner is not responding to the leader. Start it first.",
+    NotCaughtUp = 409 "not_caught_up": "The learner did not catch up in time.",
+    CalledOff = 409 "called_off":
+        "The learner was demoted or removed before its promotion completed.",
+    TooOld = 409 "too_old":
+        "A current or joining member's version does not support the request. Upgrade it.",
+    IdInUse = 409 "id_in_use": "Another member has this ID. Choose an unused ID.",
+    IdUsed = 409 "id_used": "A former member had this ID. Choose an ID that was never used.",
+    NoLivingMajority = 409 "no_living_majority":
+        "The change would lose quorum. Start the listed nodes, or override with `force`.",
+    Refused = 409 "refused":
+        "`raftwerk play` only: the fault does not apply to the node's current state.",
+    OtherCluster = 409 "other_cluster":
+        "The cluster ID differs from `Raftwerk-Cluster`. List your keys again, and treat your \
+         leases as expired.",
+    NotEmpty = 409 "not_empty":
+        "A full restore requires an empty cluster with no ranges other than those in the backup.",
+    Compacted = 410 "compacted": "The revision has been compacted. Read the current state instead.",
+    PreconditionFailed = 412 "precondition_failed":
+        "The condition was not met. The `revision` field has the key's current revision.",
+    TooLarge = 413 "too_large":
+        "The value or transaction exceeds its size limit, or another body exceeds 64 KiB.",
+    UriTooLong = 414 "uri_too_long":
+        "The URL exceeds 64 KiB. Two 16 KiB keys can reach this once percent-encoded.",
+    NotLeader = 421 "not_leader":
+        "A forwarded request reached a node that is not the leader. Used only between nodes.",
+    WebsocketNeeded = 426 "websocket_needed": "The route requires a WebSocket upgrade.",
+    HeadTooLarge = 431 "head_too_large":
+        "The request exceeds 100 headers or 64 KiB of headers. HTTP/2 has only the size limit, \
+         and closes the connection instead.",
+    Internal = 500 "internal": "Internal error. Please report it as a bug.",
+    Failed = 500 "failed": "`raftwerk play` only: a node process failed to start or exit.",
+    AnswerTooLarge = 502 "answer_too_large":
+        "The response is too large to forward. Send the request to the leader.",
+    NotEverywhere = 502 "not_everywhere":
+        "Some nodes did not inject the fault. `detail` lists them.",
+    RelayFailed = 502 "unreachable": "The observed node is unreachable.",
+    RefusedByNode = 502 "refused": "`raftwerk play` only: the node rejected the fault.",
+    NoAnswer = 502 "no_answer": "`raftwerk play` only: the node did not respond.",
+    Unreachable = 503 "unreachable": "The selected node is unreachable.",
+    NoLeader = 503 "no_leader": "The leader is unknown or unreachable.",
     LeaderLost = 503 "leader_lost": "The leader changed during the request.",
-    Lost = 503 "lost": "Another leader has overwritten the entry of the write.",
+    Lost = 503 "lost": "A new leader overwrote the log entry before it was committed.",
     Transferring = 503 "transferring": "Leadership is being transferred.",
-    OldMap = 503 "old_map": "The request was routed by a map of ranges that is no longer true.",
-    NoMajority = 503 "no_majority": "Too few voters answered a read in time.",
-    NotReady = 503 "not_ready": "The leader was only just elected, or the node has not caught up.",
-    NoTarget = 503 "no_target": "No other voter can take over.",
-    TimeLimit = 503 "time_limit": "The target of a transfer did not take over in time.",
-    Suspect = 503 "suspect": "The log of the target of a transfer is damaged.",
-    Overloaded = 503 "overloaded": "The node has reached one of its limits.",
-    Damaged = 503 "damaged": "The write was damaged in memory.",
-    Starting = 503 "starting": "The node does not know yet what is committed.",
-    Unhealthy = 503 "unhealthy": "The event loop does not answer.",
-    NoSpace = 503 "no_space": "The disk or the memory is full, or the quota is reached.",
-    Corrupt = 503 "corrupt": "The alarm CORRUPT is raised.",
-    Restoring = 503 "restoring": "A backup is being restored, so nothing can be written.",
-    Fenced = 503 "fenced": "The node has stopped because of an error.",
-    Stopping = 503 "stopping": "The node is stopping.",
-    Removed = 503 "removed": "The node was removed from the cluster.",
-    EmptyDisk = 503 "empty_disk": "The node has lost its data.",
+    OldMap = 503 "old_map":
+        "The request was routed with an outdated range map, for example during a split or merge.",
+    NoMajority = 503 "no_majority": "A quorum did not confirm the read in time.",
+    NotReady = 503 "not_ready": "The leader was just elected, or the node has not caught up.",
+    NoTarget = 503 "no_target": "No other voter is available for a leadership transfer.",
+    TimeLimit = 503 "time_limit": "The leadership transfer timed out.",
+    Suspect = 503 "suspect": "The transfer target is recovering from log corruption.",
+    Overloaded = 503 "overloaded": "The node has reached a resource limit. Retry with backoff.",
+    Damaged = 503 "damaged": "The write was corrupted in the node's memory.",
+    Starting = 503 "starting": "The node has not yet learned the commit index.",
+    Unhealthy = 503 "unhealthy": "The node is overloaded, blocked on disk I/O, or stopped.",
+    NoSpace = 503 "no_space":
+        "The leader's disk, a node's memory or `--quota-bytes` is exhausted. Free space before \
+         retrying.",
+    Corrupt = 503 "corrupt": "The CORRUPT alarm is active. Writes fail until it is disarmed.",
+    Restoring = 503 "restoring":
+        "A restore or range recovery is in progress. Wait for it, or cancel an interrupted \
+         restore with `raftwerk restore --abort`.",
+    Fenced = 503 "fenced": "The node has stopped after a fatal error. Use another node.",
+    Stopping = 503 "stopping": "The node is shutting down. Use another node.",
+    Removed = 503 "removed": "The node was removed from the cluster. Use another node.",
+    EmptyDisk = 503 "empty_disk":
+        "The node has lost its data and must be replaced. Use another node.",
     WaitingForMembers = 503 "waiting_for_members": "The node is new, and not all initial members have connected yet.",
-    NoNode = 503 "no_node": "No node of `raftwerk play` runs.",
-    NodeDown = 503 "node_down": "The chosen node of `raftwerk play` does not run.",
-    TooManyPages = 503 "too_many_pages": "Too many pages of `raftwerk play` are open.",
-    OutcomeUnknown = 504 "outcome_unknown": "A write or a change may or may not happen.",
-    Timeout = 504 "timeout": "A read could not be proven fresh in time.",
+    NoNode = 503 "no_node": "`raftwerk play` only: no node is running. Restart one.",
+    NodeDown = 503 "node_down": "`raftwerk play` only: the selected node is down. Restart it.",
+    TooManyPages = 503 "too_many_pages":
+        "`raftwerk play` only: too many web UI tabs are connected. Close one.",
+    OutcomeUnknown = 504 "outcome_unknown":
+        "The write took more than 5 seconds, or the leader was lost. It may or may not be applied.",
+    Timeout = 504 "timeout": "A linearizable read timed out. It is safe to retry.",
 }
 
 impl ErrorKind {

@@ -44,67 +44,67 @@ pub const REPLICAS: usize = 3;
 /// Names the range of a request or an answer.
 pub const HEADER_RANGE: &str = "raftwerk-range";
 
-/// The ranges and their places.
+/// All ranges and their replica placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RangeMap {
-    /// Counts the changes of the map.
+    /// Incremented on every change to the map.
     pub generation: u64,
-    /// In the order of their keys.
+    /// Ranges in key order.
     pub ranges: Vec<KeyRange>,
-    /// Nodes that have a zone or a full disk, or are being emptied.
+    /// Nodes that have a zone, have a full disk, or are being drained.
     pub labels: Vec<NodeLabel>,
-    /// The last changes with their reasons, a sentence each. The last one made this generation.
+    /// Recent changes with their reasons, oldest first.
     pub decisions: Vec<String>,
-    /// The keys that one group is handing to another.
+    /// The key migration in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hand_over: Option<Box<HandOver>>,
-    /// How many hand-overs have begun.
+    /// Number of key migrations started.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub hand_overs: u64,
-    /// From the first hand-over on: the highest number that a group has had.
+    /// Highest group ID ever used. Set from the first key migration onward.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub last_group: u32,
 }
 
-/// An interval of keys with a Raft group and a store of its own.
+/// A shard: a key interval with its own Raft group and store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyRange {
-    /// Its group, from 1.
+    /// Raft group ID, starting at 1.
     pub group: u32,
-    /// Its name.
+    /// Range name.
     pub name: String,
-    /// Its first key.
+    /// Start key (inclusive).
     pub from: String,
-    /// The first key after it; empty if there is none.
+    /// End key (exclusive), or empty if unbounded.
     pub to: String,
-    /// The highest end that it had before a split. Its store refuses the keys from `to` up to there.
+    /// Highest end key before any split. The store rejects keys between `to` and this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_to: Option<String>,
-    /// The last hand-over that gave it keys and has ended; 0: there was none.
+    /// ID of the last completed migration into this range, or 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub received: u64,
-    /// In the order of their ids.
+    /// Replicas, sorted by ID.
     pub replicas: Vec<Replica>,
-    /// The replicas with ids above `lost` and up to this one were its first voters.
+    /// Highest replica ID among the initial voters, whose IDs start after `lost`.
     pub founders: u64,
-    /// The replicas with ids up to this one belong to the time before its last recovery.
+    /// Highest replica ID used before the last recovery.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lost: u64,
-    /// How often it has been recovered.
+    /// Number of recoveries.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub recoveries: u64,
-    /// The highest id that a replica has had.
+    /// Highest replica ID ever used.
     pub last_replica: u64,
-    /// The replica that should lead; 0: any.
+    /// Preferred leader's replica ID, or 0 for no preference.
     pub preferred: u64,
-    /// An operator has chosen that replica, so the lead is not moved just to spread the load.
+    /// Whether an operator chose the leader, which exempts it from load balancing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_pinned: bool,
-    /// The generation at which the move in progress was decided; 0: there is none.
+    /// Generation in which the current replica move started, or 0.
     pub moving: u64,
-    /// An operator has moved it, so it is not moved just to spread the load.
+    /// Whether an operator placed the replicas, which exempts them from load balancing.
     pub pinned: bool,
 }
 
@@ -116,29 +116,30 @@ fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Replica {
-    /// Its id in the group. A replica that returned under its old id would have forgotten its votes.
+    /// Replica ID within the group. Never reused, because a recreated replica has forgotten its
+    /// votes.
     pub id: u64,
-    /// The node that holds it.
+    /// ID of the hosting node.
     pub node: u64,
-    /// The move in progress adds it.
+    /// Whether the current move is adding this replica.
     pub arriving: bool,
-    /// The move in progress removes it.
+    /// Whether the current move is removing this replica.
     pub leaving: bool,
 }
 
-/// What placement has to know about a node beside its health.
+/// Node attributes that affect replica placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeLabel {
-    /// The node.
+    /// Node ID.
     pub node: u64,
-    /// Nodes of one zone may fail together; empty if it has none.
+    /// Failure domain, or empty if unset.
     pub zone: String,
-    /// An operator wants it to hold no replicas.
+    /// Whether an operator is draining the node.
     pub draining: bool,
-    /// It is stopping, and wants to be emptied and removed.
+    /// Whether the node is shutting down and leaving the cluster.
     pub leaving: bool,
-    /// Its disk is full, so it would refuse writes as a leader. It never counts as steady.
+    /// Whether the node's disk is full. Such a node is never considered steady.
     pub full: bool,
 }
 
@@ -146,85 +147,85 @@ pub struct NodeLabel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeState {
-    /// The node.
+    /// Node ID.
     pub id: u64,
-    /// It votes in `main`.
+    /// Whether the node is a voter in `main`.
     pub voter: bool,
-    /// Whether it answers.
+    /// Node liveness.
     pub health: Health,
 }
 
-/// The cluster as one node sees it: the answer of `GET /v1/ranges`, and the input of placement.
+/// Response to `GET /v1/ranges`: one node's view of the cluster, also used for replica placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RangesView {
-    /// The map.
+    /// The range map.
     pub map: RangeMap,
     /// The leader of `main`.
     pub leader: Option<u64>,
-    /// The members of `main`, in the order of their ids.
+    /// Members of `main`, sorted by ID.
     pub nodes: Vec<NodeState>,
-    /// The ranges whose leader was heard lately, in the order of their groups.
+    /// Recent reports from range leaders, sorted by group ID.
     pub reports: Vec<LeaderReport>,
 }
 
-/// Body of `POST /v1/ranges`. Asking twice does no harm.
+/// Body of `POST /v1/ranges`. Changes are safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum RangeChange {
-    /// Makes a range. If keys exist there, `main` begins to hand them over.
+    /// Create a range. Existing keys in the interval migrate from `main`.
     Add {
         /// Up to 32 lower-case letters, digits and hyphens.
         name: String,
-        /// Its first key.
+        /// Start key (inclusive).
         from: String,
-        /// The first key after it; empty if there is none.
+        /// End key (exclusive), or empty if unbounded.
         to: String,
     },
-    /// Begins to move a replica.
+    /// Move a replica.
     Move {
-        /// The range.
+        /// Range name.
         name: String,
-        /// The node that has it.
+        /// Source node ID.
         from: u64,
-        /// The node that gets it.
+        /// Destination node ID.
         to: u64,
     },
-    /// Begins to move all replicas off a node.
+    /// Move all replicas off a node.
     Drain {
-        /// The node.
+        /// Node ID.
         node: u64,
     },
-    /// Lets a drained node hold replicas again.
+    /// Allow a drained node to host replicas again.
     Undrain {
-        /// The node.
+        /// Node ID.
         node: u64,
     },
-    /// Begins to hand the upper part of a range to a new one.
+    /// Migrate the upper part of a range to a new range.
     Split {
         /// The range, or `main`.
         name: String,
-        /// The first key of the new range; without one, the key in the middle by size.
+        /// Start key of the new range. Defaults to the midpoint by size.
         at: Option<String>,
-        /// Only for `main`: the first key after the new range; without one, that of the next range.
+        /// End key (exclusive) when splitting `main`. Defaults to the start of the next range.
         to: Option<String>,
         /// The name of the new range.
         new: String,
     },
-    /// Begins to hand all keys of a range to its neighbour.
+    /// Merge a range into an adjacent range.
     Merge {
-        /// The range that goes.
+        /// Range to merge and remove.
         name: String,
-        /// The range that stays.
+        /// Range that receives the keys.
         into: String,
     },
-    /// Begins to hand all keys of a range back to `main`.
+    /// Remove a range, migrating its keys back to `main`.
     Remove {
-        /// The range.
+        /// Range name.
         name: String,
     },
-    /// Begins to undo the hand-over in progress, unless it has changed the map.
+    /// Abort the current key migration, unless the range map has already switched.
     Abort {},
 }
 

@@ -67,12 +67,12 @@ pub enum Bad {
 impl fmt::Display for Bad {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Bad::Head => f.write_str("its head is damaged"),
+            Bad::Head => f.write_str("its header is damaged"),
             Bad::Version { format } => {
                 write!(f, "snapshot format {format}")
             }
-            Bad::Unknown => f.write_str("an unknown head of a snapshot"),
-            Bad::Length => f.write_str("it has another length than its head says"),
+            Bad::Unknown => f.write_str("an unknown snapshot header"),
+            Bad::Length => f.write_str("its length does not match its header"),
             Bad::Hash => f.write_str("its content is damaged"),
         }
     }

@@ -5,26 +5,27 @@
 use crate::client::Item;
 use serde::{Deserialize, Serialize};
 
-/// Body of `POST /v1/txn`. Everything happens at one revision, or nothing.
+/// Body of `POST /v1/txn`. Applied atomically at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Txn {
-    /// What must hold.
+    /// Conditions to evaluate.
     #[serde(default, rename = "if", skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(required = false))]
     pub conditions: Vec<Condition>,
-    /// What is done if all conditions hold.
+    /// Operations to run if all conditions hold.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(required = false, no_recursion))]
     pub then: Vec<Step>,
-    /// What is done otherwise.
+    /// Operations to run otherwise.
     #[serde(default, rename = "else", skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(required = false, no_recursion))]
     pub otherwise: Vec<Step>,
 }
 
-/// A condition compares one part of a key. A missing key has 0 everywhere, and no value.
+/// Compares exactly one attribute of a key. For a missing key, numeric attributes are 0 and value
+/// comparisons are false.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -35,27 +36,27 @@ pub struct Condition {
     /// The key in base64, if it is not text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// How the part relates to what stands here.
+    /// Comparison operator. Defaults to `equal`.
     #[serde(default)]
     pub is: Relation,
-    /// Its value.
+    /// Value to compare with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Its value in base64.
+    /// Value to compare with, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The revision that created it.
+    /// Creation revision to compare with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_revision: Option<i64>,
-    /// The revision that last changed it.
+    /// Modification revision to compare with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mod_revision: Option<i64>,
-    /// Changes since it was created.
+    /// Version (write count) to compare with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
 }
 
-/// How a part of a key relates to what it is compared with.
+/// Comparison operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
@@ -71,7 +72,7 @@ pub enum Relation {
     Less,
 }
 
-/// One thing to do. Each sees what the ones before it have changed.
+/// A transaction operation. Each one sees the effects of earlier operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
@@ -84,13 +85,13 @@ pub enum Step {
         /// The key in base64, if it is not text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key_base64: Option<String>,
-        /// The value.
+        /// The value. Empty if omitted.
         #[serde(default)]
         value: String,
         /// The value in base64, if it is not text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         value_base64: Option<String>,
-        /// The lease that removes the key when it ends.
+        /// Lease to attach the key to.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lease: Option<i64>,
     },
@@ -123,56 +124,56 @@ pub enum Step {
     },
     /// Read the first keys with a prefix.
     List {
-        /// The prefix.
+        /// The prefix. Matches every key if omitted.
         #[serde(default)]
         prefix: String,
         /// The prefix in base64, if it is not text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         prefix_base64: Option<String>,
-        /// The most keys to return, from 1 to 1000; 100 if it is not given.
+        /// Maximum number of keys, from 1 to 1,000. Defaults to 100.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         limit: Option<u64>,
     },
-    /// Another transaction. Its conditions see the state before everything.
+    /// A nested transaction. Its conditions see the state before the outermost transaction.
     Txn(Txn),
 }
 
-/// Answer of `POST /v1/txn`.
+/// Response to `POST /v1/txn`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TxnResult {
     /// Whether all conditions held.
     pub succeeded: bool,
-    /// Revision of the store after it.
+    /// Store revision after the transaction.
     pub revision: u64,
-    /// One result for each step that was done.
+    /// One result per executed operation.
     pub results: Vec<StepResult>,
 }
 
-/// What a step did.
+/// Result of a transaction operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "did", rename_all = "snake_case")]
 pub enum StepResult {
-    /// It wrote a key.
+    /// Result of `put`.
     Put,
-    /// It deleted keys.
+    /// Result of `delete` or `delete_prefix`.
     Delete {
-        /// How many.
+        /// Number of deleted keys.
         deleted: u64,
     },
-    /// It read keys.
+    /// Result of `get` or `list`.
     Read {
         /// The keys in order.
         items: Vec<Item>,
-        /// There are more, which the limit or the length of the answer has left out.
+        /// Whether keys were omitted because of `limit` or the response size limit.
         more: bool,
     },
-    /// It was a transaction.
+    /// Result of a nested transaction.
     Txn {
         /// Whether its conditions held.
         succeeded: bool,
-        /// One result for each step in it.
+        /// One result per executed operation.
         #[cfg_attr(feature = "openapi", schema(no_recursion))]
         results: Vec<StepResult>,
     },

@@ -54,7 +54,7 @@ pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
         b"" | b"{}" | b"null" => Ok(Request::from_parts(head, Body::empty())),
         _ => {
             let why =
-                "this route takes no body; its parameters belong in the URL. Nothing was done";
+                "this route does not accept a body; pass parameters in the URL. Nothing was done";
             Err(ApiError::new(ErrorKind::BadParameter, why))
         }
     }
@@ -72,8 +72,8 @@ fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Resul
             let is_of_cache = request.method().is_safe() && OF_CACHES.contains(&name);
             if !is_of_cache && !takes(name) {
                 let why = format!(
-                    "the header {name} is not supported here. Nothing was done. A write of a key \
-                     supports If-Match: \"REVISION\" and If-None-Match: *"
+                    "the {name} header is not supported here. Nothing was done. Key writes \
+                     support If-Match: \"REVISION\" and If-None-Match: *"
                 );
                 return Err(ApiError::new(ErrorKind::BadCondition, why));
             }

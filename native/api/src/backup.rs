@@ -96,8 +96,8 @@ impl Source {
         });
         applied.await.map_err(|_| ApiError::stopping())?.map_err(|why| {
             let why = format!(
-                "the end of the log cannot be applied: {why}. Ask another node, or take the backup \
-                 without uncommitted entries"
+                "cannot apply the log tail: {why}. Try another node, or take the backup without \
+                 uncommitted entries"
             );
             ApiError::new(ErrorKind::NotPossible, why)
         })
@@ -118,7 +118,8 @@ pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let uncommitted = query.widens("uncommitted")?;
     let hand_over = query.number("hand_over")?;
     if (uncommitted || hand_over.is_some()) && path.is_some() {
-        let why = "uncommitted and hand_over need read=stale: every other backup has all acknowledged writes";
+        let why = "uncommitted and hand_over require read=stale; other read modes already include \
+                   all acknowledged writes";
         return Err(ApiError::new(ErrorKind::BadParameter, why));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
@@ -173,8 +174,10 @@ fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
         source => groups.with_replica(source),
     });
     own.ok_or_else(|| {
-        let why =
-            format!("hand-over {id} is not in progress, or its source has no replica on this node");
+        let why = format!(
+            "key migration {id} is not in progress, or its source has no replica on this \
+                     node"
+        );
         ApiError::new(ErrorKind::NotPossible, why)
     })
 }
@@ -226,7 +229,7 @@ fn accepts_leases_and_users(call: &ApiCall) -> bool {
 pub(super) fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
     PERMITS.try_acquire().map_err(|_| {
         let why = format!(
-            "this node is already making {BACKUPS} backups; try again later, or ask another"
+            "this node is already serving {BACKUPS} backups; try again later or use another node"
         );
         ApiError::new(ErrorKind::Overloaded, why)
     })

@@ -15,7 +15,7 @@ const NAMES: [&str; 2] = ["do", "fault"];
 /// It is not such a body.
 pub fn object<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
     if body.trim_ascii_start().starts_with(b"[") {
-        return Err(Error::custom("it must be an object, not a list"));
+        return Err(Error::custom("expected an object, not an array"));
     }
     serde_json::from_slice(body)
 }

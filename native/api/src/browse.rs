@@ -51,13 +51,13 @@ pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     let bad = |why: &str| ApiError::new(ErrorKind::BadParameter, why);
     let contains = query.bytes("contains").unwrap_or_default();
     if contains.len() > MAX_KEY_BYTES {
-        return Err(bad("contains must not be longer than a key: 16 KiB"));
+        return Err(bad("contains exceeds the maximum key size of 16 KiB"));
     }
     let show = match query.text("show")? {
         None | Some("keys") => Show::Keys,
         Some("deleted") => Show::Deleted,
         Some("folders") if contains.is_empty() => Show::Folders,
-        Some("folders") => return Err(bad("a search finds whole keys: leave out show=folders")),
+        Some("folders") => return Err(bad("a search cannot be combined with show=folders")),
         Some(_) => return Err(bad("show must be keys, folders or deleted")),
     };
     let listing = Listing {
@@ -233,7 +233,7 @@ where
     group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
     let turn = timeout(QUEUE_WAIT, TURNS.acquire()).await.map_err(|_| {
-        let why = "this node is busy with other searches; try again shortly, or ask another";
+        let why = "too many concurrent searches; try again shortly or use another node";
         ApiError::new(ErrorKind::Overloaded, why)
     })?;
     let done = background::run(move || {

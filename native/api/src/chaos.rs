@@ -78,8 +78,7 @@ fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
             main.local().inbox.urgent(Urgent::TimeOut);
         }
         Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
-            let why = "a node cannot do this to itself; only `raftwerk play` can, for its own \
-                           nodes";
+            let why = "only `raftwerk play` can inject process faults";
             return Err(ApiError::new(ErrorKind::NotHere, why));
         }
     }
@@ -144,7 +143,10 @@ fn check_own(main: &Group, node: u64) -> Result<(), ApiError> {
     if node == me {
         return Ok(());
     }
-    let why = format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
+    let why = format!(
+        "this is node {me}, not node {node}; send the request to that node, or add \
+                       ?everywhere=true"
+    );
     Err(ApiError::new(ErrorKind::WrongNode, why))
 }
 

@@ -40,7 +40,10 @@ pub fn other_node(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
     };
     if !path.starts_with("/v1/kv/") {
         let me = node.id;
-        let why = format!("this is node {me}, not node {chosen}. Nothing was done; ask {url}");
+        let why = format!(
+            "this is node {me}, not node {chosen}. Nothing was done; send the \
+                           request to {url}"
+        );
         return Err(ApiError::new(ErrorKind::WrongNode, why));
     }
     Ok(Some(url))
@@ -67,7 +70,7 @@ pub async fn ask(node: &LocalNode, url: String, request: Request<Body>) -> Answe
         .request(method, &target, headers, body, limits);
     answer.await.map(pass_back).map_err(|error| match error {
         ClientError::NotSent(why) | ClientError::Invalid(why) => {
-            let why = format!("cannot reach {url}: {why}. Nothing was done; ask another node");
+            let why = format!("cannot reach {url}: {why}. Nothing was done; try another node");
             ApiError::new(ErrorKind::Unreachable, why)
         }
         _ if call.reads() => ApiError::read_timeout(),

@@ -96,7 +96,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
 }
 
 fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {
-    let why = "this node is already collecting figures for others; try again shortly";
+    let why = "too many concurrent statistics requests; try again shortly";
     let taken = permits.try_acquire();
     taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))
 }

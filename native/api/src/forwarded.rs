@@ -171,7 +171,7 @@ fn head_of<O: DeserializeOwned>(
 ) -> Result<Head<O>, ApiError> {
     serde_json::from_slice(&request.head).map_err(|why| {
         let node = main.node.id;
-        let why = format!("node {node} does not understand this ({why}). Nothing was done");
+        let why = format!("node {node} does not support this request ({why}). Nothing was done");
         ApiError::new(ErrorKind::TooOld, why)
     })
 }
@@ -236,13 +236,13 @@ async fn perform(
 /// An entry that the members cannot read would stop them all.
 fn decode(request: &[u8]) -> Result<Request, ApiError> {
     Request::decode(request).map_err(|why| {
-        let why = format!("the leader cannot read this request: {why}. Nothing was done");
+        let why = format!("the leader cannot decode this request: {why}. Nothing was done");
         ApiError::new(ErrorKind::Damaged, why)
     })
 }
 
 fn too_large() -> ApiError {
-    ApiError::outcome_unknown("the answer is too large to be passed on")
+    ApiError::outcome_unknown("the response is too large to forward")
 }
 
 /// The sender has counted the memory of a long answer, and so bounds those that are here at a time.
@@ -305,7 +305,7 @@ async fn read(
     };
     let mut answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
     if !long && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
-        let why = "the answer needs the connection for long ones";
+        let why = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
     }
     encoded(served.with(answer), LIST_BYTES).await

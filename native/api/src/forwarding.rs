@@ -30,7 +30,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-const ENDED: &str = "the connection has ended";
+const ENDED: &str = "connection closed";
 
 type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
 type Queued = (ForwardedRequest, Waiter);
@@ -127,7 +127,7 @@ async fn enqueue(
         let queued = Box::pin(queue.send(refused.into_inner())).await;
         queued.map_err(|_| ClientError::NotSent(ENDED.to_string()))?;
     }
-    let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
+    let broken = |_| Err(ClientError::Unknown("connection lost".to_string()));
     Ok(async move { reply.await.unwrap_or_else(broken) })
 }
 

@@ -35,15 +35,16 @@ pub fn address(headers: &mut HeaderMap, range: &str) {
 pub fn old_map() -> ApiError {
     ApiError::new(
         ErrorKind::OldMap,
-        "the ranges have changed meanwhile. Nothing was done; try again",
+        "the range map changed during the request. Nothing was done; try again",
     )
 }
 
 /// 409: a request that needs one revision touches two ranges.
 pub fn across(one: &str, other: &str) -> ApiError {
     let why = format!(
-        "this spans the ranges {one} and {other}, which have no revision in common. Nothing was done; ask \
-         for one range at a time, by its keys or with --range (the header Raftwerk-Range)"
+        "the request spans the ranges {one} and {other}, which have independent revisions. \
+         Nothing was done; select one range by key, with --range or with the Raftwerk-Range \
+         header"
     );
     ApiError::new(ErrorKind::AcrossRanges, why)
 }
@@ -202,8 +203,9 @@ impl Groups {
             .sessions()
             .any(|it| it.id == tag.session && it.last_sequence == tag.sequence)
         {
-            let why = "this write was already answered in main, before its keys were handed to a range. \
-                       Nothing was done now; read the keys to learn its outcome";
+            let why = "this write was already processed in main before its keys migrated to a \
+                       range. Nothing was done by this retry; read the keys to determine the \
+                       outcome";
             return Err(ApiError::new(ErrorKind::StaleSequence, why));
         }
         Ok(())
@@ -304,8 +306,9 @@ impl Groups {
 /// 409: a request has to name this range.
 pub fn wrong_range(range: &str) -> ApiError {
     let why = format!(
-        "these keys are in range {range}, which has its own revisions, sessions and leases. Nothing was \
-         done; name it with --range {range}, the header Raftwerk-Range, or a port of --etcd-range"
+        "these keys are in range {range}, which has its own revisions, sessions and leases. \
+         Nothing was done; select it with --range {range}, the Raftwerk-Range header or an \
+         --etcd-range port"
     );
     ApiError::from_problem(Problem {
         range: Some(range.to_string()),

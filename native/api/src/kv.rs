@@ -80,7 +80,7 @@ async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
 
 /// `/v1/kv/`: a key is missing.
 pub async fn no_key() -> ApiError {
-    let list = "to list keys, use /v1/kv without the last slash";
+    let list = "to list keys, use /v1/kv without the trailing slash";
     ApiError::new(
         ErrorKind::BadKey,
         format!("{}; {list}", CommandError::EmptyKey),
@@ -198,8 +198,8 @@ async fn write(
             return Ok(stamp(leader, error, term));
         }
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
-            let why = "this write was already executed, but its answer is no longer kept: too many \
-                       later answers held large values";
+            let why = "this write was already executed, but its response was evicted from the \
+                       session cache";
             return Err(ApiError::new(ErrorKind::StaleSequence, why));
         }
         Stored::Refused(error) => return Err(refused(error)),
@@ -244,20 +244,20 @@ pub(super) fn of_session(answer: &Stored) -> ApiError {
     match answer {
         Stored::UnknownSession => ApiError::new(
             ErrorKind::UnknownSession,
-            "there is no such session: it was never opened, was closed, or was replaced by newer \
-             ones. Nothing was done now, but an earlier attempt of this write may have been \
-             executed. Open a new session with POST /v1/sessions",
+            "session not found: it was never opened, was closed, or was evicted. Nothing was done \
+             by this attempt, but an earlier attempt may have been executed. Open a new session \
+             with POST /v1/sessions",
         ),
         Stored::StaleSequence { last } => ApiError::new(
             ErrorKind::StaleSequence,
             format!(
-                "the session is already at sequence {last}. Nothing was done now, but an earlier \
-                 attempt of this write may have been executed"
+                "the session is already at sequence {last}. Nothing was done by this attempt, but \
+                 an earlier attempt may have been executed"
             ),
         ),
         _ => ApiError::new(
             ErrorKind::Internal,
-            "a bug: the store returned an answer that does not fit the request",
+            "internal error: the store's response does not match the request",
         ),
     }
 }
@@ -279,7 +279,7 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
         number.map(Some).ok_or_else(|| {
             ApiError::new(
                 ErrorKind::BadSession,
-                format!("the header {name} must be a number from 1"),
+                format!("the {name} header must be a positive integer"),
             )
         })
     };
@@ -335,8 +335,8 @@ pub fn own_path(query: &Query, what: &str) -> Result<Option<ReadPath>, ApiError>
         Some("stale") => None,
         Some(other) => {
             let why = format!(
-                "read must be follower, quorum or stale for {what}, not {other:?}: the node that \
-                 gets the request reads its own store"
+                "read must be follower, quorum or stale for {what}, not {other:?}, because the \
+                 receiving node serves it locally"
             );
             return Err(ApiError::new(ErrorKind::BadParameter, why));
         }

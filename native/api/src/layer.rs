@@ -144,8 +144,8 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
         // Commands probe their endpoints there, and would only report that none answers.
         Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
             let why = format!(
-                "this node belongs to cluster {}, but the client knew {}: the cluster was replaced, \
-                 restored or recovered. Nothing was done; start the client again",
+                "this node belongs to cluster {}, but the client expected {}: the cluster was \
+                 replaced, restored or recovered. Nothing was done; restart the client",
                 node.cluster,
                 id.to_str().unwrap_or("another")
             );

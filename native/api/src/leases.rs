@@ -29,11 +29,11 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
 
 async fn grant_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
-        let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
+        let why = format!("invalid lease request: {error}. Example: {{\"seconds\":30}}");
         ApiError::new(ErrorKind::BadLease, why)
     })?;
     if id.is_some_and(|id| id < 1) {
-        let why = "the id of a lease is 1 or more; without one, the store chooses it";
+        let why = "the lease ID must be positive; omit it to generate one";
         return Err(ApiError::new(ErrorKind::BadLease, why));
     }
     let lease = id.unwrap_or(0);
@@ -140,10 +140,10 @@ fn id(call: &ApiCall) -> Result<i64, ApiError> {
 /// The id of a lease.
 pub(super) fn parse(text: &str) -> Result<i64, ApiError> {
     let id = text.parse();
-    id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the id of a lease must be a number"))
+    id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the lease ID must be a number"))
 }
 
 fn unknown() -> ApiError {
-    let why = "there is no such lease: it has ended, and its keys are removed";
+    let why = "there is no such lease: it expired or was revoked, and its keys were deleted";
     ApiError::new(ErrorKind::UnknownLease, why)
 }

@@ -1,5 +1,7 @@
-//! How clients talk to a node: HTTP, the etcd API and DNS. This file has the routes, and what holds
-//! for all of them.
+//! The client protocols: HTTP, the etcd v3 API and DNS.
+//!
+//! Handlers validate and authorize requests, and forward them to the node that the event loop
+//! selects. They never access a replica directly.
 //!
 //! | route                               | file       |
 //! |-------------------------------------|------------|
@@ -25,7 +27,7 @@
 //! | gRPC, `/v3/`                        | `etcd`     |
 //! | anything outside `/v1/`             | the embedded page |
 //!
-//! Handlers translate. They find the group of a request in `groups`, and use it through `group`.
+//! Handlers find the group of a request in `groups`, and use it through `group`.
 //!
 //! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
 //! whatever needs the leader follows one rule (`group`); pages of other servers are refused
@@ -193,7 +195,7 @@ parts! {
 
 type Answer = Result<Response<Body>, ApiError>;
 
-/// All routes. A new one also belongs in `openapi` and docs/reference/http-api.md; a test compares them.
+/// All routes. A new one also belongs in `openapi`; a test compares them.
 fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
     let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
@@ -452,7 +454,7 @@ async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> A
         _ => None,
     };
     let Some(page) = page else {
-        let detail = format!("there is nothing at {path}; the API begins with /v1/");
+        let detail = format!("no route for {path}; API routes start with /v1/");
         return Err(ApiError::new(ErrorKind::NoSuchPath, detail));
     };
     if matches!(*request.method(), Method::GET | Method::HEAD) {
@@ -467,7 +469,7 @@ async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> A
 /// 405, in the form of all errors.
 pub async fn wrong_method(request: Request<Body>) -> ApiError {
     let (method, path) = (request.method(), request.uri().path());
-    let detail = format!("{path} does not support {method}; the header Allow lists what it does");
+    let detail = format!("{path} does not support {method}; see the Allow header");
     ApiError::new(ErrorKind::WrongMethod, detail)
 }
 
@@ -475,8 +477,7 @@ pub async fn wrong_method(request: Request<Body>) -> ApiError {
 async fn room(bytes: usize) -> Result<Part, ApiError> {
     let part = ANSWERS.take(bytes).await;
     part.ok_or_else(|| {
-        let why = "too many large answers are still being sent to clients. Nothing was done; try \
-                   again shortly";
+        let why = "too many large responses are in flight. Nothing was done; try again shortly";
         ApiError::new(ErrorKind::Overloaded, why)
     })
 }

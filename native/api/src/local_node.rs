@@ -174,6 +174,6 @@ impl LocalNode {
 pub(crate) fn outside_error(why: &Outside) -> ApiError {
     ApiError::new(
         why.kind(),
-        format!("{why}. Nothing was done; ask another node"),
+        format!("{why}. Nothing was done; try another node"),
     )
 }

@@ -58,7 +58,7 @@ pub async fn change(State(main): State<Arc<Group>>, request: Request<Body>) -> A
     let wish = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
         ApiError::new(ErrorKind::BadChange,
-            format!("this is not a membership change: {error}. Examples: {like}"),
+            format!("invalid membership change: {error}. Examples: {like}"),
         )
     })?;
     changed(&main, &call, wish).await
@@ -70,7 +70,7 @@ pub async fn remove(State(main): State<Arc<Group>>, request: Request<Body>) -> A
     let Some(id) = call.id() else {
         return Err(ApiError::new(
             ErrorKind::BadNode,
-            "a node id must be a number",
+            "a node ID must be a number",
         ));
     };
     let force = call.parameters()?.widens("force")?;
@@ -246,7 +246,7 @@ fn check(main: &Group, change: &MemberChange) -> Result<(), ApiError> {
         MemberChange::Replace { id, by } => vec![*id, *by],
     };
     if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(id)) {
-        let why = format!("a node id must be a number from 1 to {MAX_NODE_ID}");
+        let why = format!("a node ID must be a number from 1 to {MAX_NODE_ID}");
         return Err(ApiError::new(ErrorKind::BadNode, why));
     }
     let MemberChange::Add { id, url } = change else {
@@ -255,8 +255,8 @@ fn check(main: &Group, change: &MemberChange) -> Result<(), ApiError> {
     let url = member_url(main, url).map_err(|why| ApiError::new(ErrorKind::BadUrl, why))?;
     if let Some(known) = main.node.url(*id).filter(|known| *known != url.to_string()) {
         let why = format!(
-            "there already is a node {id}, at {known}; a new node needs an id that was never \
-                 used. Nothing was changed"
+            "node {id} already exists at {known}; a new node needs an ID that was never used. \
+             Nothing was changed"
         );
         return Err(ApiError::new(ErrorKind::IdInUse, why));
     }

@@ -27,12 +27,12 @@ async fn measure(main: &Group) {
         let is_full = gauge.update(resident, main.local().inbox.progress().bytes() + ranges);
         match (node.memory_full.swap(is_full, Relaxed), is_full) {
             (false, true) => warn!(
-                "uses {} MiB of the {} MiB of memory that it may use, so the cluster takes no more \
-                 data. Delete keys and run `etcdctl compaction REVISION`, or give it more memory",
+                "uses {} MiB of its {} MiB memory limit, so the cluster rejects new data. Delete \
+                 keys and run `etcdctl compaction REVISION`, or add memory",
                 resident >> 20,
                 limit >> 20
             ),
-            (true, false) => info!("has memory for more data again"),
+            (true, false) => info!("memory usage is back below the limit"),
             _ => {}
         }
         sleep(MEMORY_PAUSE).await;

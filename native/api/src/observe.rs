@@ -51,8 +51,8 @@ pub async fn observe(
         (Some(boot), Some(after)) => Position(Some((boot, after))),
         (None, None) => Position(None),
         _ => {
-            let why = "after and boot must be given together: items are numbered anew after each \
-                       start";
+            let why = "after and boot must be used together, because event numbers reset on \
+                       restart";
             return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     };
@@ -84,7 +84,7 @@ pub async fn observe(
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let end = tokio::select! {
             end = stream(&group, &console, Subscriber::new(&mut socket), after) => end,
-            () = group.node.no_longer_root(&caller) => Err(reason(GOING, "this needs the role root")),
+            () = group.node.no_longer_root(&caller) => Err(reason(GOING, "the root role is required")),
             () = group.closed() => Err(reason(GOING, "the node is stopping")),
         };
         hang_up(&mut socket, end.err().flatten()).await;

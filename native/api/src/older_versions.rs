@@ -87,8 +87,8 @@ pub fn check_operation(group: &Group, node: u64) -> Attempt<()> {
 pub fn too_old(group: &Group, node: u64) -> Failure {
     let range = group.range.as_ref().map_or("main", |range| &range.name);
     let why = format!(
-        "node {node}, which serves range {range}, runs an older version that does not understand \
-         this. Nothing was done: upgrade it first"
+        "node {node}, which serves range {range}, runs an older version that does not support \
+         this request. Nothing was done: upgrade it first"
     );
     Failure::new(Outcome::Refused, ApiError::new(ErrorKind::TooOld, why))
 }

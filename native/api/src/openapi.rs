@@ -1,10 +1,12 @@
 //! `GET /v1/openapi.json`: the API as an OpenAPI document. Bodies come from the types, the rest
 //! from here.
 //!
-//! docs/reference/http-api.md describes the same for people; a test compares both with the actual routes. The
-//! two WebSockets are only in that page, since OpenAPI cannot describe them.
+//! docs/reference/http-api.md is generated from this document, and a test compares it with the
+//! actual routes.
 //!
 //! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
+
+mod descriptions;
 
 use super::browse::{BrowsePage, VersionPage};
 use super::layer::Front;
@@ -38,9 +40,9 @@ const URL: &str = "^https?://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4
                    65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$";
 
 /// OpenAPI 3.1 has no schema for the events of a stream.
-const EVENTS: &str = "The data of an event without a name, and of `progress`, is a WatchUpdate. \
-                      The data of `end` is a Problem. The id of an event is a revision; in a watch \
-                      over ranges it has one for each, such as main:7,users:3";
+const EVENTS: &str = "Unnamed events and `progress` events carry a WatchUpdate. An `end` event \
+                      carries a Problem. The event ID is a revision, or one revision per range, \
+                      such as main:7,users:3";
 
 /// See [`EVENTS`].
 const EVENT_ID: &str = "^([0-9]+|[a-z0-9-]+:[0-9]+(,[a-z0-9-]+:[0-9]+)*)$";
@@ -158,45 +160,57 @@ impl Form {
 /// Name, place, form, what it means.
 type Parameter = (&'static str, &'static str, Form, &'static str);
 
-const KEY: Parameter = ("key", "path", Key, "The key; its bytes are percent-encoded");
-const SESSION: Parameter = ("id", "path", Positive, "The session");
-const LEASE: Parameter = ("id", "path", Node, "The lease");
-const MEMBER: Parameter = ("id", "path", Node, "The member");
+const KEY: Parameter = (
+    "key",
+    "path",
+    Key,
+    "Key. Any byte may be percent-encoded; slashes need \
+                                             no encoding",
+);
+const SESSION: Parameter = ("id", "path", Positive, "Session ID");
+const LEASE: Parameter = ("id", "path", Node, "Lease ID");
+const MEMBER: Parameter = ("id", "path", Node, "Node ID");
 const READ: Parameter = (
     "read",
     "query",
     Type("ReadMode"),
-    "How fresh the answer must be",
+    "Read consistency. Defaults to `leader`",
+);
+const LOCAL_READ: Parameter = (
+    "read",
+    "query",
+    OWN,
+    "Read consistency. Defaults to `follower`",
 );
 const REVISION: Parameter = (
     "revision",
     "query",
     Number,
-    "Read the store as it was at this revision; 0: as it is",
+    "Read at this past revision, or 0 for the latest. Returns 410 if compacted",
 );
 const RANGE: Parameter = (
     "Raftwerk-Range",
     "header",
     Name,
-    "The range that serves this as a whole store; without it, the keys choose the range",
+    "Use this range, or `main`, as a standalone store instead of routing by key",
 );
 const LED: Parameter = (
     "Raftwerk-Range",
     "header",
     Name,
-    "The range whose leader changes; without it, that of main",
+    "Range whose leadership is transferred. Defaults to `main`",
 );
 const FORCE: Parameter = (
     "force",
     "query",
     Flag,
-    "Make the change even if too few of the remaining voters answer",
+    "Proceed even if the change loses quorum",
 );
 const EVERYWHERE: Parameter = (
     "everywhere",
     "query",
     Flag,
-    "Also inject it into other nodes",
+    "Forward the fault to the other affected nodes",
 );
 
 /// The paths that begin like this are about one store, and take [`RANGE`].
@@ -208,7 +222,7 @@ const GET: &[Parameter] = &[
     KEY,
     READ,
     REVISION,
-    ("If-Match", "header", Tag, "Only if the key has this revision"),
+    ("If-Match", "header", Tag, "Return 412 unless the key has this ETag"),
 ];
 
 /// Parameters of a delete: those of a put, without the lease.
@@ -217,97 +231,103 @@ const DELETE: &[Parameter] = WRITE.split_at(1).1;
 /// Parameters of a write of a key.
 #[rustfmt::skip]
 const WRITE: &[Parameter] = &[
-    ("lease", "query", SignedOr("keep"), "The lease that removes the key when it ends; 0: none; \
-                                          keep: the one that the key has"),
+    ("lease", "query", SignedOr("keep"), "Lease to attach, or `keep` for an existing key's \
+                                          current lease. If 0 or omitted, the key is detached"),
     KEY,
-    ("if_revision", "query", Number, "Only if the key has this revision; 0: only if it does not \
-                                      exist"),
-    ("if_value", "query", Text, "Only if the key has this value"),
-    ("prev", "query", Flag, "Return the previous value"),
-    ("If-Match", "header", Tag, "As if_revision, with the ETag of a read"),
-    ("If-None-Match", "header", Star, "Only if the key does not exist"),
-    ("Raftwerk-Session", "header", Positive, "The session in which this write is executed once"),
-    ("Raftwerk-Sequence", "header", Positive, "The number of this write in its session"),
+    ("if_revision", "query", Number, "Require this modification revision. 0 requires that the key \
+                                      does not exist"),
+    ("if_value", "query", Text, "Require this value (up to about 60 KB)"),
+    ("prev", "query", Flag, "Return the previous value. Cannot be combined with a condition"),
+    ("If-Match", "header", Tag, "Equivalent to `if_revision`, using the ETag from a read"),
+    ("If-None-Match", "header", Star, "Equivalent to `if_revision=0`"),
+    ("Raftwerk-Session", "header", Positive, "Session ID for exactly-once execution"),
+    ("Raftwerk-Sequence", "header", Positive, "Sequence number in the session, starting at 1"),
 ];
 
 #[rustfmt::skip]
 const IN_SESSION: &[Parameter] = &[
-    ("Raftwerk-Session", "header", Positive, "The session in which this is executed once"),
-    ("Raftwerk-Sequence", "header", Positive, "The number of this request in its session"),
+    ("Raftwerk-Session", "header", Positive, "Session ID for exactly-once execution"),
+    ("Raftwerk-Sequence", "header", Positive, "Sequence number in the session, starting at 1"),
 ];
 
 #[rustfmt::skip]
 const LIST: &[Parameter] = &[
     READ,
     REVISION,
-    ("prefix", "query", Text, "Only keys with this prefix"),
-    ("limit", "query", Positive, "The most keys to return, up to 1000"),
-    ("next", "query", Cursor, "The value of next in the previous page"),
-    ("after", "query", Text, "Only keys after this one"),
+    ("prefix", "query", Text, "Include only keys with this prefix"),
+    ("limit", "query", Positive, "Page size, from 1 to 1,000. Defaults to 100"),
+    ("next", "query", Cursor, "The `next` cursor from the previous page"),
+    ("after", "query", Text, "Start after this key"),
 ];
 
 #[rustfmt::skip]
 const BROWSE: &[Parameter] = &[
-    ("read", "query", OWN, "How fresh the answer must be"),
-    ("prefix", "query", Text, "Only keys with this prefix"),
-    ("show", "query", OneOf(&["keys", "folders", "deleted"]), "Keys, keys gathered in folders by /, \
-                                                               or keys that were deleted"),
-    ("contains", "query", Text, "Only keys that contain this text, in any case; not with folders"),
-    ("values", "query", Flag, "Also keys whose value contains that text"),
-    ("limit", "query", Positive, "The most entries to return, up to 1000"),
-    ("next", "query", Cursor, "The value of next in the previous page"),
+    LOCAL_READ,
+    ("prefix", "query", Text, "Include only keys with this prefix"),
+    ("show", "query", OneOf(&["keys", "folders", "deleted"]), "Defaults to `keys`"),
+    ("contains", "query", Text, "Case-insensitive substring to find in keys. Cannot be combined \
+                                 with `show=folders`"),
+    ("values", "query", Flag, "Also search values for `contains`"),
+    ("limit", "query", Positive, "Page size, up to 1,000"),
+    ("next", "query", Cursor, "The `next` cursor from the previous page"),
 ];
 
 #[rustfmt::skip]
 const VERSIONS: &[Parameter] = &[
-    ("read", "query", OWN, "How fresh the answer must be"),
-    ("key", "query", Key, "The key; it is required"),
-    ("revision", "query", Number, "Begin with the version at this revision; 0: with the newest"),
-    ("limit", "query", Positive, "The most versions to return, up to 1000"),
-    ("whole", "query", Flag, "Return one version, with its whole value"),
+    LOCAL_READ,
+    ("key", "query", Key, "Key (required)"),
+    ("revision", "query", Number, "Start at this revision, or 0 for the latest"),
+    ("limit", "query", Positive, "Page size, up to 1,000"),
+    ("whole", "query", Flag, "Return a single version with its full value"),
 ];
 
 #[rustfmt::skip]
 const BACKUP: &[Parameter] = &[
-    ("read", "query", OWN, "How fresh the answer must be"),
-    ("prefix", "query", Text, "Only keys with this prefix"),
-    ("uncommitted", "query", Flag, "With read=stale: include the entries that the node does not \
-                                    know to be committed"),
-    ("hand_over", "query", Positive, "With read=stale: this node's replica of the source of this \
-                                      hand-over, with the keys that it has sealed"),
+    LOCAL_READ,
+    ("prefix", "query", Text, "Include only keys with this prefix"),
+    ("uncommitted", "query", Flag, "With `read=stale`, include log entries that are not known to \
+                                    be committed"),
+    ("hand_over", "query", Positive, "With `read=stale`, back up the local source replica of this \
+                                      key migration, including its sealed keys. Returns 409 if \
+                                      the migration is not in progress"),
 ];
 
 #[rustfmt::skip]
 const RESTORE: &[Parameter] = &[
-    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "find", "recover"]), "The step; it is required"),
-    ("id", "query", Positive, "A random number that all steps of one restore share"),
-    ("keys", "query", Number, "For finish: the number of keys in all pieces"),
-    ("revision", "query", Positive, "For finish: the lowest revision at which the store may go on"),
-    ("hand_over", "query", Positive, "For begin in the target of this hand-over: the pieces will \
-                                      include its keys"),
+    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "find", "recover"]), "Required"),
+    ("id", "query", Positive, "Random ID shared by all steps of one restore"),
+    ("keys", "query", Number, "For `finish`, the total number of keys in all chunks"),
+    ("revision", "query", Positive, "For `finish`, the minimum revision of the restored store"),
+    ("hand_over", "query", Positive, "For `begin` on the target of this key migration, confirms \
+                                      that the chunks include the migrated keys"),
 ];
 
 #[rustfmt::skip]
 const WATCH: &[Parameter] = &[
-    ("key", "query", Key, "The key; either this or prefix is required"),
-    ("prefix", "query", Text, "All keys with this prefix"),
-    ("from", "query", Number, "The first revision; 0 or none: the next one"),
-    ("Last-Event-ID", "header", EventId, "Resume after the event with this id; it overrides from"),
-    ("prev", "query", Flag, "Also send the previous items"),
-    ("only", "query", OneOf(&["put", "delete"]), "Only changes of this kind"),
+    ("key", "query", Key, "Key to watch. Either `key` or `prefix` is required"),
+    ("prefix", "query", Text, "Watch all keys with this prefix"),
+    ("from", "query", Number, "Start revision. If 0 or omitted, the next revision"),
+    ("Last-Event-ID", "header", EventId, "Resume after this event, on any node. Overrides `from`"),
+    ("prev", "query", Flag, "Include previous values"),
+    ("only", "query", OneOf(&["put", "delete"]), "Send only this type of change"),
     ("follow", "query", Flag, "If false, the stream ends at the current revision"),
-    ("read", "query", OWN, "How the current revision is read; a stale watch needs no leader"),
+    ("read", "query", OWN, "Consistency of the start revision. `stale` needs no leader"),
 ];
 
-const LEASES: &[Parameter] = &[("after", "query", Signed, "Only leases with a greater id")];
+const LEASES: &[Parameter] = &[("after", "query", Signed, "Start after this lease ID")];
 
-const PAST: &[Parameter] = &[("own", "query", Flag, "Only what the node asked kept itself")];
+const PAST: &[Parameter] = &[(
+    "own",
+    "query",
+    Flag,
+    "Return only the receiving node's events",
+)];
 
 const FIGURES: &[Parameter] = &[(
     "seconds",
     "query",
     Number,
-    "Only the last seconds, up to 600",
+    "Number of recent samples, up to 600",
 )];
 
 /// Method, path, what it does, parameters, body; status and body of the answer.
@@ -323,40 +343,40 @@ type Operation = (
 
 #[rustfmt::skip]
 const OPERATIONS: &[Operation] = &[
-    ("get", "/v1/kv", "List keys in order, page by page", LIST, None, 200, Some(Type("ListPage"))),
+    ("get", "/v1/kv", "List keys in sorted order", LIST, None, 200, Some(Type("ListPage"))),
     ("get", "/v1/kv/{key}", "Read a key", GET, None, 200, Some(Bytes)),
     ("put", "/v1/kv/{key}", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
     ("delete", "/v1/kv/{key}", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
     ("get", "/v1/browse", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
     ("get", "/v1/versions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
-    ("post", "/v1/txn", "Read and change several keys at one revision, if conditions hold", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
+    ("post", "/v1/txn", "Run a transaction", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
     ("post", "/v1/leases", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
-    ("get", "/v1/leases", "List the leases, page by page", LEASES, None, 200, Some(Type("LeaseList"))),
-    ("get", "/v1/leases/{id}", "Show the time and the keys of a lease", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
-    ("post", "/v1/leases/{id}", "Keep a lease alive", &[LEASE], None, 200, Some(Type("LeaseTime"))),
-    ("delete", "/v1/leases/{id}", "End a lease and remove its keys", &[LEASE], None, 204, None),
-    ("get", "/v1/watch", "Stream the changes of keys, one event for each revision", WATCH, None, 200, Some(Events)),
-    ("get", "/v1/backup", "The keys of one revision; with Accept: application/vnd.raftwerk.backup.v2 also leases, users and ranges", BACKUP, None, 200, Some(Bytes)),
-    ("post", "/v1/restore", "Take a step of restoring a backup to a cluster without keys", RESTORE, Some(Bytes), 204, None),
+    ("get", "/v1/leases", "List leases, 1,000 per page", LEASES, None, 200, Some(Type("LeaseList"))),
+    ("get", "/v1/leases/{id}", "Get a lease's remaining TTL and keys", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
+    ("post", "/v1/leases/{id}", "Renew a lease", &[LEASE], None, 200, Some(Type("LeaseTime"))),
+    ("delete", "/v1/leases/{id}", "Revoke a lease and atomically delete its keys", &[LEASE], None, 204, None),
+    ("get", "/v1/watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
+    ("get", "/v1/backup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
+    ("post", "/v1/restore", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
-    ("post", "/v1/tokens", "Log in", &[], Some(Type("Login")), 200, Some(Type("Token"))),
+    ("post", "/v1/tokens", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),
     ("get", "/v1/access", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
     ("post", "/v1/access", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
-    ("get", "/v1/cluster", "Show the status of this node", &[], None, 200, Some(Type("Status"))),
+    ("get", "/v1/cluster", "Get this node's view of the cluster", &[], None, 200, Some(Type("Status"))),
     ("get", "/v1/cluster/members", "List the members", &[], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/members", "Change the members", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
+    ("post", "/v1/cluster/members", "Change the membership", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
     ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
     ("post", "/v1/cluster/transfer", "Transfer leadership", &[LED], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
-    ("get", "/v1/ranges", "Show the ranges, their leaders, and the last decisions", &[], None, 200, Some(Type("RangesView"))),
+    ("get", "/v1/ranges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
     ("post", "/v1/ranges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
-    ("get", "/v1/past", "The last minutes of the cluster", PAST, None, 200, Some(Type("ClusterPast"))),
-    ("get", "/v1/figures", "Curves, nodes, ranges, leases, watchers, users and alarms", FIGURES, None, 200, Some(Type("Figures"))),
-    ("post", "/v1/chaos", "Inject a fault; needs --enable-chaos", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
-    ("get", "/v1/openapi.json", "This description", &[], None, 200, Some(Any)),
-    ("get", "/metrics", "Numbers for Prometheus", &[], None, 200, Some(Text)),
-    ("get", "/healthz", "Whether the node is alive", &[], None, 200, Some(Text)),
-    ("get", "/readyz", "Whether the node has a leader and has caught up", &[], None, 200, Some(Text)),
+    ("get", "/v1/past", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
+    ("get", "/v1/figures", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
+    ("post", "/v1/chaos", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
+    ("get", "/v1/openapi.json", "Get this API as an OpenAPI 3.1 document", &[], None, 200, Some(Any)),
+    ("get", "/metrics", "Get Prometheus metrics", &[], None, 200, Some(Text)),
+    ("get", "/healthz", "Check liveness", &[], None, 200, Some(Text)),
+    ("get", "/readyz", "Check readiness", &[], None, 200, Some(Text)),
 ];
 
 /// Answers with the description.
@@ -395,7 +415,7 @@ fn document(lease_reads: bool) -> Value {
     document["security"] = json!([{}, {"token": []}, {"password": []}]);
     document["info"] = json!({
         "title": "Raftwerk",
-        "description": "A strongly consistent key-value store. docs/reference/http-api.md explains it.",
+        "description": descriptions::OVERVIEW,
         "version": env!("CARGO_PKG_VERSION"),
     });
     for operation in OPERATIONS {
@@ -445,7 +465,7 @@ impl Inputs {
 }
 
 fn described(operation: &'static Operation) -> Value {
-    let (_, _, about, _, body, status, answer) = operation;
+    let (method, path, about, _, body, status, answer) = operation;
     let parameters = Inputs(operation)
         .parameters()
         .map(|(name, place, form, about)| {
@@ -457,7 +477,7 @@ fn described(operation: &'static Operation) -> Value {
                 "schema": form.schema(),
             })
         });
-    let mut answered = json!({"description": "Done"});
+    let mut answered = json!({"description": "Success"});
     if let Some(form) = answer {
         answered["content"] = form.body();
     }
@@ -468,11 +488,14 @@ fn described(operation: &'static Operation) -> Value {
         "responses": {
             status.to_string(): answered,
             "default": {
-                "description": "It failed, or its outcome is unknown; the detail says which",
+                "description": "An error. After status 500 or 504, a write's outcome is unknown",
                 "content": {"application/problem+json": {"schema": problem}},
             },
         },
     });
+    if let Some(text) = descriptions::of(method, path) {
+        described["description"] = json!(text);
+    }
     if let Some(form) = body {
         described["requestBody"] = json!({"required": true, "content": form.body()});
     }

@@ -36,7 +36,7 @@ pub(super) async fn past(
     let own = call.parameters()?.flag("own")?;
     let (mut others, mut permit) = (JoinSet::new(), None);
     if !own {
-        let why = "this node is already collecting the past for others; try again shortly";
+        let why = "too many concurrent recording requests; try again shortly";
         let taken = PERMITS.try_acquire();
         permit = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
         others = ask_others(&main, &call);

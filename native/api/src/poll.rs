@@ -65,7 +65,7 @@ async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
     let query = Query::parse(query.as_deref().unwrap_or_default(), &["text"])?;
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
     let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
-        let why = format!("text is required, and has at most {LINK_BYTES} bytes");
+        let why = format!("text is required and must be at most {LINK_BYTES} bytes");
         return Err(ApiError::new(ErrorKind::BadParameter, why));
     };
     let size = code.size();

@@ -36,7 +36,10 @@ impl Query {
             [] => "none".to_string(),
             _ => names.join(", "),
         };
-        let why = format!("unknown parameter {name:?}; this route has {known}. Nothing was done");
+        let why = format!(
+            "unknown parameter {name:?}; this route accepts {known}. Nothing was \
+                           done"
+        );
         Err(ApiError::new(ErrorKind::BadParameter, why))
     }
 
@@ -99,10 +102,7 @@ impl Query {
         text.parse().map(Some).map_err(|_| {
             ApiError::new(
                 ErrorKind::BadParameter,
-                format!(
-                    "{name} must be a whole number up to {}, not {text:?}",
-                    u64::MAX
-                ),
+                format!("{name} must be an integer up to {}, not {text:?}", u64::MAX),
             )
         })
     }

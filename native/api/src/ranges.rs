@@ -33,16 +33,13 @@ pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
         ApiError::new(
             ErrorKind::BadChange,
-            format!("this is not a change of ranges: {error}. Example: {like}"),
+            format!("invalid range change: {error}. Example: {like}"),
         )
     })?;
     if let RangeChange::Move { from, .. } = change
         && !(1..=crate::limits::MAX_NODE_ID).contains(&from)
     {
-        return Err(ApiError::new(
-            ErrorKind::BadNode,
-            "from is not the id of a node",
-        ));
+        return Err(ApiError::new(ErrorKind::BadNode, "from must be a node ID"));
     }
     if let RangeChange::Split {
         name,
@@ -80,7 +77,7 @@ pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiEr
     let view = node.machine.view();
     let advice = view.map.held_by(id).find_map(|range| view.advice(range));
     let remedy = advice.unwrap_or_else(|| format!("run `raftwerk drain {id}` first"));
-    let why = format!("node {id} holds replicas of ranges. Nothing was changed; {remedy}");
+    let why = format!("node {id} still hosts range replicas. Nothing was changed; {remedy}");
     Err(ApiError::new(ErrorKind::NotPossible, why))
 }
 
@@ -129,20 +126,20 @@ pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)
         return Vec::new();
     }
     vec![
-        ("ranges", "Ranges of the cluster", ranges.len()),
+        ("ranges", "Number of ranges in the cluster", ranges.len()),
         (
             "ranges_led",
-            "Ranges whose leader was heard lately",
+            "Number of ranges whose leader has reported recently",
             node.reports().len(),
         ),
         (
             "ranges_moving",
-            "Ranges that are moving",
+            "Number of ranges with a replica move in progress",
             ranges.iter().filter(|range| range.moving > 0).count(),
         ),
         (
             "replicas",
-            "Replicas of ranges on this node",
+            "Number of range replicas on this node",
             node.peers.groups.replicas().count(),
         ),
     ]

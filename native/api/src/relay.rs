@@ -50,7 +50,7 @@ pub(super) async fn relay(
     upgrade: WebSocketUpgrade,
 ) -> Answer {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
-        let why = "this node is relaying too many streams of other nodes; try again shortly";
+        let why = "too many relayed streams on this node; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, why));
     };
     let mut theirs = dial(&group, node, position, headers).await?;
@@ -119,7 +119,7 @@ async fn dial(
             match timeout(PEER_CONNECT, dialling).await {
                 Ok(Ok((theirs, _))) => return Ok(theirs),
                 Ok(Err(why)) => why.to_string(),
-                Err(_) => "no answer in time".to_string(),
+                Err(_) => "timed out".to_string(),
             }
         }
     };

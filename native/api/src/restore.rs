@@ -119,7 +119,10 @@ fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> 
 fn required(query: &Query, name: &str, least: u64) -> Result<u64, ApiError> {
     let number = query.number(name)?.filter(|number| *number >= least);
     number.ok_or_else(|| {
-        let why = format!("this step needs {name}, a number from {least}. Nothing was done");
+        let why = format!(
+            "this step requires {name}, an integer of at least {least}. Nothing was \
+                           done"
+        );
         ApiError::new(ErrorKind::BadParameter, why)
     })
 }
@@ -133,7 +136,7 @@ fn piece(body: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
 }
 
 fn bad_piece(why: impl Display) -> ApiError {
-    let why = format!("the body must be a piece of a backup, but {why}. Nothing was done");
+    let why = format!("the body must be a backup chunk, but {why}. Nothing was done");
     ApiError::new(ErrorKind::BadBackup, why)
 }
 

@@ -54,7 +54,7 @@ async fn close_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let Some(session) = call.id() else {
         return Err(ApiError::new(
             ErrorKind::BadSession,
-            "a session id must be a number",
+            "a session ID must be a number",
         ));
     };
     let session = find_session(&group.node.settings().access, &call.caller, session);
@@ -63,7 +63,7 @@ async fn close_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     match applied.answer {
         Stored::SessionClosed => Ok(no_content(applied.leader)),
         Stored::UnknownSession => {
-            let why = "there is no such session; it may have been closed before";
+            let why = "there is no such session; it may already be closed";
             Err(ApiError::new(ErrorKind::NoSuchSession, why))
         }
         other => Err(of_session(&other)),

@@ -59,7 +59,8 @@ pub async fn readyz(
         Some(ReadPath::Follower),
         Query::Get(Arc::default()),
     );
-    let why = "this node has no leader with a majority, or has not caught up; ask another node";
+    let why = "this node cannot reach a leader with a quorum, or has not caught up; try another \
+               node";
     timeout(READY, read)
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
@@ -75,22 +76,19 @@ pub async fn metrics(
     State(etcd): State<Arc<Etcd>>,
 ) -> Response<Body> {
     let (mut gauges, alarms) = (range_gauges(&main.node), main.node.settings().alarms.len());
-    gauges.push((
-        "alarms",
-        "Alarms of the cluster that are not disarmed",
-        alarms,
-    ));
+    gauges.push(("alarms", "Number of active cluster alarms", alarms));
     if let Some(limit) = main.node.memory_bytes {
-        let help = "Memory that the node may use";
+        let help = "Memory limit of this node. Absent if there is no limit";
         gauges.push(("memory_limit_bytes", help, limit as usize));
     }
-    let help = "1 while the node has no memory for more data";
+    let help = "1 if this node has reached its memory limit, otherwise 0";
     gauges.push(("memory_full", help, main.node.is_memory_full().into()));
     gauges.extend(main.node.backups.as_ref().map(|backups| backups.age()));
     if let Some(tls) = main.node.peers.client.certificates() {
-        let help = "Files of certificates that have to be renewed";
+        let help = "Number of certificate files that are due for renewal. Requires TLS";
         gauges.push(("certificates_expiring", help, tls.expiring().len()));
-        let help = "Time until the first certificate expires; 0: one has";
+        let help = "Time until the earliest certificate expiry, or 0 if one has expired. Requires \
+                    TLS";
         let left = tls.seconds_left();
         gauges.extend(left.map(|left| ("certificate_seconds_left", help, left as usize)));
     }

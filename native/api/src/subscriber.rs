@@ -53,7 +53,10 @@ impl<'a> Subscriber<'a> {
         };
         batch.add(clock::now().0, label(), text);
         if batch.is_overfull() {
-            return Err(reason(TOO_SLOW, "too slow: too much waits; connect again"));
+            return Err(reason(
+                TOO_SLOW,
+                "too slow: the send buffer is full; reconnect",
+            ));
         }
         Ok(())
     }
@@ -63,7 +66,7 @@ impl<'a> Subscriber<'a> {
         let now = clock::now().0;
         if let Some(batch) = &mut self.batch {
             if batch.is_abandoned(now) {
-                return Err(reason(TOO_SLOW, "too slow: no batch was asked for"));
+                return Err(reason(TOO_SLOW, "too slow: no batch was requested"));
             }
             if let Some(text) = batch.take(now) {
                 write(self.socket.feed(Message::Text(text.into()))).await?;
@@ -95,6 +98,6 @@ impl<'a> Subscriber<'a> {
 async fn write(write: impl Future<Output = Result<(), axum::Error>>) -> Result<(), End> {
     match timeout(OBSERVE_WRITE, write).await {
         Ok(written) => written.map_err(|_| None),
-        Err(_) => Err(reason(TOO_SLOW, "too slow: nothing was read for a while")),
+        Err(_) => Err(reason(TOO_SLOW, "too slow: timed out sending events")),
     }
 }

@@ -36,7 +36,7 @@ pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
             r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
         ApiError::new(
             ErrorKind::BadTxn,
-            format!("this is not a transaction: {error}. Example: {like}"),
+            format!("invalid transaction: {error}. Example: {like}"),
         )
     })?;
     let command = Command::Transaction(transaction(txn)?);
@@ -114,7 +114,7 @@ pub(super) fn refused(error: StoreError) -> ApiError {
         StoreError::Importing => {
             let why = format!(
                 "{why}. Nothing was done; try again later. If `raftwerk restore` was interrupted, \
-                 run it again, or give it up with `raftwerk restore --abort`"
+                 rerun it or run `raftwerk restore --abort`"
             );
             ApiError::new(ErrorKind::Restoring, why)
         }
@@ -123,8 +123,10 @@ pub(super) fn refused(error: StoreError) -> ApiError {
             ApiError::new(ErrorKind::OldMap, why)
         }
         StoreError::Moved => {
-            let why =
-                format!("{why}. Nothing was done; `raftwerk range list` shows which one to name");
+            let why = format!(
+                "{why}. Nothing was done; `raftwerk range list` shows which range owns \
+                         them"
+            );
             ApiError::new(ErrorKind::WrongRange, why)
         }
         StoreError::NoSuchKey
@@ -153,15 +155,15 @@ fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
 fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
     // The base64 counts, so an empty one would turn a prefix into all keys.
     if base64 == Some("") && !text.is_empty() {
-        let why = "a field in base64 is empty, but the text beside it is not. Nothing was done; \
-                   leave one of them out";
+        let why = "a base64 field is empty, but the corresponding text field is not. Nothing was \
+                   done; omit one of them";
         return Err(ApiError::new(ErrorKind::BadTxn, why));
     }
     let bytes = bytes::exact(text, base64).map(Payload::from);
     bytes.ok_or_else(|| {
         ApiError::new(
             ErrorKind::BadTxn,
-            "a field in base64 is broken. Nothing was done",
+            "a field contains invalid base64. Nothing was done",
         )
     })
 }
@@ -247,7 +249,7 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
             Operation::Range(Range::of(Keys::One(key)))
         }
         Step::List { limit: Some(0), .. } => {
-            let why = "the limit of a list must be at least 1. Nothing was done";
+            let why = "the list limit must be at least 1. Nothing was done";
             return Err(ApiError::new(ErrorKind::BadTxn, why));
         }
         Step::List {

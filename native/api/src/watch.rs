@@ -133,7 +133,7 @@ fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
         return Ok(after);
     };
     let last = last.to_str().ok().and_then(|text| text.parse().ok());
-    let why = "the header Last-Event-ID must be the id of an event, which is a revision";
+    let why = "the Last-Event-ID header must be an event ID (a revision)";
     last.map(Some)
         .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why))
 }
@@ -171,7 +171,10 @@ fn refused(refusal: WatchRefusal) -> ApiError {
     match refusal {
         WatchRefusal::Compacted(error) => compacted(error),
         WatchRefusal::TooMany(most) => {
-            let why = format!("this node already has {most} watches; end one, or ask another node");
+            let why = format!(
+                "this node has reached its limit of {most} watches; close one or \
+                               use another node"
+            );
             ApiError::new(ErrorKind::Overloaded, why)
         }
     }
@@ -179,15 +182,15 @@ fn refused(refusal: WatchRefusal) -> ApiError {
 
 /// The error for a watch that is resumed in a range that has handed all its keys over.
 fn range_is_gone() -> ApiError {
-    let why = "a range of this watch is gone with its past, so the watch could miss changes. List the \
-               keys, and watch again";
+    let why = "a watched range was removed along with its history, so the watch could miss \
+               changes. List the keys and start a new watch";
     ApiError::new(ErrorKind::Compacted, why)
 }
 
 fn compacted(error: Compacted) -> ApiError {
     let why = format!(
-        "{error}, so this watch could miss some. List the keys, and watch from the revision after \
-         that of the list"
+        "{error}, so this watch could miss events. List the keys, then watch from the list's \
+         revision plus one"
     );
     ApiError::new(ErrorKind::Compacted, why)
 }

@@ -20,7 +20,7 @@ pub type Upgrade = Result<WebSocketUpgrade, WebSocketUpgradeRejection>;
 /// The WebSocket, or an error if the request does not open one.
 pub fn open(upgrade: Upgrade) -> Result<WebSocketUpgrade, ApiError> {
     upgrade.map_err(|_| {
-        let detail = "this route is a WebSocket: connect to it with ws:// and the method GET";
+        let detail = "this route requires a WebSocket connection (GET with ws://)";
         ApiError::new(ErrorKind::WebsocketNeeded, detail)
     })
 }

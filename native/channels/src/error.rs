@@ -50,8 +50,8 @@ impl NodeError {
     #[must_use]
     pub fn disk(detail: &str) -> NodeError {
         NodeError::Disk(format!(
-            "the disk failed, and the node has stopped. Everything it acknowledged is safe. Check the \
-             disk, then start the node again. The error was: {detail}"
+            "the disk failed and the node has stopped. All acknowledged writes are safe. Check \
+             the disk, then restart the node. Cause: {detail}"
         ))
     }
 }

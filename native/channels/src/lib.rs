@@ -1,8 +1,7 @@
-//! The ways to and from the event loop: its inboxes, and what it publishes.
+//! The event loop's bounded input queues, and the state and metrics that it publishes.
 //!
-//! The event loop owns the node with its replicas, and no other task touches those. Handlers and the
-//! connections of peers put their work into the inbox, and read the rest of this crate without waiting
-//! for the loop. So they need not depend on the crate that runs it.
+//! Request handlers and peer connections reach the node only through this crate. It makes no
+//! decision about a request, except to reject it when a queue is full.
 //!
 //! | module               | is                                                          |
 //! |----------------------|-------------------------------------------------------------|

@@ -242,16 +242,16 @@ impl fmt::Display for Bad {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Bad::Io(error) => write!(f, "it cannot be read: {error}"),
-            Bad::Foreign => f.write_str("it is not a Raftwerk backup, nor a snapshot of etcd"),
+            Bad::Foreign => f.write_str("it is not a Raftwerk backup or an etcd snapshot"),
             Bad::Empty => f.write_str("it is empty, so it is not a Raftwerk backup"),
             Bad::Packed(program) => write!(
                 f,
-                "it is compressed: unpack it, as in `{program} FILE | raftwerk restore -`"
+                "it is compressed; decompress it first: `{program} FILE | raftwerk restore -`"
             ),
             Bad::Newer { format } => write!(
                 f,
-                "a newer version of raftwerk wrote it (format {format}, this one reads up to \
-                 {FORMAT}): use that version"
+                "it was written by a newer version of raftwerk (format {format}; this version \
+                 supports up to {FORMAT}): use that version"
             ),
             Bad::Short => f.write_str("it is incomplete: the end of the backup is missing"),
             Bad::Damaged(what) => write!(f, "it is damaged: {what}"),
@@ -365,14 +365,14 @@ impl<R: Read> Reader<R> {
         };
         let mut next = Reader::open(self.from).map_err(|why| match why {
             Bad::Empty => Bad::Short,
-            Bad::Foreign | Bad::Packed(_) => Bad::Damaged("the header of a range is invalid"),
+            Bad::Foreign | Bad::Packed(_) => Bad::Damaged("a range header is invalid"),
             other => other,
         })?;
         let head = &next.preamble.head;
         if (&head.range, head.revision, head.keys) != (&listed.name, listed.revision, listed.keys)
             || !head.ranges.is_empty()
         {
-            return Err(Bad::Damaged("a range is not the one that the header lists"));
+            return Err(Bad::Damaged("a range does not match the header"));
         }
         next.following = self.following;
         Ok(Some(next))
@@ -381,7 +381,7 @@ impl<R: Read> Reader<R> {
     fn users_and_leases(&mut self) -> Result<(), Bad> {
         let length = number(&self.take::<4>()?);
         if length > MAX_LONG_VALUE_BYTES {
-            return Err(Bad::Damaged("the users have an impossible length"));
+            return Err(Bad::Damaged("the user data has an invalid length"));
         }
         self.preamble.users = self.bytes(length)?;
         for _ in 0..u64::from_le_bytes(self.take()?) {
@@ -429,7 +429,7 @@ impl<R: Read> Reader<R> {
         };
         let (key, value) = (number(&fixed[24..]), number(&fixed[28..]));
         if key == 0 || key > MAX_KEY_BYTES || value > Limits::HIGHEST.value_bytes {
-            return Err(Bad::Damaged("a record has an impossible length"));
+            return Err(Bad::Damaged("a record has an invalid length"));
         }
         let (key, value) = (self.bytes(key)?, self.bytes(value)?);
         if self.last[..] >= key[..] {
@@ -458,7 +458,7 @@ impl<R: Read> Reader<R> {
             return Err(Bad::Damaged("the number of keys does not match the header"));
         }
         if self.following.len() == 0 && self.from.read(&mut [0])? > 0 {
-            return Err(Bad::Damaged("there is data after the end"));
+            return Err(Bad::Damaged("unexpected trailing data"));
         }
         Ok(())
     }

@@ -16,8 +16,8 @@ use raftwerk_kv::Store;
 use raftwerk_wire::entries;
 
 /// A refusal to start: the data is lost, and no other node has it.
-pub const NO_OTHER_VOTER: &str = "The node refuses to start: it knows no other voter that could \
-                                  restore the data";
+pub const NO_OTHER_VOTER: &str = "The node refuses to start: there is no other voter to recover \
+                                  the data from";
 
 /// What a group starts from.
 pub struct Loaded {
@@ -112,10 +112,10 @@ fn lost_for_good(damaged: &[Damaged]) -> String {
 /// A damaged entry was found, and cut off.
 fn cut_off(entry: LogId) -> String {
     format!(
-        "entry {entry} is not what was proposed: it was damaged in the memory of this machine \
-         before it was written to disk. It was cut off with everything after it, which the other \
-         nodes have intact. A copy is kept as damaged-1-entry-{}, or with a higher number. Test \
-         the memory",
+        "entry {entry} failed its checksum: it was damaged in this host's memory before it \
+         reached the disk. The log was truncated at that entry and will be recovered from other \
+         nodes. A copy is saved as damaged-1-entry-{} (or with a higher number). Run a memory \
+         test",
         entry.index
     )
 }
@@ -123,8 +123,8 @@ fn cut_off(entry: LogId) -> String {
 /// A command in the log is damaged, and no other node votes.
 fn damaged_for_good(entry: LogId) -> String {
     format!(
-        "entry {entry} is not what was proposed: it was damaged in the memory of this machine, or \
-         on its way to the disk. {NO_OTHER_VOTER}. The log was not changed. Test the memory, then \
-         restore the data directory from an intact copy"
+        "entry {entry} failed its checksum: it was damaged in this host's memory or on the way to \
+         the disk. {NO_OTHER_VOTER}. The log was not changed. Run a memory test, then restore \
+         the data directory from an intact copy"
     )
 }

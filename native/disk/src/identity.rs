@@ -136,7 +136,7 @@ impl DataDir {
             DataError::Unusable(format!("{what} {}: {error}", path.display()))
         };
         let note = private::directory(path)
-            .map_err(|error| failed("cannot make the data directory", error))?;
+            .map_err(|error| failed("cannot create the data directory", error))?;
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -204,9 +204,9 @@ impl DataDir {
         }
         if found.founders != given.founders {
             return Err(DataError::Unusable(format!(
-                "{place} was made for a cluster with the first members {:?}, but --initial-cluster \
-                 names {:?}. The first members cannot be changed later: correct the flag, or \
-                 choose another directory with --data",
+                "{place} was created with the initial members {:?}, but --initial-cluster lists \
+                 {:?}. The initial members cannot be changed: correct the flag, or choose another \
+                 directory with --data",
                 found.founders, given.founders
             )));
         }
@@ -321,10 +321,10 @@ pub fn cluster_of(cluster: ClusterId, group: u32) -> ClusterId {
 fn advice(name: &str) -> &'static str {
     match name {
         "addresses.json" | "levels.json" | "members.json" | "peers.json" | "used.json" => {
-            "Delete it: the node will learn again what was in it"
+            "Delete it; the node will rebuild it"
         }
         _ => {
-            "Remove this node from the cluster, and start a new one with an id that was never used"
+            "Remove this node from the cluster, and start a new one with an ID that was never used"
         }
     }
 }
@@ -352,7 +352,7 @@ pub fn check_layout(path: &Path) -> Result<(), Newer> {
 pub fn new_id() -> Result<u64, String> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes)
-        .map_err(|error| format!("the operating system provides no random numbers: {error}"))?;
+        .map_err(|error| format!("cannot get random numbers from the operating system: {error}"))?;
     Ok((u64::from_le_bytes(bytes) >> 11) | 1)
 }
 
@@ -416,7 +416,7 @@ mod tests {
                 founders: vec![2],
                 ..identity()
             })
-            .contains("first members")
+            .contains("initial members")
         );
         drop(dir);
         std::fs::write(path.join("identity.json"), "{").expect("writable");

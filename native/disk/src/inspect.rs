@@ -30,8 +30,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 /// What a start does with a log whose snapshot is lost.
-const EMPTIED: &str = "The next start empties it, and the node is suspect; if there is no other voter, \
-                       the node refuses to start";
+const EMPTIED: &str = "The next start discards the log and marks the node as suspect; if there is \
+                       no other voter, the node refuses to start";
 
 /// The content of a data directory.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -279,8 +279,8 @@ impl Inspected {
             }) => self.damaged(
                 format!("{folder}/{file}, byte {offset}"),
                 format!(
-                    "a write was under way when the node ended: {bytes} bytes that were never \
-                     acknowledged. The next start cuts them off"
+                    "torn write: {bytes} bytes that were never acknowledged. The next start \
+                     truncates them"
                 ),
             ),
             Ending::Rot {
@@ -291,10 +291,10 @@ impl Inspected {
                 repairable,
             } => {
                 let then = if is_nested {
-                    "It may have held the vote of any group: the node refuses to start"
+                    "It may have contained a vote for any group: the node refuses to start"
                 } else if *repairable {
-                    "The next start cuts off this record and all after it, and each group that loses \
-                     something is suspect"
+                    "The next start truncates the log at this record and marks each affected \
+                     group as suspect"
                 } else {
                     "No later record contains the term and vote: the node refuses to start"
                 };
@@ -312,7 +312,7 @@ impl Inspected {
         for entry in &state.entries {
             if let Some(id) = entries::damaged([entry]) {
                 let place = format!("log, entry {id}");
-                self.damaged(place, "its command is damaged: it is not what was proposed");
+                self.damaged(place, "its command is damaged: checksum mismatch");
             }
         }
         let last = state.entries.last();
@@ -344,7 +344,7 @@ impl Inspected {
         let base = log.main().base;
         if newest.as_ref().map_or(Index(0), |meta| meta.last.index) < base {
             let what = format!(
-                "it begins after entry {base}, and no snapshot that can be used reaches that far. \
+                "it starts after entry {base}, and no usable snapshot covers the earlier entries. \
                  {EMPTIED}"
             );
             self.damaged("log", what);

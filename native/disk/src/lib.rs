@@ -1,7 +1,6 @@
-//! The data directory of a node: its identity, its log and its snapshots, and the files of backups.
+//! The data directory: the WAL that all Raft groups share, snapshots, node identity and backup files.
 //!
-//! This crate has no async runtime, metrics, options or logger. It returns or reports what happened,
-//! and the server decides what to say and whom to admit.
+//! This crate is synchronous, and has no logger or metrics. It reports what happened to its caller.
 //!
 //! | module           | job                                                          |
 //! |------------------|--------------------------------------------------------------|

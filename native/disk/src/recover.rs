@@ -73,16 +73,16 @@ impl Survivor {
         }
         let dir = DataDir::lock(path).map_err(|error| error.to_string())?;
         let identity = dir.identity().map_err(|error| error.to_string())?;
-        let identity = identity.ok_or("identity.json is gone")?;
+        let identity = identity.ok_or("identity.json is missing")?;
         if older_versions::ranges::is_due(path) {
             return Err(format!(
-                "{place} holds ranges in the layout of an older version. Start its node once with this \
-                 version, which converts them, and stop it again"
+                "{place} stores ranges in an older version's layout. Start the node once with \
+                 this version to convert them, then stop it"
             ));
         }
         let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| error.to_string())?;
         let cluster = identity.cluster_id();
-        let cluster = cluster.ok_or("identity.json contains no valid cluster id")?;
+        let cluster = cluster.ok_or("identity.json contains no valid cluster ID")?;
         let main = GroupState::read(path, cluster, MAIN, log.main())?;
         let rot = rot_in(&log);
         if main.last.index == Index(0) {
@@ -92,7 +92,7 @@ impl Survivor {
             } else {
                 lost.join("; ")
             };
-            return Err(format!("{place} holds no data that can be read: {why}"));
+            return Err(format!("{place} contains no readable data: {why}"));
         }
         let mut replicas = BTreeMap::new();
         for (group, state) in &log.groups {
@@ -135,8 +135,8 @@ impl Survivor {
         }
         if other.main.rank() > self.main.rank() {
             return Err(format!(
-                "{place} has a later last entry of main: recover that one, and name this one with \
-                 --ranges-from"
+                "{place} has a more recent log for main: recover that directory instead, and pass \
+                 this one with --ranges-from"
             ));
         }
         let rot = other.rot.map(|rot| format!("in {place}, {rot}"));
@@ -249,7 +249,7 @@ impl Survivor {
         switch::commit(&self.path).map_err(|error| unchanged(&error))?;
         switch::finish(&self.path).map(|_| self.main.store.revision()).map_err(|error| {
             format!(
-                "{error}. The new files are complete, but not all of them are in their places. Run \
+                "{error}. The new files are complete, but not all have been moved into place. Run \
                  the same command again to finish"
             )
         })

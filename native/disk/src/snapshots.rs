@@ -234,7 +234,7 @@ impl<F: Files, H: Hears> Worker<F, H> {
     /// Removes files that are not needed. If that fails, the next start removes them.
     fn tidy(&self, remove: impl FnOnce(&Folder<F>) -> std::io::Result<()>) {
         if let Err(error) = remove(&self.folder) {
-            let note = format!("a snapshot that is no longer needed could not be removed: {error}");
+            let note = format!("cannot remove an obsolete snapshot: {error}");
             self.hears.report(Report::Note(note));
         }
     }
@@ -258,7 +258,7 @@ impl<F: Files, H: Hears> Worker<F, H> {
         (meta.bytes, meta.hash) = (bytes, hash.finish());
         if bytes > SNAPSHOT_BYTES {
             let why = format!(
-                "the state has {bytes} bytes, and the limit of a snapshot is {SNAPSHOT_BYTES}"
+                "the state is {bytes} bytes, but the snapshot size limit is {SNAPSHOT_BYTES}"
             );
             return self.hears.report(Report::NotTaken(why));
         }

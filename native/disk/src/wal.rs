@@ -148,7 +148,7 @@ impl fmt::Display for WalError {
                 write!(f, "{what}: {source}")?;
                 match source.kind() {
                     io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                        f.write_str("; make room on that disk, then start the node again")
+                        f.write_str("; free disk space, then restart the node")
                     }
                     _ => Ok(()),
                 }
@@ -160,11 +160,11 @@ impl fmt::Display for WalError {
                 why,
             } => write!(
                 f,
-                "the log is damaged: record {record} in {file} at byte {offset} {why}, although it \
-                 was acknowledged. No later record contains this node's term and vote, so it could \
-                 vote twice, and refuses to start. Nothing was changed on disk. Restore this data \
-                 directory from an intact and current copy; or remove the node from the cluster, \
-                 empty its data directory and let it join again with a new id"
+                "the log is damaged: record {record} in {file} at byte {offset} {why}, although \
+                 it was acknowledged. No later record contains this node's term and vote, so it \
+                 could vote twice, and refuses to start. Nothing was changed on disk. Restore \
+                 this data directory from an intact and current copy; or remove the node from the \
+                 cluster, empty its data directory and let it rejoin with a new ID"
             ),
             WalError::Newer(newer) => newer.fmt(f),
             WalError::Foreign { found } => write!(
@@ -175,17 +175,18 @@ impl fmt::Display for WalError {
             ),
             WalError::ForeignNote { term, log } => write!(
                 f,
-                "the file {NOTE} does not belong to this log: it contains the vote in term {}, but \
-                 the log is already in term {}. This node could vote twice, and refuses to start. \
-                 Restore this data directory from an intact and current copy; or remove the node \
-                 from the cluster, empty its data directory and let it join again with a new id",
+                "the file {NOTE} does not belong to this log: it contains the vote in term {}, \
+                 but the log is already in term {}. This node could vote twice, and refuses to \
+                 start. Restore this data directory from an intact and current copy; or remove \
+                 the node from the cluster, empty its data directory and let it rejoin with a new \
+                 ID",
                 term.0, log.0
             ),
             WalError::Unconvertible(why) => write!(
                 f,
-                "the log that an older version kept for ranges cannot be converted: {why}. If other \
-                 nodes have the data, replace this node by a new one with an empty --data. If not, \
-                 keep this directory, and restore a copy or a backup"
+                "cannot convert the range log of an older version: {why}. If other nodes have the \
+                 data, replace this node with a new one that has an empty --data. Otherwise keep \
+                 this directory and restore a backup to a new cluster"
             ),
             WalError::Ended => f.write_str("the log was closed after an earlier error"),
         }

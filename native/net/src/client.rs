@@ -120,7 +120,7 @@ impl fmt::Display for ClientError {
             ClientError::TooLarge { status, limit } => {
                 write!(
                     f,
-                    "the answer ({status}) is larger than the limit of {limit} bytes"
+                    "the response ({status}) exceeds the limit of {limit} bytes"
                 )
             }
         }
@@ -246,7 +246,7 @@ pub fn check(url: &str) -> Result<(), String> {
     if path == "/" {
         return Ok(());
     }
-    let form = "it must look like http://host:port";
+    let form = "expected the form http://host:port";
     Err(format!("\"{url}\" has {path} after the host; {form}"))
 }
 
@@ -255,7 +255,7 @@ pub fn check(url: &str) -> Result<(), String> {
 /// # Errors
 /// What is wrong with it and what it should look like.
 fn split(url: &str) -> Result<(bool, Authority, PathAndQuery), String> {
-    let form = "it must look like http://host:port";
+    let form = "expected the form http://host:port";
     let uri: Uri = url
         .parse()
         .map_err(|why| format!("\"{url}\" is not a URL ({why}); {form}"))?;

@@ -45,8 +45,8 @@ impl Guard {
             && !self.answers_to(host, headers)
         {
             let why = format!(
-                "this server does not answer to the name {host:?}; use its address, or start the \
-                 node with --allowed-hosts and this name"
+                "the host name {host:?} is not allowed; use the server's IP address, or add the \
+                 name to --allowed-hosts"
             );
             return Err(ApiError::new(ErrorKind::ForeignHost, why));
         }
@@ -56,7 +56,10 @@ impl Guard {
             && (stream || !reads)
             && !same_origin(origin, host)
         {
-            let why = format!("a page of {origin:?} must not do this; use the page of this server");
+            let why = format!(
+                "cross-origin request from {origin:?} rejected; use this server's \
+                               web UI"
+            );
             return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
         }
         Ok(())

@@ -1,7 +1,6 @@
-//! The network side of a node and of the command line: sockets, TLS, HTTP and gRPC, with their limits.
+//! Network transport: listeners, TLS, HTTP/2, gRPC, the client and memory budgets.
 //!
-//! It knows nothing about Raft or the store. A server gives [`listener::serve`] its routes, and
-//! whoever talks to a node uses a [`client::Client`].
+//! This crate knows nothing about Raft or the store.
 //!
 //! | module         | is                                                                |
 //! |----------------|-------------------------------------------------------------------|

@@ -76,8 +76,8 @@ pub fn raise() -> Option<String> {
     let files = allowed();
     (files < FEW).then(|| {
         format!(
-            "this process may open only {files} files, so it accepts only {} connections \
-             of clients; raise the limit (ulimit -n, LimitNOFILE) to {FEW} or more",
+            "the open file limit of {files} allows only {} client connections; raise it (ulimit \
+             -n, LimitNOFILE) to {FEW} or more",
             Shares::of(files).clients
         )
     })
@@ -98,8 +98,8 @@ pub fn check() -> Result<(), String> {
     let files = allowed();
     if files < LEAST {
         Err(format!(
-            "this process may open only {files} files, too few for a node; raise the limit (ulimit \
-             -n, LimitNOFILE) to {FEW} or more"
+            "the open file limit of {files} is too low for a node; raise it (ulimit -n, \
+             LimitNOFILE) to {FEW} or more"
         ))
     } else {
         Ok(())

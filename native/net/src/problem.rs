@@ -37,7 +37,7 @@ impl ApiError {
         let like = r#"{"fault":"cut","from":1,"to":2} or {"fault":"crash","node":1}"#;
         ApiError::new(
             ErrorKind::BadFault,
-            format!("this is not a fault: {error}. Examples: {like}"),
+            format!("invalid fault: {error}. Examples: {like}"),
         )
     }
 
@@ -54,7 +54,7 @@ impl ApiError {
 
     /// 500: the result of a read does not fit its query.
     pub fn wrong_result() -> ApiError {
-        let why = "a bug: the store returned another kind of result";
+        let why = "internal error: the store returned an unexpected result type";
         ApiError::new(ErrorKind::Internal, why)
     }
 
@@ -62,7 +62,7 @@ impl ApiError {
     pub fn stopping() -> ApiError {
         ApiError::new(
             ErrorKind::Stopping,
-            "this node is stopping; ask another node",
+            "this node is stopping; try another node",
         )
     }
 
@@ -78,9 +78,9 @@ impl ApiError {
     pub fn starting() -> ApiError {
         ApiError::new(
             ErrorKind::Starting,
-            "this node has just started, and does not know yet which entries of its log are \
-             committed; it learns that from the leader. Try again shortly, or ask another node. If \
-             the majority is lost for good, see `raftwerk recover --help`",
+            "this node has just started and is waiting for the leader's commit index. Try again \
+             shortly or use another node. If quorum is permanently lost, see `raftwerk recover \
+             --help`",
         )
     }
 
@@ -100,7 +100,7 @@ impl ApiError {
     pub fn change_unknown(why: &str) -> ApiError {
         let detail = format!(
             "outcome unknown: {why}, so the change may or may not happen. GET /v1/cluster/members \
-             shows the result; repeating the request does no harm"
+             shows the result; the request is safe to retry"
         );
         ApiError::new(ErrorKind::OutcomeUnknown, detail)
     }
@@ -109,8 +109,8 @@ impl ApiError {
     pub fn read_timeout() -> ApiError {
         ApiError::new(
             ErrorKind::Timeout,
-            "it could not be confirmed in time that the value is current. Nothing was changed; try \
-             again, or accept an old value with ?read=stale",
+            "the linearizable read timed out. Nothing was changed; try again, or accept a stale \
+             value with ?read=stale",
         )
     }
 
@@ -119,7 +119,7 @@ impl ApiError {
         ApiError::new(
             ErrorKind::NotLeader,
             "this node is not the leader, and the request was already forwarded once. Nothing was \
-             done; ask the leader",
+             done; send it to the leader",
         )
     }
 
@@ -194,35 +194,38 @@ impl From<AccessError> for ApiError {
         let impossible = |why: &str| ApiError::new(ErrorKind::NotPossible, why);
         match error {
             AccessError::Anonymous => {
-                unknown("users are enabled: send the header Authorization, or use --user")
+                unknown("authentication is enabled: send an Authorization header, or use --user")
             }
-            AccessError::BadToken => {
-                unknown("the token is not valid, or not any more; log in again")
-            }
-            AccessError::BadPassword => unknown("the name or the password is wrong"),
+            AccessError::BadToken => unknown("the token is invalid or has expired; log in again"),
+            AccessError::BadPassword => unknown("invalid user name or password"),
             AccessError::Denied => {
-                let why = "no role of this user permits that. Nothing was done";
+                let why = "permission denied. Nothing was done";
                 ApiError::new(ErrorKind::Denied, why)
             }
             AccessError::Busy => ApiError::new(
                 ErrorKind::Overloaded,
-                "too many passwords are being checked; try again shortly",
+                "too many concurrent logins; try again shortly",
             ),
-            AccessError::NotEnabled => impossible("users are not enabled, so no token is needed"),
+            AccessError::NotEnabled => impossible(
+                "authentication is not enabled, so no token is \
+                                                   needed",
+            ),
             AccessError::EmptyUser | AccessError::EmptyRole | AccessError::LongName => {
-                impossible(&format!("a name has 1 to {NAME_BYTES} bytes"))
+                impossible(&format!("a name must be 1 to {NAME_BYTES} bytes"))
             }
-            AccessError::UserExists => impossible("there is already such a user"),
-            AccessError::RoleExists => impossible("there is already such a role"),
+            AccessError::UserExists => impossible("the user already exists"),
+            AccessError::RoleExists => impossible("the role already exists"),
             AccessError::NoSuchUser => impossible("there is no such user"),
             AccessError::NoSuchRole => impossible("there is no such role"),
             AccessError::RoleNotGranted => impossible("the user does not have this role"),
             AccessError::NotPermitted => {
                 impossible("the role has no permission for exactly these keys")
             }
-            AccessError::NoRootUser => impossible("add the user root first"),
-            AccessError::NoRootRole => impossible("grant the user root the role root first"),
-            AccessError::RootIsNeeded => impossible("root is needed while users are enabled"),
+            AccessError::NoRootUser => impossible("add the root user first"),
+            AccessError::NoRootRole => impossible("grant the root role to the root user first"),
+            AccessError::RootIsNeeded => {
+                impossible("root is required while authentication is enabled")
+            }
         }
     }
 }

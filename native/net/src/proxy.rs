@@ -32,7 +32,7 @@ pub fn take_node(query: &str) -> Result<(Option<u64>, String), ApiError> {
             let node = node.parse().map_err(|_| {
                 ApiError::new(
                     ErrorKind::BadNode,
-                    format!("node={node}: name the node by its number"),
+                    format!("node={node}: expected a numeric node ID"),
                 )
             })?;
             pinned = Some(node);

@@ -22,7 +22,7 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limit, |length| length.unwrap_or(limit));
     let late = |_| {
-        let why = "the body did not arrive in time. Nothing was done; send it again";
+        let why = "timed out reading the body. Nothing was done; send it again";
         ApiError::new(ErrorKind::SlowBody, why)
     };
     // Only after the first bytes: announcing a large body must not take memory from others.
@@ -40,7 +40,7 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
         (Some(part), Ok(Some(bytes))) => Ok(part.hold(bytes)),
         (Some(_), Ok(None)) => Err(ApiError::new(
             ErrorKind::TooLarge,
-            format!("the body is longer than {limit} bytes, the limit here. Nothing was done"),
+            format!("the body exceeds the limit of {limit} bytes. Nothing was done"),
         )),
         (Some(_), Err(error)) => Err(cut_off(error)),
     }
@@ -50,10 +50,10 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
 fn cut_off(error: axum::Error) -> ApiError {
     let cause = error.into_inner().downcast::<std::io::Error>();
     if cause.is_ok_and(|cause| cause.kind() == std::io::ErrorKind::OutOfMemory) {
-        let why = "too many requests wait to be read. Nothing was done; try again shortly";
+        let why = "too many requests are waiting to be read. Nothing was done; try again shortly";
         return ApiError::new(ErrorKind::Overloaded, why);
     }
-    let why = "the body was cut off before its end. Nothing was done; send it again";
+    let why = "the body was truncated. Nothing was done; send it again";
     ApiError::new(ErrorKind::BrokenBody, why)
 }
 

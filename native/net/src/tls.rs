@@ -143,16 +143,16 @@ impl Tls {
         let more = match refusals.count(from.ip(), why, Instant::now()) {
             None => return,
             Some(0) => String::new(),
-            Some(count) => format!(" ({count} earlier refusals were not logged)"),
+            Some(count) => format!(" ({count} earlier rejections were not logged)"),
         };
-        warn!(parent: &self.span, "closed the TLS connection of {from}: {why}{more}");
+        warn!(parent: &self.span, "closed the TLS connection from {from}: {why}{more}");
     }
 
     /// Follows changes of the files for as long as the certificates are in use.
     pub fn follow(self: &Arc<Self>) {
         if self.sources.need_authority() {
             let ca = self.sources.folder.join(authority::CERTIFICATE);
-            info!("has made itself a certificate, signed by {}", ca.display());
+            info!("generated a certificate signed by {}", ca.display());
         }
         if let Some(flaw) = self.current().flaw() {
             warn!("{flaw}");
@@ -206,9 +206,9 @@ async fn follow(tls: Weak<Tls>) {
             return;
         };
         match &reloaded {
-            Ok(true) => info!("uses the changed certificates"),
+            Ok(true) => info!("reloaded certificates"),
             Err(why) if logged.as_ref() != Some(why) => {
-                warn!("keeps its old certificates: {why}");
+                warn!("keeping the previous certificates: {why}");
             }
             _ => {}
         }

@@ -64,7 +64,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let theirs = match timeout(PEER_CONNECT, read_greeting(&mut socket)).await {
         Ok(Some(Ok(theirs))) => theirs,
         Ok(Some(Err(why))) => {
-            warn!(parent: &peers.span, "refused a connection to /v1/peer: {why}");
+            warn!(parent: &peers.span, "rejected a connection to /v1/peer: {why}");
             return close(&mut socket, REFUSED, &why).await;
         }
         Ok(None) | Err(_) => return,
@@ -106,11 +106,11 @@ fn log_refusal(peers: &Peers, node: u64, why: &Refusal) {
     let line = if peers.links.find(node).is_some() && matches!(why, Refusal::OtherDisk(_)) {
         // The usual advice would have the user remove a healthy node.
         format!(
-            "refused a process that claims to be node {node}, which is connected: the process \
-             was started with an empty data directory. Stop it"
+            "rejected a process with an empty data directory that claims to be node {node}, which \
+             is already connected. Stop that process"
         )
     } else {
-        format!("refused a connection of node {node}: {why}")
+        format!("rejected a connection from node {node}: {why}")
     };
     let mut last = lock(&peers.acceptor.last_refusal);
     if *last != line {
@@ -142,7 +142,7 @@ async fn await_refusal(
 async fn read_greeting(socket: &mut WebSocket) -> Option<Result<PeerHello, String>> {
     match socket.recv().await? {
         Ok(Ws::Binary(bytes)) => Some(read_hello(&bytes)),
-        Ok(_) => Some(Err("it sent no greeting".to_string())),
+        Ok(_) => Some(Err("it sent no handshake".to_string())),
         Err(_) => None,
     }
 }
@@ -180,7 +180,7 @@ async fn listen(
             Ok(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
         }
     };
-    warn!(parent: &peers.span, "closed the connection of node {node}: {why}");
+    warn!(parent: &peers.span, "closed the connection from node {node}: {why}");
     // This is not a refusal: the peer may dial again at once.
     close(socket, 1_002, &why).await;
 }
@@ -204,7 +204,7 @@ fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
             let highest = reports.iter().map(|report| report.group).max();
             (highest.unwrap_or(0), PeerFrame::Leaders(reports))
         }
-        Ok(Incoming::Hello(_)) => return Err("it sent a second greeting".to_string()),
+        Ok(Incoming::Hello(_)) => return Err("it sent a second handshake".to_string()),
         Err(error) => return Err(error.to_string()),
     };
     if group as usize > MAX_GROUPS {
@@ -241,10 +241,12 @@ impl Receiver {
             peers.metrics.damaged.inc();
             peers.metrics.dropped.count_name(kind);
             if !std::mem::replace(&mut self.damage_logged, true) {
-                error!(parent: &peers.span, "dropped an append of node {node}: entry {entry} is not what was proposed. It was \
-                     damaged in the memory of that machine or of this one. If it was that one, \
-                     that node stops when it has to send the entry again, and another node takes \
-                     the lead. If this happens again, test the memory of both machines");
+                error!(parent: &peers.span, "dropped AppendEntries from node {node}: entry \
+                                             {entry} failed its checksum. It was damaged in the \
+                                             memory of either host. If the sender's copy is \
+                                             damaged, the sender will stop and a new leader will \
+                                             be elected. If this recurs, run a memory test on \
+                                             both hosts");
             }
             return;
         }

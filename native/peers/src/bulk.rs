@@ -172,7 +172,7 @@ impl Streams {
         let damaged = matches!(opened, Err(SourceError::Damaged(_)));
         let ended = match opened {
             Ok(source) => {
-                info!(parent: &self.span, "sends node {to} its snapshot{of} up to {last}");
+                info!(parent: &self.span, "sending node {to} the snapshot{of} up to {last}");
                 self.send_missing(transfer, source, received).await
             }
             Err(SourceError::Gone) => Err("a newer snapshot has replaced it".to_string()),
@@ -181,7 +181,8 @@ impl Streams {
         let outcome = match ended {
             Ok(()) => Streamed::Delivered,
             Err(why) => {
-                warn!(parent: &self.span, "node {to} did not get the snapshot{of} up to {last}: {why}");
+                warn!(parent: &self.span, "failed to send node {to} the snapshot{of} up to \
+                                           {last}: {why}");
                 Streamed::Failed
             }
         };
@@ -218,7 +219,7 @@ impl Streams {
                 return Ok(());
             }
             if got.upto > total {
-                return Err("it claims to have more than the whole snapshot".to_string());
+                return Err("it reported an offset beyond the end of the snapshot".to_string());
             }
             match window.answered(got.upto, Instant::now()) {
                 Progress::Unchanged => continue,
@@ -226,11 +227,11 @@ impl Streams {
                 Progress::Back => restarts += 1,
             }
             if restarts > SNAPSHOT_RESTARTS {
-                return Err("it discarded what it had received too often".to_string());
+                return Err("it restarted the transfer too many times".to_string());
             }
             progress = Instant::now();
         }
-        Err("it does not answer".to_string())
+        Err("it does not respond".to_string())
     }
 }
 

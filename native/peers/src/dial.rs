@@ -92,7 +92,7 @@ enum End {
 impl End {
     fn why(&self) -> String {
         match self {
-            End::Refused(_, reason) => format!("it refuses: {reason}"),
+            End::Refused(_, reason) => format!("connection rejected: {reason}"),
             End::Lost(why) | End::Unfit(why) | End::Rejected(why) => why.clone(),
         }
     }
@@ -133,7 +133,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         if at_known {
             match &end {
                 End::Lost(why) if peers.levels.of(link.id).is_none() => {
-                    link.note_error(&format!("not met yet: {why}"));
+                    link.note_error(&format!("never connected: {why}"));
                 }
                 _ => link.note_error(&why),
             }
@@ -163,7 +163,7 @@ async fn open(
     let stream = stream.map_err(|why| End::Lost(format!("cannot connect: {why}")))?;
     let place = client::address(&stream);
     let greeted = timeout(patience, greet(peers, link, url, stream)).await;
-    let greeted = greeted.unwrap_or_else(|_| Err(End::Lost("no greeting in time".to_string())));
+    let greeted = greeted.unwrap_or_else(|_| Err(End::Lost("handshake timed out".to_string())));
     // This has no time limit, since it may take as long as this node's own disk.
     let greeted = match greeted {
         Ok(answer) => admit(peers, link, url, answer).await,
@@ -200,7 +200,7 @@ async fn admit(
     }
     let node = answer.theirs.node.0;
     if node != link.id {
-        let why = format!("node {node} answers at {place}");
+        let why = format!("found node {node} at {place}");
         return Err(End::Unfit(why));
     }
     let noted = peers.levels.note(link.id, &answer.headers);
@@ -258,7 +258,7 @@ async fn converse(peers: &Peers, link: &Link, mut socket: Socket) -> End {
                 match timeout(silence, send_queued(peers, link, &mut socket)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(end)) => return end,
-                    Err(_) => return End::Lost("it does not read what is sent".to_string()),
+                    Err(_) => return End::Lost("the peer is not reading".to_string()),
                 }
             }
             incoming = socket.next() => match incoming {
@@ -274,14 +274,14 @@ async fn converse(peers: &Peers, link: &Link, mut socket: Socket) -> End {
             },
             _ = ping.tick() => {
                 if last_sign.elapsed() > silence {
-                    return End::Lost("no sign of life for an election timeout".to_string());
+                    return End::Lost("no response within an election timeout".to_string());
                 }
                 // The answer repeats it.
                 let now = Bytes::copy_from_slice(&(began.elapsed().as_micros() as u64).to_be_bytes());
                 match timeout(silence, socket.send(Ws::Ping(now))).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => return End::Lost(error.to_string()),
-                    Err(_) => return End::Lost("it does not read what is sent".to_string()),
+                    Err(_) => return End::Lost("the peer is not reading".to_string()),
                 }
             }
         }
@@ -309,7 +309,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
         if outgoing.older_than(too_old) {
             peers
                 .links
-                .dropped(&outgoing, "it waited too long to be useful");
+                .dropped(&outgoing, "the message expired in the send queue");
             continue;
         }
         match frame::encode(

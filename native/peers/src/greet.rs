@@ -127,7 +127,7 @@ pub fn close_code(refusal: &Refusal, headers: &HeaderMap) -> u16 {
 pub fn read_hello(bytes: &[u8]) -> Result<PeerHello, String> {
     match frame::decode(bytes) {
         Ok(Incoming::Hello(hello)) => Ok(hello),
-        Ok(_) => Err("it sent no greeting".to_string()),
+        Ok(_) => Err("it sent no handshake".to_string()),
         Err(error) => Err(error.to_string()),
     }
 }

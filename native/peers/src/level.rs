@@ -145,9 +145,9 @@ impl PeerLevels {
             return Ok(());
         }
         lock(&self.known).hold(level);
-        info!(parent: &self.span, "the log now contains entries of feature level {level}: versions of raftwerk that do \
-             not understand them can no longer take part in the cluster or open this data \
-             directory");
+        info!(parent: &self.span, "the log now contains entries of feature level {level}: \
+                                   raftwerk versions below that level can no longer join the \
+                                   cluster or open this data directory");
         Ok(())
     }
 }

@@ -1,5 +1,9 @@
-//! The connections to the other nodes. One outgoing WebSocket to each peer carries this node's
-//! messages. The peer's own outgoing one, accepted at `/v1/peer`, carries the messages of the peer.
+//! Connections between nodes: handshakes, address discovery, Raft messages and snapshot transfer.
+//!
+//! Sending never blocks: a full queue drops messages, as a network would. The node, not this crate,
+//! decides which peers are admitted.
+//!
+//! Each node sends over its own outgoing WebSocket, which the peer accepts at `/v1/peer`.
 //!
 //! There are two connections per pair instead of a shared one: no tie has to be broken when both
 //! dial at once, and a dead direction says nothing about the other (one-way and non-transitive
@@ -232,7 +236,7 @@ impl Peers {
         let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();
         let is_new = self.contacts.serve_only(nodes);
         for gone in self.drop_links(&forgotten) {
-            info!(parent: &self.span, "forgets node {}, which is not a member", gone.id);
+            info!(parent: &self.span, "forgetting node {}, which is not a member", gone.id);
         }
         if is_new {
             self.keep_addresses();
@@ -288,7 +292,7 @@ impl Peers {
         let error = error.or_else(|| match (up, self.levels.of(id)) {
             (true, _) => link.other_flags(),
             (false, Some(_)) => Some("not connected yet".to_string()),
-            (false, None) => Some("not met yet".to_string()),
+            (false, None) => Some("never connected".to_string()),
         });
         (up, error)
     }

@@ -67,8 +67,8 @@ impl Link {
             (address.claims(url), address.known.clone())
         };
         if news {
-            info!(parent: &self.span, "node {} says that its address is {url}; it is known at {known}, and both are \
-                 tried", self.id);
+            info!(parent: &self.span, "node {} advertises {url}, but its known address is \
+                                       {known}; trying both", self.id);
         }
     }
 
@@ -76,8 +76,7 @@ impl Link {
     pub fn may_be(&self, url: &PeerUrl) {
         if self.address().may_be(url) {
             let (id, known) = (self.id, self.url());
-            info!(parent: &self.span, "the address of node {id} may be {url}; it is known at {known}, and both are \
-                 tried");
+            info!(parent: &self.span, "node {id} may have moved to {url} from {known}; trying both");
         }
     }
 
@@ -134,7 +133,7 @@ impl Link {
         }
         match &difference {
             Some(why) => warn!(parent: &self.span, "node {id}: {why}"),
-            None => info!(parent: &self.span, "node {id} has the same flags again"),
+            None => info!(parent: &self.span, "node {id} has matching flags again"),
         }
         *previous = difference;
     }

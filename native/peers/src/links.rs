@@ -106,10 +106,7 @@ impl Links {
         let to = self.groups.node_of(group, message.to);
         let outgoing = Outgoing::new(group, serial, message);
         let Some(link) = self.find(to) else {
-            return self.dropped(
-                &outgoing,
-                "this node does not know the address of the receiver",
-            );
+            return self.dropped(&outgoing, "the recipient's address is unknown");
         };
         if self.is_cut(to) {
             return self.dropped(&outgoing, "cut");
@@ -121,7 +118,7 @@ impl Links {
         let pushed_out = link.queue().push(outgoing);
         link.filled.notify_one();
         for outgoing in pushed_out {
-            self.dropped(&outgoing, "the queue to the receiver is full");
+            self.dropped(&outgoing, "the send queue is full");
         }
     }
 
@@ -188,7 +185,7 @@ impl Links {
                 self.dropped(&outgoing, "cut");
             }
         }
-        info!(parent: &self.span, "chaos: sends nothing to {to:?}");
+        info!(parent: &self.span, "chaos: dropping messages to {to:?}");
         self.observer.keep(ReportKind::Cuts { to: to.clone() });
         self.observer.push_now(ReportKind::Cuts { to });
     }
@@ -209,7 +206,5 @@ fn room_in(links: &ById, id: u64) -> Result<(), String> {
     if links.contains_key(&id) || links.len() < MAX_PEERS {
         return Ok(());
     }
-    Err(format!(
-        "this node knows {MAX_PEERS} other nodes already, which is the limit"
-    ))
+    Err(format!("the limit of {MAX_PEERS} peers is reached"))
 }

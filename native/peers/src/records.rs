@@ -207,7 +207,7 @@ mod tests {
         disks.keep_used(|| used.clone()).unwrap();
         disks.keep_levels(|| Levels::from([(2, 3)])).unwrap();
         let long = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
-        assert!(disks.keep_urls(|| long).unwrap_err().contains("too long"));
+        assert!(disks.keep_urls(|| long).unwrap_err().contains("size limit"));
         drop(disks);
         let disks = open();
         assert_eq!(disks.admission().met().count(), MAX_MET);

@@ -106,10 +106,10 @@ fn any_port(to: SocketAddr) -> SocketAddr {
 /// Why it cannot be used.
 pub fn read_status(answer: &Response) -> Result<Status, String> {
     if !answer.status.is_success() {
-        return Err(format!("it answers {}", answer.status));
+        return Err(format!("it returned {}", answer.status));
     }
     serde_json::from_slice(&answer.body)
-        .map_err(|_| "its answer is not that of a Raftwerk node".into())
+        .map_err(|_| "the response is not from a Raftwerk node".into())
 }
 
 impl Seed {

@@ -76,14 +76,14 @@ impl Disk {
         if wal.format() == FORMAT
             && let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT)
         {
-            warn!("cannot note the format of the log in identity.json: {error}");
+            warn!("cannot record the log format in identity.json: {error}");
         }
         let main = main?;
         let start = Start::of(options.id, &identity.founders, &main.loaded.durable);
         if start.is_new && !options.join.is_empty() && identity.founders.contains(&options.id) {
             return Err(NodeError::Data(format!(
-                "{} was created by a start with --initial-cluster and holds no data: delete it, \
-                 then start the node with --join again",
+                "{} was initialized with --initial-cluster and contains no data: delete it, then \
+                 restart the node with --join",
                 options.data.display()
             )));
         }
@@ -156,9 +156,7 @@ fn open_log(
     };
     let open = || -> Result<_, WalError> {
         if found.is_some() && older_versions::ranges::convert(&options.data, opening)? {
-            info!(
-                "has converted the log of its ranges; older versions no longer open this directory"
-            );
+            info!("converted the range log; older versions can no longer open this directory");
         }
         Wal::open(files.clone(), opening, Sizes::default())
     };
@@ -172,7 +170,7 @@ fn open_log(
             return Err(data(
                 &path,
                 &"the log is empty, although this node has run before: its files were deleted. \
-                  Remove the node from the cluster, and start a new one with an id that was never \
+                  Remove the node from the cluster, and start a new one with an ID that was never \
                   used",
             ));
         }

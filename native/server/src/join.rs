@@ -46,7 +46,7 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         return Ok(None);
     }
     if others(options).is_empty() {
-        let why = "--join names only this node: name nodes that are members of the cluster";
+        let why = "--join lists only this node; specify existing cluster members";
         return Err(NodeError::Options(vec![why.to_string()]));
     }
     let until = Instant::now() + JOIN;
@@ -69,12 +69,13 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         let why = failures.join("; ");
         if !logged {
             let seconds = JOIN.as_secs();
-            warn!(parent: &logging::node(options.id), "no node named by --join answers yet; trying for {seconds} s: {why}");
+            warn!(parent: &logging::node(options.id), "no --join address has responded yet; retrying for \
+                                                       {seconds} s: {why}");
             logged = true;
         }
         if Instant::now() >= until {
             return Err(NodeError::Options(vec![format!(
-                "cannot join the cluster: no node named by --join answers: {why}"
+                "cannot join the cluster: no --join address responded: {why}"
             )]));
         }
         sleep(JOIN_PAUSE).await;
@@ -156,7 +157,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
         while let Some(asked) = questions.join_next().await {
             match asked {
                 Ok((Ok(()), _)) => {
-                    info!("is a member of the cluster");
+                    info!("joined the cluster");
                     return wait_for_leader(&options, peers).await;
                 }
                 // It has moved or was removed since, and a leader will contact it.
@@ -221,10 +222,12 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
             if status.members.iter().any(|member| member.id == id) {
                 return Ok(());
             }
-            Refusal::Temporary("users are enabled, so root has to run `raftwerk member add`".into())
+            Refusal::Temporary(
+                "authentication is enabled, so root must run `raftwerk member add`".into(),
+            )
         }
         Ok(problem) => Refusal::Temporary(problem.detail),
-        Err(_) => Refusal::Temporary(format!("it answered {}", answer.status)),
+        Err(_) => Refusal::Temporary(format!("it returned {}", answer.status)),
     })
 }
 
@@ -236,10 +239,7 @@ async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), Nod
     while peers.roster.members().is_none() {
         if !warned && Instant::now() >= late {
             let url = options.advertise.as_deref().unwrap_or_default();
-            warn!(
-                "no leader has reached this node yet. The others connect to {url}: is \
-                 --advertise correct?"
-            );
+            warn!("no leader has reached this node yet. Peers connect to {url}; check --advertise");
             warned = true;
         }
         if let Some(why) = disks.outside().filter(|_| disks.has_forgotten()) {

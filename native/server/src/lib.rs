@@ -1,5 +1,6 @@
-//! One node of a cluster as a process. It gives the machine `raftwerk_node::Node` a clock, a disk and
-//! connections, and starts and stops all parts in a safe order.
+//! The server's driver: startup, the event loop that owns the node, and graceful shutdown.
+//!
+//! The event loop never blocks on a disk or a socket, and handles no client protocol.
 //!
 //! Start: lock the directory, read the log, boot the core, listen, dial. Stop: a leader transfers
 //! leadership, and requests in progress are finished (`start::stop`). A node may also be killed at
@@ -68,7 +69,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
     let (mut node, client) = tokio::select! {
         begun = begin(&mut options) => begun?,
         signal = signals.next() => {
-            info!(parent: &logging::node(options.id), "received {signal} before it had started; stopping");
+            info!(parent: &logging::node(options.id), "received {signal} during startup; stopping");
             return Ok(Ending::Stopped);
         }
     };
@@ -79,7 +80,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
     let ended = tokio::select! {
         ended = node.ended() => ended.map(|()| Ending::Stopped),
         () = join::removal::wait(&options, &client), if options.names.assigned_id => {
-            info!(parent: &span, "is no longer a member; starting over as a new node");
+            info!(parent: &span, "no longer a member; rejoining as a new node");
             join::aside::schedule(&options.data).map(|()| Ending::Removed)
         }
         signal = signals.next() => {
@@ -97,7 +98,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
     tokio::select! {
         () = stop => ended,
         signal = signals.next() => {
-            info!(parent: &span, "received {signal}; exiting at once");
+            info!(parent: &span, "received {signal}; exiting immediately");
             ended.map(|_| Ending::Stopped)
         }
     }

@@ -20,13 +20,13 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::Registry;
 
-/// What is logged, and how.
+/// Logging flags.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct LogOptions {
-    /// The least important lines that are logged.
+    /// Minimum severity to log.
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     log_level: LogLevel,
-    /// Lines for people, or one JSON object on each line.
+    /// Log format: plain text, or one JSON object per line.
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
 }

@@ -113,6 +113,8 @@ pub struct NodeOptions {
     pub token_seconds: Option<u64>,
     /// The embedded page, served for paths outside `/v1/`; `None`: there is none.
     pub page: Option<PageFn>,
+    /// The version reported in the node's status.
+    pub version: &'static str,
 }
 
 /// What a node has to know about a cluster that it joins.
@@ -181,6 +183,7 @@ impl NodeOptions {
             bounds: bounds::BoundOptions::default(),
             token_seconds: None,
             page: None,
+            version: env!("CARGO_PKG_VERSION"),
         }
     }
 
@@ -191,7 +194,7 @@ impl NodeOptions {
     pub fn check(&self) -> Result<ValidOptions, Vec<String>> {
         let mut wrong = Vec::new();
         if self.id == 0 || self.initial_cluster.iter().any(|(id, _)| *id == 0) {
-            wrong.push("0 is not a node id; ids are numbers from 1".to_string());
+            wrong.push("0 is not a valid node ID; IDs start at 1".to_string());
         }
         let mut urls = if self.join.is_empty() && self.cluster_info.is_none() {
             self.check_first(&mut wrong)
@@ -224,8 +227,8 @@ impl NodeOptions {
         let least = config.limits.uncommitted_bytes + RESERVE_RECORDS;
         if reserve != 0 && reserve < least {
             wrong.push(format!(
-                "--disk-reserve {reserve} is too small: a leader may have to write more than that \
-                 to a full disk. Use {least} bytes at least, or 0 for none"
+                "--disk-reserve {reserve} is too small for a leader's pending writes. Use at \
+                 least {least} bytes, or 0 to disable the reserve"
             ));
         }
         for (flag, ms) in [
@@ -236,9 +239,7 @@ impl NodeOptions {
             ("--autopilot-dead-ms", self.autopilot_dead_ms),
         ] {
             if ms > Some(LONGEST_MS) {
-                wrong.push(format!(
-                    "{flag} must be at most {LONGEST_MS}, which is a day"
-                ));
+                wrong.push(format!("{flag} must be at most {LONGEST_MS} (one day)"));
             }
         }
         self.check_range_ports(&mut wrong);
@@ -260,10 +261,10 @@ impl NodeOptions {
                 Ok(url) => {
                     if let Some((other, _)) = urls.iter().find(|(_, known)| **known == url) {
                         wrong.push(format!(
-                            "--initial-cluster names {url} for nodes {other} and {id}"
+                            "--initial-cluster lists {url} for nodes {other} and {id}"
                         ));
                     } else if urls.insert(*id, url).is_some() {
-                        wrong.push(format!("--initial-cluster names node {id} twice"));
+                        wrong.push(format!("--initial-cluster lists node {id} twice"));
                     }
                 }
                 Err(why) => wrong.push(format!("--initial-cluster, node {id}: {why}")),
@@ -271,7 +272,7 @@ impl NodeOptions {
         }
         if self.initial_cluster.is_empty() || self.initial_cluster.len() > MAX_FIRST_MEMBERS {
             wrong.push(format!(
-                "--initial-cluster names {} nodes; it must name 1 to {MAX_FIRST_MEMBERS}",
+                "--initial-cluster lists {} nodes; expected 1 to {MAX_FIRST_MEMBERS}",
                 self.initial_cluster.len()
             ));
         }
@@ -281,14 +282,14 @@ impl NodeOptions {
                 Err(why) => wrong.push(format!("--advertise: {why}")),
             },
             None if !urls.contains_key(&self.id) && wrong.is_empty() => wrong.push(format!(
-                "--initial-cluster does not name this node, {}: add {}=http://host:port",
+                "--initial-cluster does not include this node, {}: add {}=http://host:port",
                 self.id, self.id
             )),
             None => {}
         }
         if !self.initial_cluster.iter().any(|(id, _)| *id == self.id) && self.advertise.is_some() {
             wrong.push(format!(
-                "--initial-cluster does not name this node, {}",
+                "--initial-cluster does not include this node, {}",
                 self.id
             ));
         }
@@ -298,8 +299,8 @@ impl NodeOptions {
     /// Flags of a node that joins.
     fn check_joining(&self, wrong: &mut Vec<String>) -> BTreeMap<u64, PeerUrl> {
         if !self.initial_cluster.is_empty() {
-            let why = "a node that joins is not a first member: use either --initial-cluster or \
-                       --join";
+            let why = "a joining node cannot be an initial member: use either --initial-cluster \
+                       or --join";
             wrong.push(why.to_string());
         }
         for text in &self.join {
@@ -437,12 +438,12 @@ mod tests {
                 .is_ok()
         );
         let wrong = |o: NodeOptions| o.check().expect_err("must be refused").join("; ");
-        assert!(wrong(options(3, &[(1, "http://a:1")])).contains("does not name this node, 3"));
+        assert!(wrong(options(3, &[(1, "http://a:1")])).contains("does not include this node, 3"));
         assert!(wrong(options(1, &[(1, "http://a:1"), (1, "http://b:1")])).contains("twice"));
         let same = wrong(options(1, &[(1, "http://a:1"), (2, "http://a:1")]));
         assert!(same.contains("http://a:1 for nodes 1 and 2"), "{same}");
         assert!(wrong(options(1, &[])).contains("0 nodes"));
-        assert!(wrong(options(0, &[(0, "http://a:1")])).contains("from 1"));
+        assert!(wrong(options(0, &[(0, "http://a:1")])).contains("start at 1"));
         let joining = |advertise: Option<&str>, members: &[(u64, &str)]| {
             let mut joining = options(4, members);
             joining.join = vec!["http://a:1".to_string()];
@@ -452,7 +453,7 @@ mod tests {
         assert!(joining(Some("http://d:4"), &[]).check().is_ok());
         assert!(wrong(joining(None, &[])).contains("--advertise"));
         let both = joining(Some("http://d:4"), &[(4, "http://d:4")]);
-        assert!(wrong(both).contains("not a first member"));
+        assert!(wrong(both).contains("cannot be an initial member"));
         assert!(wrong(options(1 << 53, &[(1 << 53, "http://a:1")])).contains("too large"));
         let mut piloted = options(1, &[(1, "http://a:1")]);
         piloted.autopilot = Some(3);
@@ -466,7 +467,7 @@ mod tests {
             keeping.disk_reserve = Some(bytes);
             assert_eq!(keeping.check().is_ok(), good, "{bytes}");
         }
-        assert!(wrong(keeping).contains("20971520 bytes at least, or 0"));
+        assert!(wrong(keeping).contains("at least 20971520 bytes, or 0"));
         let mut leasing = options(1, &[(1, "http://a:1")]);
         leasing.lease_reads = true;
         let drift = leasing.check().expect("good").config.timing.drift_ppm;

@@ -64,7 +64,7 @@ impl Replicas {
                 let destroyed = true;
                 self.set_replica(group, Replica { id, destroyed }, Vec::new())?;
                 let name = names.remove(&group).unwrap_or_else(|| range.name.clone());
-                info!("has given up its replica of range {name}");
+                info!("removed the local replica of range {name}");
                 remove_snapshots(data, group)
             }
         }

@@ -16,7 +16,10 @@ pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) 
     let view = raft.view();
     let suspect = view.suspect().map(suspicion);
     let disk = if was_suspect && suspect.is_none() {
-        format!("{}. It has recovered everything since", constant.disk)
+        format!(
+            "{}. All lost entries have since been recovered",
+            constant.disk
+        )
     } else {
         constant.disk.clone()
     };
@@ -36,9 +39,9 @@ pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) 
 }
 
 /// What a leader reports about a member that lost entries after acknowledging them.
-pub const BROKEN: &str = "it has lost entries that it had acknowledged, so its copies no longer \
-                          count. Was an old data directory restored? Remove the node, and start a \
-                          new one with an id that was never used";
+pub const BROKEN: &str = "it has lost entries that it acknowledged, so it no longer counts toward \
+                          quorum. An old data directory may have been restored. Remove the node \
+                          and start a new one with an ID that was never used";
 
 /// The members in force. The caller fills in their URLs.
 fn member_list(raft: &Raft) -> Vec<MemberStatus> {

@@ -150,7 +150,7 @@ impl Node {
         };
         let joining = joins.map(|joining| tokio::spawn(enter(joining).in_current_span()));
         for url in &listens {
-            info!("listens on {url}");
+            info!("listening on {url}");
         }
         if removed {
             warn!("{REMOVED}");
@@ -339,7 +339,7 @@ fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
     Status {
         cluster: options.cluster.to_string(),
         node: options.id,
-        version: env!("CARGO_PKG_VERSION").to_string(),
+        version: options.version.to_string(),
         disk: disk.main.condition.clone(),
         founders: disk.identity.founders.clone(),
         removed: disk.removed,

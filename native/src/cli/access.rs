@@ -14,7 +14,9 @@ use serde_json::json;
 use std::io::{BufRead, IsTerminal, Read};
 
 pub const HELP: &str = "\
-Without a command, it lists users and roles. The password - is read from standard input.
+Without a subcommand, lists users and roles. A password of `-` is read from standard input.
+
+Examples:
   raftwerk access add-user root -
   raftwerk access grant root root
   raftwerk access enable
@@ -49,7 +51,7 @@ pub fn credentials(login: Option<&str>) -> Result<HeaderMap, Failure> {
     if !login.contains(':') {
         return Err(Failure::new(
             "usage",
-            "--user and RAFTWERK_USER take NAME:PASSWORD",
+            "--user and RAFTWERK_USER must have the form NAME:PASSWORD",
         ));
     }
     let value = HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(login)));
@@ -94,7 +96,7 @@ pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Out
 
 fn read_password() -> Result<String, Failure> {
     if std::io::stdin().is_terminal() {
-        complain("Type the password; it will be visible. A pipe avoids that.");
+        complain("Enter the password (input is visible; pipe it in to avoid this).");
     }
     let (mut input, mut line) = (
         std::io::stdin().lock().take(LINE_BYTES as u64),

@@ -22,9 +22,9 @@ use std::path::{Path, PathBuf};
 /// Flags of `raftwerk backup`.
 #[derive(Debug, Args)]
 pub struct BackupFlags {
-    /// The file to write; `-` is standard output.
+    /// Output file, or `-` for standard output.
     file: PathBuf,
-    /// Only keys with this prefix and their leases; no users.
+    /// Back up only keys with this prefix and their leases. Users are omitted.
     #[arg(
         long,
         value_name = "PREFIX",
@@ -32,18 +32,18 @@ pub struct BackupFlags {
         allow_hyphen_values = true
     )]
     prefix: OsString,
-    /// PREFIX is in base64.
+    /// Decode PREFIX as base64.
     #[arg(long, requires = "prefix")]
     base64: bool,
-    /// Replace the file if it exists.
+    /// Overwrite the file if it exists.
     #[arg(long)]
     force: bool,
-    /// Consistency: `follower` and `quorum` include every acknowledged write; `stale` may be old,
-    /// but also works without a leader.
+    /// Read consistency. `follower` and `quorum` include every acknowledged write; `stale` may be
+    /// out of date but works without a leader.
     #[arg(long, value_name = "MODE", default_value = "follower", value_parser = ["follower", "quorum", "stale"])]
     read: String,
-    /// With `--read stale`, when the majority is lost for good: include the entries that the node does
-    /// not know to be committed. They may have been acknowledged, or not.
+    /// With `--read stale`, include log entries that are not known to be committed. Use this after
+    /// permanent quorum loss, because those writes may have been acknowledged.
     #[arg(long)]
     uncommitted: bool,
     #[command(flatten)]
@@ -64,8 +64,8 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
     }
     if flags.file == Path::new("-") {
         if flags.reach.json || flags.force {
-            let why = "--json and --force cannot be used when the backup itself goes to standard \
-                       output; leave them out, or name a file";
+            let why = "--json and --force cannot be used when writing the backup to standard \
+                       output; omit them or specify a file";
             return Err(Failure::new("usage", why));
         }
         let mut answer = to.open(&path).await?;
@@ -139,12 +139,12 @@ fn omitted(answer: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
 
 fn warning(omitted: Option<u64>) -> Option<String> {
     let Some(omitted) = omitted else {
-        let why = "warning: this backup may lack acknowledged writes that the node holds in its log. \
-                   Its version does not count them; upgrade the node to find out";
+        let why = "warning: this backup may omit acknowledged writes in the node's log. The \
+                   node's version does not report them; upgrade it to find out";
         return Some(why.to_string());
     };
     lacks(omitted).map(|what| {
-        format!("{what}. If the majority is lost for good, take it again with --uncommitted")
+        format!("{what}. If quorum is permanently lost, take another backup with --uncommitted")
     })
 }
 
@@ -156,8 +156,8 @@ fn lacks(omitted: u64) -> Option<String> {
         _ => format!("{omitted} entries"),
     };
     Some(format!(
-        "warning: this backup lacks {entries} from the end of the log, which the node did not know \
-         to be committed. Acknowledged writes may be missing"
+        "warning: this backup omits {entries} at the end of the log that the node did not know to \
+         be committed. Acknowledged writes may be missing"
     ))
 }
 
@@ -180,8 +180,10 @@ async fn take(answer: &mut ResponseStream, to: &mut impl Write) -> Result<u64, F
 pub fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
     let place = target.display();
     if target.exists() && !target.is_file() {
-        let why =
-            format!("{place} exists and is not a file; choose another name, or - to print it");
+        let why = format!(
+            "{place} exists and is not a file; choose another name, or use - for standard \
+                     output"
+        );
         return Err(Failure::new("file", why));
     }
     if !force && target.exists() {

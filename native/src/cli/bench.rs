@@ -5,15 +5,17 @@ mod tally;
 
 use super::ClientFlags;
 use super::endpoints::Endpoints;
-use super::output::{Failure, Output};
+use super::output::{Failure, Output, warn};
 use bytes::Bytes;
 use clap::{Args, ValueEnum, value_parser};
 use connection::{Connection, Work};
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use raftwerk_core::rng::Rng;
 use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_server::options::units;
+use raftwerk_wire::client::Status;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -21,10 +23,16 @@ use tally::Tally;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 pub const HELP: &str = "\
-It overwrites keys that begin with bench/, and leaves them there: `raftwerk del --prefix bench/`.
+Examples:
+  raftwerk bench --clients 64 --seconds 10
+  raftwerk bench --api etcd --endpoint 127.0.0.1:2379 --reads 90
 
-Without --rate, each client sends its next request when the last one is answered (closed loop). With
-it, requests are due at fixed times, and the wait for a free client counts as latency (open loop).";
+The benchmark overwrites keys under bench/. Clean up with `raftwerk del --prefix bench/`.
+
+Without --rate, each client waits for a response before its next request (closed loop). With --rate,
+requests follow a fixed schedule, and waiting for a free client counts as latency (open loop).";
+
+const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Pause of a client after an error.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -32,40 +40,40 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Flags of `bench`.
 #[derive(Debug, Args)]
 pub struct BenchFlags {
-    /// The API to use.
+    /// API to benchmark.
     #[arg(long, default_value = "http")]
     api: Api,
-    /// Requests in progress at the same time, spread over all endpoints.
+    /// Number of concurrent clients, spread across all endpoints.
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = value_parser!(u16).range(1..))]
     clients: u16,
-    /// Connections that the clients share [default: for etcd's API one for each endpoint, for HTTP
-    /// one for each client].
+    /// Number of connections shared by the clients [default: one per endpoint for etcd, one per
+    /// client for HTTP].
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     connections: Option<u16>,
-    /// Length of each value.
+    /// Value size.
     #[arg(long, value_name = "BYTES", default_value_t = 256)]
     #[arg(value_parser = units::within::<i64>(units::bytes, 0..=MAX_VALUE_BYTES as u64))]
     value_bytes: i64,
-    /// Number of different keys. Each is used once before any is used again.
+    /// Number of distinct keys. Every key is used once before any is reused.
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
     keys: u32,
-    /// Share of linearizable reads; the rest are writes.
+    /// Percentage of requests that are linearizable reads. The rest are writes.
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = value_parser!(u64).range(..=100))]
     reads: u64,
-    /// Send requests that do nothing, to find the limit of the server's front and of this client.
+    /// Send no-op requests to measure the overhead of the client and the server's network layer.
     #[arg(long, conflicts_with_all = ["reads", "keys", "value_bytes", "range"])]
     empty: bool,
-    /// Requests a second [default: as many as possible].
+    /// Target requests per second [default: unlimited].
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Stop after this time.
+    /// Maximum duration of the run.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = units::within::<u32>(units::seconds, 1..=u32::MAX.into()))]
     seconds: u32,
-    /// Or after this many requests.
+    /// Maximum number of requests.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     requests: Option<u64>,
-    /// Give a request up after this time [default: --timeout].
+    /// Per-request timeout [default: --timeout].
     #[arg(long, value_name = "MS", value_parser = units::within::<u64>(units::millis, 1..=u64::MAX))]
     give_up_ms: Option<u64>,
     #[command(flatten)]
@@ -74,9 +82,9 @@ pub struct BenchFlags {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Api {
-    /// gRPC, for nodes of Raftwerk, and for etcd without users.
+    /// The etcd gRPC API. Works with Raftwerk, and with etcd if authentication is disabled.
     Etcd,
-    /// /v1/kv of Raftwerk.
+    /// Raftwerk's HTTP API (/v1/kv).
     Http,
 }
 
@@ -105,6 +113,14 @@ pub async fn bench(to: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure
         let opened = Connection::open(to, url, flags.api).await;
         connections.push(opened.map_err(|why| Failure::new("unreachable", why.to_string()))?);
     }
+    let unoptimized = unoptimized_builds(to).await;
+    if !unoptimized.is_empty() {
+        warn(&format!(
+            "unoptimized build ({}): the results are not representative. Build with \
+             `cargo build --release`",
+            unoptimized.join(", ")
+        ));
+    }
     let load = Load {
         flags,
         value: (b'a'..=b'z')
@@ -120,7 +136,24 @@ pub async fn bench(to: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure
     };
     let clients = (0..flags.clients.into()).map(|client| load.client(client, &connections));
     clients.collect::<FuturesUnordered<_>>().count().await;
-    load.tally.into_inner().report(load.began.elapsed())
+    let mut output = load.tally.into_inner().report(load.began.elapsed())?;
+    output.json["unoptimized"] = unoptimized.into();
+    Ok(output)
+}
+
+/// Names the debug builds among this client and the endpoints. etcd has no status route and is skipped.
+async fn unoptimized_builds(to: &Endpoints) -> Vec<String> {
+    let nodes = to.urls().iter().map(async |url| {
+        let response = to
+            .ask_one(&format!("{url}/v1/cluster"), VERSION_TIMEOUT)
+            .await;
+        let status: Status = serde_json::from_slice(&response.ok()?.body).ok()?;
+        Some((format!("node {}", status.node), status.version))
+    });
+    std::iter::once(("client".to_string(), super::VERSION.to_string()))
+        .chain(join_all(nodes).await.into_iter().flatten())
+        .filter_map(|(name, version)| version.ends_with("debug").then_some(name))
+        .collect()
 }
 
 impl Load<'_> {
@@ -139,7 +172,7 @@ impl Load<'_> {
                     self.tally.borrow_mut().failed(why);
                     sleep(PAUSE).await;
                 }
-                Err(_) => self.tally.borrow_mut().failed("no answer in time"),
+                Err(_) => self.tally.borrow_mut().failed("timed out"),
             }
         }
     }

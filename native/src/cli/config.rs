@@ -18,19 +18,23 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 pub const HELP: &str = "\
-Every flag of a node can also be set in the environment, such as RAFTWERK_HEARTBEAT_MS=50, or in the
-TOML file of --config:
+Examples:
+  raftwerk node --data n1 --id 1 --cluster c0ffee --listen :7001 --initial-cluster 1=:7001
+  raftwerk node --data n2 --listen :7002 --join 127.0.0.1:7001
+  raftwerk config --config raftwerk.toml
+
+Every node flag can also be set as an environment variable, such as RAFTWERK_HEARTBEAT_MS=50, or in
+the --config file:
   data = \"n1\"    # relative to the file
   heartbeat-ms = 50
   join = [\"host1:7001\", \"host2:7001\"]
   lease-reads = true
 
-Durations and sizes take units, such as 5s or 2GB; a bare number has the unit that the flag names.
+Flags override the environment, which overrides the file. `raftwerk config` shows the result.
+Durations and sizes accept units, such as 5s or 2GB. A bare number uses the flag's own unit.
 
-A flag overrides the environment, which overrides the file. `raftwerk config` shows the result.
-
-A node also takes etcd's flags, its YAML file (--config-file) and, without --data, its ETCD_
-variables. docs/reference/etcd-flags.md says what becomes of each.";
+A node also accepts etcd's flags and YAML file (--config-file), and reads ETCD_ variables unless
+--data is set. See docs/reference/etcd-flags.md.";
 
 /// The name of the flag that names the file.
 const CONFIG: &str = "config";
@@ -229,7 +233,7 @@ impl Setting {
         let words = ["".into(), "--".into(), value.clone()];
         if let Err(error) = Command::new("").arg(alone).try_get_matches_from(words) {
             let why = match error.source() {
-                _ if self.is_switch() => "it must be true or false".to_string(),
+                _ if self.is_switch() => "expected true or false".to_string(),
                 Some(why) => why.to_string(),
                 None => error.kind().to_string(),
             };

@@ -16,12 +16,12 @@ use std::os::unix::ffi::OsStrExt;
 #[derive(Debug, Args)]
 #[command(group = campaign())]
 pub struct ElectFlags {
-    /// The name of the election.
+    /// Election name.
     name: OsString,
-    /// Campaign with this value, such as an address. Without it, print the value of the leader; the
-    /// exit status is 1 if there is none.
+    /// Value to campaign with, such as an address. If omitted, print the leader's value, or exit
+    /// with status 1 if there is no leader.
     value: Option<OsString>,
-    /// Keep printing the value of the current leader; an empty line means that there is none.
+    /// Print the leader's value whenever it changes. An empty line means there is no leader.
     #[arg(long, conflicts_with_all = ["value", "campaign"])]
     listen: bool,
     #[command(flatten)]

@@ -103,7 +103,7 @@ impl Endpoints {
     pub fn secured(self, tls: &ClientTlsOptions) -> Result<Endpoints, Failure> {
         let https = self.urls.iter().find(|url| url.starts_with("https://"));
         let client = match (https, &tls.cacert) {
-            (Some(url), None) => Err(format!("{url} needs --cacert: the authority to trust")),
+            (Some(url), None) => Err(format!("{url} needs --cacert to verify the server")),
             _ => Client::of_command(tls),
         };
         let client = client.map_err(|why| Failure::new("bad_endpoint", why))?;
@@ -275,7 +275,8 @@ impl Endpoints {
                 let problem = problem(&answer);
                 if !harmless && answer.status.is_server_error() && problem.is_none() {
                     // A proxy may have forwarded the write before it gave up.
-                    let unknown = unanswered(url, &format!("the answer was {}", answer.status));
+                    let unknown =
+                        unanswered(url, &format!("the server returned {}", answer.status));
                     return Attempt::Failed(Failure {
                         answer: Some(ErrorKind::Unrecognized(answer.status.as_u16())),
                         ..unknown
@@ -416,7 +417,7 @@ fn problem(answer: &Response) -> Option<Problem> {
 fn refusal(answer: &Response) -> Failure {
     let status = answer.status;
     let problem = problem(answer).unwrap_or_else(|| {
-        let why = format!("the answer was {status}; is this endpoint a Raftwerk node?");
+        let why = format!("the server returned {status}; is this endpoint a Raftwerk node?");
         Problem::new(ErrorKind::Unrecognized(status.as_u16()), why)
     });
     let kind = problem.error_kind();
@@ -450,7 +451,7 @@ pub fn read<T: DeserializeOwned>(answer: &Response) -> Result<T, Failure> {
 
 /// The error for a success without a usable body: a write may have been done.
 pub fn not_understood(why: impl Display) -> Failure {
-    let detail = format!("cannot read the answer: {why}; is this endpoint a Raftwerk node?");
+    let detail = format!("cannot decode the response: {why}; is this endpoint a Raftwerk node?");
     Failure {
         unknown: true,
         answer: Some(ErrorKind::Unrecognized(StatusCode::OK.as_u16())),

@@ -13,15 +13,15 @@ use std::path::{Path, PathBuf};
 /// Flags of `raftwerk inspect`.
 #[derive(Debug, Args)]
 pub struct InspectFlags {
-    /// The data directory: the value of --data of the node. Or a backup; `-` is standard input.
+    /// Data directory or backup file. `-` reads a backup from standard input.
     dir: PathBuf,
-    /// Show these log entries, such as 17..20, 17.. or ..20. Both ends are included.
+    /// Show the log entries in this inclusive interval, such as 17..20, 17.. or ..20.
     #[arg(long, value_name = "FROM..TO", value_parser = range)]
     entries: Option<RangeInclusive<u64>>,
-    /// Show the entries of this range instead of those of main.
+    /// Show entries from this range's log instead of main's.
     #[arg(long = "of", value_name = "RANGE", requires = "entries")]
     range: Option<String>,
-    /// Exit with status 1 if anything is damaged, or was written by a newer version.
+    /// Exit with status 1 if any data is corrupt or was written by a newer version.
     #[arg(long)]
     pub check: bool,
     /// Print JSON.
@@ -111,7 +111,7 @@ fn backup(file: &BackupFile) -> Output {
 }
 
 fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let form = || "a range of entries must look like 17..20, 17.. or ..20".to_string();
+    let form = || "expected an interval such as 17..20, 17.. or ..20".to_string();
     let (from, to) = text.split_once("..").ok_or_else(form)?;
     let number = |text: &str, other: u64| match text {
         "" => Ok(other),

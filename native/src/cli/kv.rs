@@ -29,12 +29,12 @@ const MAX_IF_VALUE: usize = 48 << 10;
 /// Flags of `put`.
 #[derive(Debug, Args)]
 pub struct PutFlags {
-    /// The key.
+    /// Key to write.
     key: OsString,
-    /// The value; `-` reads it from standard input.
+    /// Value to write, or `-` to read it from standard input.
     #[arg(allow_hyphen_values = true)]
     value: OsString,
-    /// Only if the key does not exist yet, for instance to take a lock.
+    /// Write only if the key does not exist.
     #[arg(long, conflicts_with = "condition")]
     if_absent: bool,
     #[command(flatten)]
@@ -42,10 +42,10 @@ pub struct PutFlags {
     /// Also print the previous value.
     #[arg(long, conflicts_with_all = ["condition", "if_absent"])]
     prev: bool,
-    /// Delete the key when this lease ends.
+    /// Attach the key to this lease.
     #[arg(long, value_name = "ID")]
     lease: Option<i64>,
-    /// KEY, VALUE and --if-value are in base64; standard input is not.
+    /// Decode KEY, VALUE and --if-value as base64. Standard input is not decoded.
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
@@ -55,16 +55,16 @@ pub struct PutFlags {
 /// Flags of `get`.
 #[derive(Debug, Args)]
 pub struct GetFlags {
-    /// The key.
+    /// Key to read.
     key: OsString,
-    /// Consistency: `leader`, `lease`, `follower` and `quorum` are linearizable; `stale` may be
-    /// old.
+    /// Read consistency. `leader`, `lease`, `follower` and `quorum` are linearizable; `stale` may
+    /// be out of date.
     #[arg(long, value_name = "MODE", default_value = "leader", value_parser = read_mode)]
     pub(super) read: ReadMode,
-    /// The key as it was at this revision of the store.
+    /// Read at this past revision.
     #[arg(long, value_name = "N")]
     revision: Option<u64>,
-    /// KEY is in base64.
+    /// Decode KEY as base64.
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
@@ -74,24 +74,24 @@ pub struct GetFlags {
 /// Flags of `del`.
 #[derive(Debug, Args)]
 pub struct DelFlags {
-    /// The key.
+    /// Key to delete.
     key: OsString,
     #[command(flatten)]
     condition: Condition,
     /// Also print the previous value.
     #[arg(long, conflicts_with = "condition")]
     prev: bool,
-    /// Delete all keys that begin with KEY, one after the other. After an error or Ctrl-C, run the
-    /// command again to delete the rest.
+    /// Delete all keys that start with KEY. This is not atomic: if it is interrupted, rerun the
+    /// command to delete the rest.
     #[arg(long, conflicts_with_all = ["condition", "prev"])]
     prefix: bool,
-    /// With --prefix: only count the keys.
+    /// With --prefix, count the keys without deleting them.
     #[arg(long, requires = "prefix")]
     dry_run: bool,
-    /// With --prefix: allow an empty KEY, which matches every key.
+    /// With --prefix, allow an empty KEY, which matches every key.
     #[arg(long, requires = "prefix")]
     all: bool,
-    /// KEY and --if-value are in base64.
+    /// Decode KEY and --if-value as base64.
     #[arg(long)]
     base64: bool,
     #[command(flatten)]
@@ -102,10 +102,11 @@ pub struct DelFlags {
 #[derive(Debug, Args)]
 #[group(id = "condition", multiple = false)]
 struct Condition {
-    /// Only if the key was last changed in this revision; 0: only if it does not exist.
+    /// Proceed only if the key was last modified at this revision. 0 requires that it does not
+    /// exist.
     #[arg(long, value_name = "N")]
     if_revision: Option<u64>,
-    /// Only if the key has this value.
+    /// Proceed only if the key has this value.
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     if_value: Option<OsString>,
 }
@@ -137,7 +138,7 @@ pub async fn put(to: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
         bytes(&flags.value, flags.base64)?
     };
     if value.len() > MAX_VALUE_BYTES {
-        let why = format!("the value is longer than {MAX_VALUE_BYTES} bytes");
+        let why = format!("the value exceeds {MAX_VALUE_BYTES} bytes");
         return Err(Failure::new("too_large", why));
     }
     let mut query = match (flags.if_absent, flags.prev) {
@@ -259,7 +260,7 @@ fn printed(value: &[u8], terminal: bool) -> Vec<u8> {
 fn age(answer: &Response, mode: ReadMode) -> Option<String> {
     (mode == ReadMode::Stale).then(|| match number(answer, HEADER_AGE) {
         Some(age) => format!("at most {age} ms old"),
-        None => "may be old: age unknown".to_string(),
+        None => "possibly stale: age unknown".to_string(),
     })
 }
 

@@ -18,45 +18,45 @@ use serde_json::json;
 use std::process::ExitCode;
 
 pub const HELP: &str = "\
-A key that exists as long as a service runs:
+Example: keep a key for as long as a service is running.
   LEASE=$(raftwerk lease grant 10)
   raftwerk put alive/web1 10.0.0.5 --lease $LEASE
   raftwerk lease keep $LEASE";
 
-/// The verbs of `lease`.
+/// Subcommands of `lease`.
 #[derive(Debug, Subcommand)]
 pub enum What {
-    /// Grant a lease, and print its id.
+    /// Grant a lease and print its ID.
     Grant {
-        /// How long it lasts unless it is kept alive.
+        /// Time to live (TTL).
         #[arg(value_parser = units::within::<u64>(units::seconds, 1..=MAX_LEASE_SECONDS))]
         seconds: u64,
-        /// Its id [default: the store chooses one].
+        /// Lease ID [default: generated].
         #[arg(long, value_parser = 1..)]
         id: Option<i64>,
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Keep a lease alive until this command is stopped. Exit status 1: the lease has ended.
+    /// Renew a lease until interrupted. Exits with status 1 if the lease expires or is revoked.
     Keep {
-        /// Restart its time once, and exit.
+        /// Renew once and exit.
         #[arg(long)]
         once: bool,
         #[command(flatten)]
         flags: LeaseFlags,
     },
-    /// End a lease, and delete its keys.
+    /// Revoke a lease and delete its keys.
     Revoke(LeaseFlags),
-    /// Show the time that a lease has left, and its keys.
+    /// Show a lease's remaining TTL and attached keys.
     Show(LeaseFlags),
-    /// List the ids of all leases, with the seconds that they have left.
+    /// List all leases with their remaining TTL in seconds.
     List(ClientFlags),
 }
 
-/// Flags of the verbs for one lease.
+/// Flags for subcommands that operate on one lease.
 #[derive(Debug, Args)]
 pub struct LeaseFlags {
-    /// The id of the lease.
+    /// Lease ID.
     id: i64,
     #[command(flatten)]
     reach: ClientFlags,
@@ -116,7 +116,7 @@ async fn show(to: &Endpoints, id: i64) -> Result<Output, Failure> {
         lines.push(shown(&from_json(&item.key, item.key_base64.as_deref())?));
     }
     Ok(Output {
-        note: lease.more.then(|| "it has more keys".to_string()),
+        note: lease.more.then(|| "more keys are attached".to_string()),
         ..Output::line(json!(lease), lines.join("\n"))
     })
 }

@@ -31,20 +31,28 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 pub const HELP: &str = "\
-Contenders take turns in the order of their arrival. As in etcd, each has the key NAME/LEASE, with
-its lease in hexadecimal; keep no other keys or locks below NAME/. Without COMMAND, the key is
-printed when its turn has come, and held until Ctrl-C or SIGTERM. With COMMAND, the output is that
-of COMMAND, and --json applies only to the errors of this program.
+Examples:
+  raftwerk lock nightly -- ./backup.sh
+  raftwerk lock nightly --wait 0 -- ./backup.sh    # skip if already locked
+  raftwerk elect scheduler 10.0.0.5 -- ./scheduler
+  raftwerk elect scheduler --listen
 
-If the key is deleted, or the lease is about to expire, COMMAND gets SIGTERM, and within 2 seconds
-SIGKILL. So do its children, unless standard input is a terminal. COMMAND continues if this process
-is frozen or killed with SIGKILL. To be safe then, write with a `txn` whose condition is that the
-key $RAFTWERK_LOCK_KEY has the create_revision $RAFTWERK_LOCK_REVISION, which grows with each owner.
+Contenders are served in arrival order. As in etcd, each one creates the key NAME/LEASE, with its
+lease ID in hexadecimal, so do not store other keys or locks under NAME/. Without COMMAND, the key is
+printed once acquired and held until Ctrl-C or SIGTERM. With COMMAND, its output is passed through,
+and --json applies only to errors from raftwerk.
 
-The exit status is that of COMMAND, or else:
-  1  an error or a signal came first, and COMMAND did not run
-  2  the key was lost while it was held
-  3  --wait is over, and COMMAND did not run";
+If the key is deleted or the lease is about to expire, COMMAND receives SIGTERM, then SIGKILL within
+2 seconds. Its children are also signaled, unless standard input is a terminal.
+
+COMMAND keeps running if raftwerk is suspended or killed with SIGKILL. To fence its writes, use a
+`txn` that requires the create_revision of $RAFTWERK_LOCK_KEY to equal $RAFTWERK_LOCK_REVISION. This
+fencing token increases with each holder.
+
+The exit status is COMMAND's, except:
+  1  An error or signal occurred before COMMAND started.
+  2  The key was lost while it was held.
+  3  --wait expired before COMMAND started.";
 
 /// When this percentage of the lease has passed without a renewal, the command is asked to end.
 const TERM_AT: u32 = 80;
@@ -56,7 +64,7 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Flags of `lock`.
 #[derive(Debug, Args)]
 pub struct LockFlags {
-    /// The name of the lock.
+    /// Lock name.
     pub(super) name: OsString,
     #[command(flatten)]
     pub(super) hold: HoldFlags,
@@ -65,17 +73,17 @@ pub struct LockFlags {
 /// Flags that `lock` and `elect` share.
 #[derive(Debug, Args)]
 pub struct HoldFlags {
-    /// Time of the lease: if this process dies, the next contender waits this long.
+    /// Lease TTL. If this process dies, the next contender waits up to this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = units::within::<u64>(units::seconds, 2..=86_400))]
     ttl: u64,
-    /// Wait at most this long for other contenders; 0: not at all [default: no limit].
+    /// Maximum time to wait for other contenders. 0 fails immediately [default: no limit].
     #[arg(long, value_name = "SECONDS")]
     #[arg(value_parser = units::within::<u32>(units::seconds, 0..=u32::MAX.into()))]
     wait: Option<u32>,
     #[command(flatten)]
     pub(super) reach: ClientFlags,
-    /// The program to run, and its arguments.
+    /// Command to run, with its arguments.
     #[arg(last = true)]
     command: Vec<OsString>,
 }
@@ -146,7 +154,7 @@ async fn acquire<'a>(
             answer: Some(ErrorKind::PreconditionFailed),
             ..Failure::new(
                 "locked",
-                format!("another contender is still ahead after {seconds} s"),
+                format!("timed out after {seconds} s waiting for another contender"),
             )
         })
     };
@@ -210,7 +218,7 @@ async fn loss(queue: &Queue<'_>, own: &Item, keeper: &Keeper<'_>) -> Failure {
     };
     let why = tokio::select! {
         () = keeper.elapsed(TERM_AT) => "its lease could not be renewed in time",
-        _ = keeper.keep() => "its lease has ended",
+        _ = keeper.keep() => "its lease expired or was revoked",
         () = deleted => "it was deleted",
     };
     let detail = format!("lost {}: {why}", shown(own.key.as_bytes()));

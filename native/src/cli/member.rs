@@ -11,19 +11,19 @@ use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
 use serde_json::json;
 
-/// What `member` can do.
+/// Subcommands of `member`.
 #[derive(Debug, Subcommand)]
 pub enum What {
-    /// List the members, as the node that answers knows them.
+    /// List the members known to the responding node.
     List {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Add a new node as a learner; `raftwerk node --join` does this by itself.
+    /// Add a node as a learner. `raftwerk node --join` does this automatically.
     Add {
-        /// The id of the node, which was never used before.
+        /// ID for the new node. IDs cannot be reused.
         id: u64,
-        /// Its address, such as host:port.
+        /// Address of the new node, as host:port or a URL.
         #[arg(value_parser = url)]
         url: String,
         #[command(flatten)]
@@ -31,9 +31,9 @@ pub enum What {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Promote a learner to voter, once it has caught up.
+    /// Promote a learner to voter once it has caught up.
     Promote {
-        /// The learner.
+        /// ID of the learner.
         id: u64,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -42,7 +42,7 @@ pub enum What {
     },
     /// Demote a voter to learner.
     Demote {
-        /// The voter.
+        /// ID of the voter.
         id: u64,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -51,18 +51,18 @@ pub enum What {
     },
     /// Remove a voter or a learner.
     Remove {
-        /// The member.
+        /// ID of the member.
         id: u64,
         #[command(flatten)]
         flags: ChangeFlags,
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Replace a voter with a learner, and remove it.
+    /// Promote a learner and remove a voter in one change.
     Replace {
-        /// The voter.
+        /// ID of the voter to remove.
         id: u64,
-        /// The learner.
+        /// ID of the learner to promote.
         by: u64,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -74,7 +74,8 @@ pub enum What {
 /// Flags of all changes.
 #[derive(Debug, Args)]
 pub struct ChangeFlags {
-    /// Make the change even if too few voters answer: the cluster then stops until they are back.
+    /// Proceed even if the change loses quorum. The cluster is then unavailable until enough voters
+    /// return.
     #[arg(long)]
     force: bool,
 }

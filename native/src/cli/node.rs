@@ -24,35 +24,35 @@ use tracing::info;
 /// Flags of `raftwerk node`.
 #[derive(Debug, Args)]
 pub struct NodeFlags {
-    /// A TOML file with values for the other flags.
+    /// TOML configuration file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Id of this node: one of those in --initial-cluster or, to join a cluster, one that was never
-    /// used. Not needed to restart a node: its data directory knows it. With --join and without --id,
-    /// the cluster assigns one, and a removed node joins anew.
+    /// Node ID: one listed in --initial-cluster, or an unused ID when joining. Not needed on
+    /// restart. If omitted with --join, the cluster assigns an ID, and a removed node rejoins
+    /// automatically.
     #[arg(long, value_name = "N")]
     id: Option<u64>,
-    /// Data directory of this node, created if missing.
+    /// Data directory. Created if missing.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
-    /// Address to listen on, for clients, other nodes and browsers. With a port alone, such as
-    /// :7001, only this machine can connect. With https:// in front, it speaks only TLS, and nodes
-    /// show certificates to each other; that must be the same for all nodes.
+    /// Listen address for clients, peers and the web UI. A bare port such as :7001 binds to
+    /// loopback. An https:// prefix enables TLS, with mutual TLS between peers; all nodes must use
+    /// the same scheme.
     #[arg(long, value_name = "ADDR", default_value_t = DEFAULT_LISTEN.into())]
     listen: Listen,
-    /// URL at which other nodes reach this one [default: that of --initial-cluster, else that of
-    /// --listen; for 0.0.0.0, the own address that leads to --join].
+    /// URL that peers use to reach this node [default: from --initial-cluster or --listen; for
+    /// 0.0.0.0, the local address that routes to --join].
     #[arg(long, value_name = "URL", value_parser = url)]
     advertise: Option<String>,
-    /// Id of the cluster: up to 32 hexadecimal digits, chosen once at random, the same for all
-    /// nodes. Not needed to restart a node.
+    /// Cluster ID: up to 32 random hexadecimal digits, the same on all nodes. Not needed on
+    /// restart.
     #[arg(long, value_name = "HEX", value_parser = cluster_id)]
     cluster: Option<ClusterId>,
-    /// All first members, such as 1=host:port,2=host:port. Not needed to restart a node.
+    /// Initial members, such as 1=host:port,2=host:port. Not needed on restart.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = member)]
     initial_cluster: Vec<(u64, String)>,
-    /// Join a running cluster as a learner: URLs of some of its nodes. A name stands for all its
-    /// addresses; srv://DOMAIN or srv://DOMAIN@NAMESERVER for the targets of its SRV records.
+    /// Join a running cluster as a learner through these nodes. A host name expands to all its
+    /// addresses; srv://DOMAIN or srv://DOMAIN@NAMESERVER expands to its SRV targets.
     #[arg(
         long,
         value_name = "URLS",
@@ -61,97 +61,98 @@ pub struct NodeFlags {
         conflicts_with = "initial_cluster"
     )]
     join: Vec<String>,
-    /// Keep this number of voters (3, 5 or 7) automatically: stable learners become voters, and
-    /// learners replace dead voters. Must be the same for all nodes.
+    /// Maintain this many voters (3, 5 or 7) by promoting stable learners and replacing dead
+    /// voters. Must be the same on all nodes.
     #[arg(long, value_name = "VOTERS")]
     autopilot: Option<u64>,
-    /// With --autopilot, --expect or ranges: how long a node must be connected and up to date before
-    /// it becomes a voter or gets replicas [default: 10000].
+    /// How long a node must be connected and up to date before it is promoted or assigned replicas.
+    /// Applies to --autopilot, --expect and ranges [default: 10000].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     autopilot_stable_ms: Option<u64>,
-    /// With --autopilot, --expect or ranges: how long a node must be silent before it is replaced
-    /// [default: 30000].
+    /// How long a node must be unresponsive before it is replaced. Applies to --autopilot, --expect
+    /// and ranges [default: 30000].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     autopilot_dead_ms: Option<u64>,
-    /// Additional host names under which browsers may open this node. Addresses, localhost and the
-    /// names of the cluster's nodes always work.
+    /// Additional host names that browsers may use for this node. IP addresses, localhost and
+    /// member host names are always allowed.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     allowed_hosts: Vec<String>,
-    /// Enable /v1/chaos, with which anyone can cut links and fire timers over HTTP.
+    /// Enable fault injection at /v1/chaos, which lets HTTP clients cut links and trigger
+    /// elections.
     #[arg(long)]
     enable_chaos: bool,
-    /// Interval between the heartbeats of a leader [default: 50].
+    /// Leader heartbeat interval [default: 50].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     heartbeat_ms: Option<u64>,
-    /// Shortest time without a leader before an election [default: 500].
+    /// Minimum election timeout [default: 500].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     election_ms_min: Option<u64>,
-    /// Longest time without a leader before an election [default: twice the shortest].
+    /// Maximum election timeout [default: twice the minimum].
     #[arg(long, value_name = "MS", value_parser = units::millis)]
     election_ms_max: Option<u64>,
-    /// Let the leader serve ?read=lease without asking the others. Must be set on all nodes of a
-    /// cluster or on none, with the same --election-ms-min. Safe only where clocks never stop: in a
-    /// virtual machine that is paused, saved or migrated while it runs, the clock stands still, and
-    /// a leader there may return old values after the others have elected a new one.
+    /// Let the leader serve ?read=lease without contacting a quorum. Set it on all nodes or none,
+    /// with the same --election-ms-min. Unsafe if clocks can stop: a leader in a paused, suspended
+    /// or live-migrated VM may return stale values after a new leader is elected.
     #[arg(long)]
     lease_reads: bool,
-    /// With --lease-reads: the largest error of a clock, in parts per million. The default covers
-    /// every correction that a time service makes on Linux [default: 100000].
+    /// Maximum clock drift for --lease-reads, in parts per million. The default covers any rate
+    /// correction by a Linux time service [default: 100000].
     #[arg(long, value_name = "PPM", requires = "lease_reads")]
     clock_drift_ppm: Option<u64>,
-    /// Take a snapshot after this many entries; a store above 64 MiB waits longer [default: 100000].
+    /// Take a snapshot after this many log entries. Stores larger than 64 MiB take snapshots less
+    /// often [default: 100000].
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
-    /// Or after this many bytes of entries [default: 67108864].
+    /// Also take a snapshot after this many bytes of log entries [default: 67108864].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     snapshot_bytes: Option<u64>,
-    /// How many entries before the end of a snapshot to keep, for nodes that are slightly behind
-    /// [default: a tenth of --snapshot-entries, 10000 at most].
+    /// Log entries to retain after a snapshot so that slow followers can catch up [default: 1/10 of
+    /// --snapshot-entries, at most 10000].
     #[arg(long, value_name = "ENTRIES")]
     snapshot_keep: Option<u64>,
-    /// Disk space to reserve, in bytes. When the disk is full, the node uses it to keep running,
-    /// but as leader refuses writes of clients until there is space again. 0: none [default:
-    /// 25165824; 20971520 at least].
+    /// Disk space reserved to keep the node running when the disk fills up. A leader rejects client
+    /// writes while using the reserve. 0 disables it [default: 25165824; minimum: 20971520].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     disk_reserve: Option<u64>,
-    /// Further addresses for clients, each http:// or https://. Without a value: etcd's usual
-    /// address, 127.0.0.1:2379.
+    /// Additional client listen addresses (http:// or https://). Without a value, uses etcd's
+    /// default, 127.0.0.1:2379.
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     #[arg(num_args = 0..=1, default_missing_value = "127.0.0.1:2379")]
     etcd_listen: Vec<Listen>,
-    /// Addresses that serve only probes and metrics, each http:// or https://.
+    /// Listen addresses that serve only health probes and metrics (http:// or https://).
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     listen_metrics_urls: Vec<Listen>,
-    /// URLs at which etcd's clients reach this node, for the member list.
+    /// Client URLs to advertise in the etcd member list.
     #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
     etcd_advertise: Vec<String>,
-    /// Answer DNS at this address, over UDP and TCP, from the keys below /skydns/. It asks for no user.
+    /// Serve DNS over UDP and TCP on this address, using the keys under /skydns/. Queries are not
+    /// authenticated.
     #[arg(long, value_name = "ADDR")]
     dns: Option<Listen>,
-    /// Name of this node in etcd's member list.
+    /// Node name in the etcd member list.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Version to report to etcd's clients [default: 3.5.24].
+    /// Version reported to etcd clients [default: 3.5.24].
     #[arg(long, value_name = "VERSION", value_parser = version)]
     etcd_version: Option<String>,
-    /// Size of the store above which it takes no more data [default: 0, no limit].
+    /// Storage quota. New data is rejected once the store exceeds it [default: 0, no limit].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     quota_bytes: Option<u64>,
-    /// Write backups to this folder, which should be on another disk than the data.
+    /// Directory for scheduled backups, preferably on a different disk than --data.
     #[arg(long, value_name = "DIR")]
     backup_dir: Option<PathBuf>,
-    /// Time between two of these backups [default: 3600].
+    /// Interval between scheduled backups [default: 3600].
     #[arg(long, value_name = "SECONDS", requires = "backup_dir")]
     #[arg(value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     backup_interval: Option<u64>,
-    /// How many of these backups are kept [default: 24].
+    /// Number of scheduled backups to retain [default: 24].
     #[arg(long, value_name = "FILES", requires = "backup_dir", value_parser = clap::value_parser!(u16).range(1..))]
     backup_keep: Option<u16>,
-    /// Most calls in progress on one gRPC connection, and in the JSON gateway as a whole; further ones
-    /// wait [default: 32768, which is also the most].
+    /// Maximum concurrent calls per gRPC connection, and across the JSON gateway. Additional calls
+    /// wait [default: 32768, the maximum].
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
     max_concurrent_streams: Option<u32>,
-    /// How long the token of a user is valid [default: 300].
+    /// Authentication token TTL [default: 300].
     #[arg(long, value_name = "SECONDS", value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     token_seconds: Option<u64>,
     #[command(flatten)]
@@ -172,7 +173,7 @@ fn version(text: &str) -> Result<String, &'static str> {
     let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
     match numbers.as_deref() {
         Ok([major, minor, patch]) => Ok(format!("{major}.{minor}.{patch}")),
-        _ => Err("it must be three numbers, such as 3.5.24"),
+        _ => Err("expected three numbers, such as 3.5.24"),
     }
 }
 
@@ -191,7 +192,7 @@ impl NodeFlags {
             .map(|dns| dns.resolve("--dns"))
             .transpose()?;
         if dns.is_some_and(|dns| dns.tls) {
-            return Err("--dns does not speak TLS: leave out https://".to_string());
+            return Err("--dns does not support TLS: omit https://".to_string());
         }
         let names = NameOptions {
             assigned_id: self.id.is_none() && !self.join.is_empty(),
@@ -241,6 +242,7 @@ impl NodeFlags {
             bounds: self.bounds,
             token_seconds: self.token_seconds,
             page: Some(ui::page),
+            version: super::VERSION,
         })
     }
 
@@ -309,7 +311,7 @@ fn leave_old_data(options: &NodeOptions) -> Result<(), String> {
     let old = set_aside_if_removed(&options.data, &options.named_files());
     if let Some(old) = old.map_err(|why| why.to_string())? {
         let old = old.display();
-        info!("this node was removed, and joins anew; its old data is in {old}");
+        info!("this node was removed and is rejoining; its old data is in {old}");
     }
     Ok(())
 }
@@ -330,7 +332,7 @@ pub async fn run(flags: NodeFlags) -> Result<(), String> {
     let options = tokio::select! {
         options = spawn_blocking(|| flags.options()) => options.map_err(|why| why.to_string())?,
         signal = signals.next() => {
-            info!("received {signal} before it had started; stopping");
+            info!("received {signal} during startup; stopping");
             logging::flush();
             return Ok(());
         }
@@ -344,10 +346,7 @@ pub async fn run(flags: NodeFlags) -> Result<(), String> {
     logging::flush();
     match ended? {
         Ending::Stopped => Ok(()),
-        Ending::Removed => Err(format!(
-            "cannot start over: {}. Start the node again",
-            start_over()
-        )),
+        Ending::Removed => Err(format!("cannot rejoin: {}. Restart the node", start_over())),
     }
 }
 
@@ -374,7 +373,7 @@ fn end_with_parent() -> Result<(), String> {
     use rustix::process::{Signal, getpid, kill_process};
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|why| format!("cannot follow the end of the supervisor: {why}"))?;
+        .map_err(|why| format!("cannot set the parent death signal: {why}"))?;
     let watch = || {
         let ended = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         // An error on the pipe also means that the parent is gone.
@@ -385,7 +384,7 @@ fn end_with_parent() -> Result<(), String> {
     let thread = std::thread::Builder::new().name("parent".to_string());
     thread
         .spawn(watch)
-        .map_err(|why| format!("cannot watch for the end of the supervisor: {why}"))?;
+        .map_err(|why| format!("cannot monitor the supervisor: {why}"))?;
     Ok(())
 }
 
@@ -396,7 +395,7 @@ fn end_with_parent() -> Result<(), String> {
 pub fn cluster_id(text: &str) -> Result<ClusterId, String> {
     let id = u128::from_str_radix(text, 16);
     id.map(ClusterId)
-        .map_err(|_| "it must have 1 to 32 hexadecimal digits".to_string())
+        .map_err(|_| "expected 1 to 32 hexadecimal digits".to_string())
 }
 
 /// A member with the URL at which it is reached.

@@ -38,8 +38,7 @@ pub async fn lease_still_exists(to: &Endpoints, path: &str, renewal: &Failure) -
 /// For 698b3da, which replaces the bytes of a key that are not text, and sends no base64 beside it.
 pub fn check_key(item: &Item) -> Result<(), Failure> {
     if item.lossy && item.key_base64.is_none() && item.key.contains('\u{fffd}') {
-        let why = "a key is not text, and the version of this node cannot send it; upgrade the \
-                   node";
+        let why = "this node's version cannot return binary keys; upgrade the node";
         return Err(Failure::new("bad_answer", why));
     }
     Ok(())
@@ -56,8 +55,9 @@ pub fn has_only_keys(file: &BackupFile) -> bool {
 }
 
 /// After such a backup was restored whole.
-pub const RESTORED_ONLY_KEYS: &str = "warning: an older version wrote this backup, without leases and users. All keys are \
-                                      permanent now, so delete old locks, and add the users again";
+pub const RESTORED_ONLY_KEYS: &str = "warning: this backup is from an older version and has no \
+                                      leases or users. All keys are now permanent; delete stale \
+                                      locks and recreate the users";
 
 /// For e3c4c09, which restores its own files as ordinary writes. They have no leases or users to lose.
 pub const RESTORED_AS_WRITES: &str = "warning: a member runs an older version, so only keys and values were restored, with new \
@@ -66,6 +66,6 @@ pub const RESTORED_AS_WRITES: &str = "warning: a member runs an older version, s
 /// For the backups of e3c4c09, which name neither their group nor its bounds: whether one has all keys of the
 /// range that is recovered from it. It may be from before a hand-over.
 pub fn has_all_keys_of(range: &KeyRange) -> bool {
-    complain("warning: this file does not name its range, and may be of another one");
+    complain("warning: this backup does not record its range and may belong to a different one");
     range.received == 0
 }

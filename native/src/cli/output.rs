@@ -127,7 +127,7 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
                     0
                 }
                 (Err(why), _) => {
-                    complain(&format!("raftwerk: cannot print the answer: {why}"));
+                    complain(&format!("raftwerk: cannot print the response: {why}"));
                     1 + u8::from(kind == Kind::Lookup)
                 }
             }

@@ -20,70 +20,70 @@ use tokio::time::{Instant, sleep};
 
 const PATH: &str = "/v1/ranges";
 
-/// What `range` can do.
+/// Subcommands of `range`.
 #[derive(Debug, Subcommand)]
 pub enum What {
-    /// List the ranges with their nodes (+ is arriving, - is leaving), sizes and rates, and advise splits.
+    /// List ranges with their replicas (+ joining, - leaving), size, load and suggested splits.
     List {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Give an interval its own Raft group. Keys that exist there move to it.
+    /// Create a range with its own Raft group. Existing keys in the interval migrate to it.
     Add {
-        /// Its name.
+        /// Range name.
         #[arg(value_parser = name)]
         name: String,
-        /// Its first key, and the first one after it; either may be left out.
+        /// Start key (inclusive) and end key (exclusive). Either may be omitted.
         #[arg(value_name = "FROM..TO", value_parser = bounds)]
         bounds: (String, String),
         #[command(flatten)]
         flags: HandOverFlags,
     },
-    /// Move the upper part of a range to a new one.
+    /// Split a range, migrating its upper part to a new range.
     Split {
-        /// The range, or main.
+        /// Range to split, or main.
         name: String,
-        /// The first key of the new range [default: the one in the middle, by size].
+        /// Start key of the new range [default: the midpoint by size].
         at: Option<String>,
-        /// The name of the new range [default: NAME-2].
+        /// Name of the new range [default: NAME-2].
         #[arg(long, value_name = "NAME", value_parser = name)]
         new: Option<String>,
         #[command(flatten)]
         flags: HandOverFlags,
     },
-    /// Move all keys of a range to its neighbour, and remove it.
+    /// Merge a range into an adjacent range.
     Merge {
-        /// The range that goes.
+        /// Range to merge and remove.
         name: String,
-        /// The range that stays.
+        /// Range that receives the keys.
         into: String,
         #[command(flatten)]
         flags: HandOverFlags,
     },
-    /// Move all keys of a range back to main, and remove it.
+    /// Remove a range, migrating its keys back to main.
     Remove {
-        /// The range.
+        /// Range name.
         name: String,
         #[command(flatten)]
         flags: HandOverFlags,
     },
-    /// Undo an add, a split, a merge or a removal that is still copying its keys.
+    /// Abort an add, split, merge or remove that is still copying keys.
     Abort {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Move a replica. The range then stays on its nodes until one of them is drained or dead.
+    /// Move a replica. This pins the range to its nodes until one of them is drained or dies.
     Move {
-        /// The range.
+        /// Range name.
         name: String,
-        /// The node that has the replica.
+        /// Source node ID.
         from: u64,
-        /// The node that gets it.
+        /// Destination node ID.
         to: u64,
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Bring back a range that has lost its majority for good, from its survivor or from a backup.
+    /// Recover a range from permanent quorum loss, using a surviving replica or a backup.
     #[command(after_help = recover::HELP)]
     Recover(recover::RecoverFlags),
 }
@@ -91,9 +91,9 @@ pub enum What {
 /// Flags of `drain`.
 #[derive(Debug, Args)]
 pub struct DrainFlags {
-    /// The node.
+    /// Node ID.
     node: u64,
-    /// Let it hold replicas again.
+    /// Allow the node to host replicas again.
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
@@ -165,9 +165,9 @@ fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
         while !is_done(&view, change) {
             if progress.elapsed() > to.patience() {
                 return Err(Failure::unknown(match obstacle(&view, change) {
-                    Some(why) => format!("this cannot end, since {why}"),
-                    None => "this has begun, but has not ended yet. `raftwerk range list` shows how far \
-                             it is"
+                    Some(why) => format!("the operation cannot complete because {why}"),
+                    None => "the operation is still in progress; follow it with `raftwerk range \
+                             list`"
                         .to_string(),
                 }));
             }

@@ -16,9 +16,9 @@ use std::path::PathBuf;
 /// Flags of `raftwerk record`.
 #[derive(Debug, Args)]
 pub struct RecordFlags {
-    /// The file to write.
+    /// Output file.
     file: PathBuf,
-    /// Replace the file if it exists.
+    /// Overwrite the file if it exists.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -65,6 +65,9 @@ pub async fn record(to: &Endpoints, flags: &RecordFlags) -> Result<Output, Failu
     let names = names.join(", ");
     Ok(Output::line(
         json!({ "file": flags.file, "bytes": text.len(), "cluster": past.cluster, "nodes": nodes }),
-        format!("{place}: the last minutes of nodes {names}; open it in the page, under Share"),
+        format!(
+            "{place}: the last minutes of nodes {names}; open it from the Share menu of the \
+                 web UI"
+        ),
     ))
 }

@@ -16,32 +16,36 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub const HELP: &str = "\
-For a cluster that has lost so many nodes that no majority is left. Stop the node first, and choose
-the directory with the newest data: `raftwerk inspect DIR` shows its last entry. Do not use this
-while a majority of the old nodes is alive: remove the dead ones with `raftwerk member remove`.
+Examples:
+  raftwerk inspect n1
+  raftwerk recover n1 --ranges-from n2
 
-The new cluster has a new id, so no node of the old cluster can take part in it. Its revisions go
-on far above the old ones, and clients that watch have to list their keys again.
+Use this only after permanent quorum loss. If a majority is still alive, remove the failed nodes with
+`raftwerk member remove` instead. Stop the node first, and choose the data directory with the most
+recent log entry, as shown by `raftwerk inspect`.
 
-It gets the ranges that have a replica in DIR, or in a directory named with --ranges-from. Any other
-range waits for `raftwerk range recover NAME --from FILE`.";
+The new cluster has a new ID, so nodes from the old cluster cannot join it. The revision jumps
+forward, so watchers must list their keys again.
+
+Ranges with a replica in DIR or in a --ranges-from directory are recovered too. Other ranges stay
+unavailable until you run `raftwerk range recover NAME --from FILE`.";
 
 /// Flags of `raftwerk recover`.
 #[derive(Debug, Args)]
 pub struct RecoverFlags {
-    /// The data directory: the value of --data of the node.
+    /// Data directory of the surviving node.
     dir: PathBuf,
-    /// The directory of another stopped node of the cluster, which is only read. Each range comes from
-    /// the directory with its newest data. May be repeated.
+    /// Also read range replicas from another stopped node's data directory, without modifying it.
+    /// The newest replica of each range is used. May be repeated.
     #[arg(long, value_name = "DIR")]
     ranges_from: Vec<PathBuf>,
-    /// Do not ask for confirmation; needed without a terminal.
+    /// Skip the confirmation prompt. Required without a terminal.
     #[arg(long)]
     yes: bool,
     /// Continue with the remaining data even if the node has lost acknowledged writes.
     #[arg(long)]
     accept_loss: bool,
-    /// The id of the new cluster, in hexadecimal [default: random].
+    /// New cluster ID in hexadecimal [default: random].
     #[arg(long, value_name = "ID", value_parser = cluster_id)]
     cluster: Option<ClusterId>,
     /// Print JSON.
@@ -72,13 +76,13 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
         return Err(Failure::new("damaged", why));
     }
     if !flags.yes {
-        confirm("Turn this node alone into a new cluster?")?;
+        confirm("Create a new single-node cluster from this node?")?;
     }
     let drawn = || new_id().map(|id| ClusterId(id.into()));
     let cluster = flags.cluster.map_or_else(drawn, Ok).map_err(failed)?;
     if cluster.to_string() == found.identity.cluster {
-        let why = "--cluster is the id of the old cluster, whose nodes could then take part. \
-                   Nothing was changed; choose another id, or leave it out";
+        let why = "--cluster must differ from the old cluster ID so that old nodes cannot join. \
+                   Nothing was changed; choose another ID or omit the flag";
         return Err(Failure::new("same_cluster", why));
     }
     let stores = found.replicas.values().chain([&found.main]);
@@ -97,7 +101,7 @@ fn resumed(dir: &Path) -> Result<Option<Output>, String> {
     let locked = raftwerk_disk::identity::DataDir::lock(dir).map_err(|error| error.to_string())?;
     switch::finish(dir).map_err(|error| failed(&error))?;
     let identity = locked.identity().map_err(|error| error.to_string())?;
-    let identity = identity.ok_or_else(|| failed(&"identity.json is gone"))?;
+    let identity = identity.ok_or_else(|| failed(&"identity.json is missing"))?;
     complain("An earlier recovery was interrupted; it is complete now.");
     let cluster = cluster_id(&identity.cluster)?;
     Ok(Some(done(dir, identity.node, cluster, None)))
@@ -108,11 +112,10 @@ fn done(dir: &Path, node: u64, cluster: ClusterId, held: Option<(usize, u64)>) -
     let (keys, revision) = held.unzip();
     let text = format!(
         "Node {node} is the only member of the new cluster {:x}. Start it with\n\n    \
-         {start}\n\nIf other machines have to reach it, use its address instead of 127.0.0.1. If \
-         the cluster had TLS, put https:// before the address and keep its certificate flags. Then \
-         add nodes with new ids and empty directories. The old files are in {}, or in the \
-         directory of that name with the highest number. Delete them when the new cluster \
-         works.\n",
+         {start}\n\nFor remote access, replace 127.0.0.1 with the host's address. If the cluster \
+         used TLS, add https:// and keep the certificate flags. Then add nodes with new IDs and \
+         empty directories. The old files are in {} (or its highest-numbered sibling). Delete \
+         them once the new cluster is healthy.\n",
         cluster.0,
         dir.join("before-recovery").display()
     );
@@ -152,9 +155,8 @@ fn report(found: &Survivor) -> String {
     }
     if found.main.last.index > found.committed {
         say(format!(
-            "Entries up to {} are certainly committed. Later ones are kept as well, because each \
-             of them may have been acknowledged; the last ones may be writes whose outcome no \
-             client learned.",
+            "Entries up to {} are known to be committed. Later entries are also kept because they \
+             may have been acknowledged; some may be writes whose outcome no client saw.",
             found.committed
         ));
     }
@@ -167,15 +169,15 @@ fn report(found: &Survivor) -> String {
         .collect();
     if !others.is_empty() {
         say(format!(
-            "Members that are left behind: {}. If one of them has a later last entry (`raftwerk \
-             inspect`), recover that one instead. Never run the old and the new cluster at the \
-             same time for the same clients.",
+            "Excluded members: {}. If one of them has a more recent log (`raftwerk inspect`), \
+             recover that node instead. Never serve the same clients from both the old and the \
+             new cluster.",
             others.join(", ")
         ));
     }
     if found.removed {
         say(
-            "The node had been removed from its cluster, so it may lack everything since then."
+            "The node had been removed from its cluster, so later writes may be missing."
                 .to_string(),
         );
     }
@@ -189,15 +191,15 @@ fn report(found: &Survivor) -> String {
                 state.last
             ),
             None if found.awaited_target() == Some(range.group) => format!(
-                "Range {name} has no replica here, but the keys that were being handed over to it are \
-                 kept. Name the directory of a node that holds it with --ranges-from. Otherwise it gets \
-                 them when you run `raftwerk range recover {name}` in the new cluster, with --from FILE \
-                 for its other keys, or with --empty."
+                "Range {name} has no replica here, but the keys that were migrating to it are \
+                 kept. Pass a data directory that has a replica with --ranges-from. Otherwise run \
+                 `raftwerk range recover {name}` in the new cluster, with --from FILE for its \
+                 other keys or with --empty."
             ),
             None => format!(
-                "Range {name} has no data here. Name the directory of a node that holds it with \
-                 --ranges-from. Otherwise it serves no client until you run `raftwerk range recover \
-                 {name} --from FILE` in the new cluster."
+                "Range {name} has no data here. Pass a data directory that has a replica with \
+                 --ranges-from. Otherwise the range is unavailable until you run `raftwerk range \
+                 recover {name} --from FILE` in the new cluster."
             ),
         });
     }
@@ -220,8 +222,8 @@ fn rounded(time: Duration) -> String {
 /// Asks for confirmation on the terminal.
 pub fn confirm(question: &str) -> Result<(), Failure> {
     if !stdin().is_terminal() {
-        let why = "there is no terminal to ask for confirmation. Nothing was changed; add --yes to \
-                   continue";
+        let why = "cannot prompt for confirmation without a terminal. Nothing was changed; add \
+                   --yes to continue";
         return Err(Failure::new("not_confirmed", why));
     }
     complain(&format!("{question} Type yes to continue:"));

@@ -26,13 +26,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 pub const HELP: &str = "\
-Nodes with --dns answer with the addresses and ports of all processes that register a name:
+Nodes started with --dns resolve the name to the addresses and ports of all registered instances:
   raftwerk register web --port 8080 -- ./web
   dig @127.0.0.1 -p 8600 web.raftwerk.internal SRV
 
-Without COMMAND, the key of the record is printed, and kept until Ctrl-C or SIGTERM. If the lease
-ends during an outage, COMMAND keeps running, and the record is made again. The exit status is that
-of COMMAND, or 1 if it did not run.";
+Without COMMAND, the record's key is printed and kept until Ctrl-C or SIGTERM. If the lease expires
+during an outage, COMMAND keeps running and the record is recreated. The exit status is COMMAND's, or
+1 if it did not start.";
 
 /// Pause before a lost record is made again.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -43,25 +43,25 @@ const NAME_BYTES: usize = 230;
 /// Flags of `register`.
 #[derive(Debug, Args)]
 pub struct RegisterFlags {
-    /// The name of the service. Without a dot, it gets the domain raftwerk.internal.
+    /// Service name. A name without a dot is placed under raftwerk.internal.
     #[arg(value_parser = service)]
     name: String,
-    /// The port of the service, for its SRV record.
+    /// Service port for the SRV record.
     #[arg(long, value_parser = value_parser!(u16).range(1..))]
     port: u16,
-    /// Its address or host name [default: the address from which this machine reaches the cluster].
+    /// Service address or host name [default: the local address that routes to the cluster].
     #[arg(long, value_parser = host)]
     host: Option<String>,
-    /// The content of its TXT record.
+    /// TXT record content.
     #[arg(long)]
     text: Option<String>,
-    /// Time of the lease: if this process dies, the record stays this long.
+    /// Lease TTL. If this process dies, the record remains for up to this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     #[arg(value_parser = units::within::<u64>(units::seconds, 2..=86_400))]
     ttl: u64,
     #[command(flatten)]
     pub(super) reach: ClientFlags,
-    /// The program to run, and its arguments.
+    /// Command to run, with its arguments.
     #[arg(last = true)]
     command: Vec<OsString>,
 }
@@ -79,17 +79,15 @@ fn name(text: &str) -> Result<String, String> {
         return Ok(text.to_string());
     }
     Err(format!(
-        "a name looks like web or web.example.com: up to 63 letters, digits, - and _ between dots, \
-         and {NAME_BYTES} in all"
+        "expected a name such as web or web.example.com, with up to 63 letters, digits, - and _ \
+         per label and {NAME_BYTES} in total"
     ))
 }
 
 fn service(text: &str) -> Result<String, String> {
     let is = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
     if is("nodes", text) || text.split('.').any(|label| is("any", label)) {
-        return Err(
-            "nodes names the members, and any matches every label; choose another name".into(),
-        );
+        return Err("`nodes` and `any` are reserved; choose another name".into());
     }
     name(text)
 }
@@ -168,8 +166,8 @@ impl<'a> Registration<'a> {
             Some(host) => host.clone(),
             None => {
                 let own = seeds::own_address(&seeds::resolve(to.urls(), false).await.0);
-                let why = "found no route to the cluster, and so no own address: check \
-                           --endpoint, or add --host";
+                let why = "cannot determine the local address because there is no route to the \
+                           cluster: check --endpoint, or add --host";
                 own.ok_or_else(|| Failure::new("unreachable", why))?
                     .to_string()
             }
@@ -180,7 +178,7 @@ impl<'a> Registration<'a> {
         }
         let value = Bytes::from(value.to_string());
         if value.len() > RECORD_BYTES {
-            let why = format!("a record has {RECORD_BYTES} bytes at most: shorten --text");
+            let why = format!("a record must be at most {RECORD_BYTES} bytes: shorten --text");
             return Err(Failure::new("too_large", why));
         }
         let label = new_id().map_err(|why| Failure::new("runtime", why))?;

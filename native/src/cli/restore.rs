@@ -19,39 +19,44 @@ use std::sync::Arc;
 use whole::Obstacle;
 
 pub const HELP: &str = "\
-The whole file is checked before anything is written. If the command ends early, run it again.
+Examples:
+  raftwerk restore monday.backup
+  raftwerk restore monday.backup --below restored/
+  raftwerk restore etcd-snapshot.db --continue-revisions
 
-A cluster without keys, and without other ranges than those of the backup, gets everything at once:
-ranges, keys with their revisions, leases, users and roles. Until then it shows no keys and refuses
-writes. Its revisions then go on far above the old ones, and clients that watch have to list their
-keys again. With --range, the same goes for one range without keys, but not for main.
+The file is verified before anything is written. If the restore is interrupted, run it again.
 
-Any other cluster gets only keys and values, with new revisions and without leases. So does every
-cluster with --below or --keys-only.";
+An empty cluster gets a full restore, provided that it has no ranges other than those in the backup.
+This includes ranges, keys with their revisions, leases, users and roles. The cluster appears empty
+and rejects writes until the restore completes. The revision then jumps forward, so watchers must list
+their keys again. With --range, the same applies to a single empty range other than main.
+
+Otherwise, or with --below or --keys-only, only keys and values are restored. They get new revisions
+and no leases.";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
 pub struct RestoreFlags {
-    /// The file of `raftwerk backup` or `etcdctl snapshot save`; `-` is standard input.
+    /// File from `raftwerk backup` or `etcdctl snapshot save`, or `-` for standard input.
     #[arg(required_unless_present = "abort")]
     file: Option<PathBuf>,
-    /// Put this prefix in front of every key, to restore next to the existing keys.
+    /// Prepend this prefix to every key, to restore alongside existing data.
     #[arg(long, value_name = "PREFIX", allow_hyphen_values = true)]
     below: Option<OsString>,
-    /// --below is in base64.
+    /// Decode --below as base64.
     #[arg(long, requires = "below")]
     base64: bool,
-    /// Also replace keys that exist with another value.
+    /// Overwrite existing keys that have a different value.
     #[arg(long)]
     overwrite: bool,
-    /// Write only keys and values, also to a cluster without keys.
+    /// Restore only keys and values, even if the cluster is empty.
     #[arg(long)]
     keys_only: bool,
-    /// Go on right after the revision of the backup, so that watches continue. Only if the old cluster
-    /// took no write after the backup: otherwise its clients miss changes without noticing.
+    /// Continue from the backup's revision so that watches can resume. Safe only if the old cluster
+    /// accepted no writes after the backup; otherwise clients silently miss changes.
     #[arg(long, conflicts_with_all = ["below", "keys_only", "overwrite", "range"])]
     continue_revisions: bool,
-    /// Give up a restore that was interrupted, so that the cluster accepts writes again.
+    /// Abort an interrupted restore so that the cluster accepts writes again.
     #[arg(long, conflicts_with_all = ["file", "below", "keys_only", "overwrite", "range", "continue_revisions"])]
     abort: bool,
     #[command(flatten)]
@@ -65,8 +70,8 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     };
     let below = flags.below.as_deref().unwrap_or_default();
     if flags.overwrite && flags.below.is_some() && below.is_empty() {
-        let why = "--below is empty, so --overwrite would replace the keys themselves. Nothing was \
-                   changed; leave --below out if that is meant";
+        let why = "--below is empty, so --overwrite would replace the original keys. Nothing was \
+                   changed; omit --below if this is intended";
         return Err(Failure::new("usage", why));
     }
     let below: Arc<[u8]> = words::bytes(below, flags.base64)?.into();
@@ -141,7 +146,8 @@ async fn whole_or_merge(
     let warning = match whole::Restore::begin(to, file, None).await? {
         Ok(restore) => return restore.complete(file, seamless).await,
         Err(Obstacle::NotEmpty) if seamless => {
-            let why = "--continue-revisions needs a cluster without keys and other ranges. Nothing was changed";
+            let why = "--continue-revisions requires an empty cluster with no additional ranges. \
+                       Nothing was changed";
             return Err(Failure::new("not_empty", why));
         }
         Err(Obstacle::NotEmpty) => None,

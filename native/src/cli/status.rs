@@ -35,7 +35,7 @@ enum NoStatus {
 impl fmt::Display for NoStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            NoStatus::NeedsUser => "it needs a valid user: use --user NAME:PASSWORD",
+            NoStatus::NeedsUser => "authentication required: use --user NAME:PASSWORD",
             NoStatus::Other(why) => why,
         })
     }
@@ -101,7 +101,7 @@ pub async fn health(to: &Endpoints) -> Result<Output, Failure> {
             let asked = to.ask_one(&format!("{url}/healthz"), to.patience()).await;
             match asked {
                 Ok(answer) if answer.status.is_success() => Ok(url),
-                Ok(answer) => Err(format!("{url}: it answered {}", answer.status)),
+                Ok(answer) => Err(format!("{url}: it returned {}", answer.status)),
                 Err(why) => Err(format!("{url}: {why}")),
             }
         });
@@ -138,8 +138,7 @@ async fn endpoints(to: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> 
                 Some(format!("{url}: {why}"))
             });
             let reasons = reasons.collect::<Vec<_>>().join("\n");
-            let why =
-                format!("no endpoint answers, so the state of the cluster is unknown:\n{reasons}");
+            let why = format!("no endpoint responded, so the cluster state is unknown:\n{reasons}");
             return Err(Failure::new("unreachable", why));
         }
         sleep(PAUSE).await;
@@ -155,7 +154,7 @@ async fn ask_all(to: &Endpoints, urls: impl Iterator<Item = String>) -> BTreeMap
     for url in urls {
         answers.insert(
             url.clone(),
-            Err(NoStatus::Other("it does not answer".into())),
+            Err(NoStatus::Other("it does not respond".into())),
         );
         let to = to.clone();
         asking.spawn(async move { (ask(&to, &url, patience).await, url) });
@@ -177,11 +176,11 @@ async fn ask(to: &Endpoints, url: &str, patience: Duration) -> Report {
         return Err(NoStatus::NeedsUser);
     }
     if !answer.status.is_success() {
-        return Err(NoStatus::Other(format!("it answered {}", answer.status)));
+        return Err(NoStatus::Other(format!("it returned {}", answer.status)));
     }
     let status = serde_json::from_slice(&answer.body);
     status
-        .map_err(|why| NoStatus::Other(format!("its answer is not that of a Raftwerk node: {why}")))
+        .map_err(|why| NoStatus::Other(format!("the response is not from a Raftwerk node: {why}")))
 }
 
 /// How much a node knows about the current cluster.
@@ -238,9 +237,9 @@ impl Overview {
                 let (node, cluster) = (status.node, &status.cluster);
                 match (node == member.id, *cluster == best.cluster) {
                     (true, true) => Ok(status),
-                    (_, true) => Err(format!("node {node} answers at this address")),
+                    (_, true) => Err(format!("this address belongs to node {node}")),
                     _ => Err(format!(
-                        "node {node} of cluster {cluster} answers at this address"
+                        "this address belongs to node {node} of cluster {cluster}"
                     )),
                 }
                 .map_err(NoStatus::Other)

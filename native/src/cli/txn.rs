@@ -14,22 +14,22 @@ use std::io::Read;
 use std::path::Path;
 
 pub const HELP: &str = "\
-Take a lock, and write a key only together with it:
+Example: acquire a lock and write a key atomically.
   raftwerk txn '{\"if\": [{\"key\": \"lock\", \"version\": 0}],
                  \"then\": [{\"do\": \"put\", \"key\": \"lock\", \"value\": \"me\"},
                           {\"do\": \"put\", \"key\": \"city\", \"value\": \"Bern\"}],
                  \"else\": [{\"do\": \"get\", \"key\": \"lock\"}]}'
 
-A condition compares the value, version, create_revision or mod_revision of a key; a missing key has
-version 0. `is` can be not_equal, greater or less. What to do: put, delete, delete_prefix, get, list,
-txn. docs/use/http.md has the details.
+A condition compares a key's value, version, create_revision or mod_revision. A missing key has
+version 0. Set `is` to not_equal, greater or less for other comparisons. The operations are put,
+delete, delete_prefix, get, list and txn. See docs/reference/http-api.md.
 
-The exit status is 0 whether or not the conditions hold: the first line says which part was done.";
+The exit status is 0 whether or not the conditions hold. The first output line names the branch.";
 
 /// Flags of `txn`.
 #[derive(Debug, Args)]
 pub struct TxnFlags {
-    /// The transaction as JSON; `-` reads it from standard input.
+    /// Transaction as JSON, or `-` to read it from standard input.
     transaction: String,
     #[command(flatten)]
     pub(super) reach: ClientFlags,
@@ -47,10 +47,7 @@ pub async fn txn(to: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
             true => "to read a file, use `raftwerk txn - < FILE`",
             false => "see `raftwerk help txn`",
         };
-        Failure::new(
-            "bad_txn",
-            format!("this is not a transaction: {error}; {advice}"),
-        )
+        Failure::new("bad_txn", format!("invalid transaction: {error}; {advice}"))
     })?;
     let (_, answer) = to.ask(Method::POST, "/v1/txn", Bytes::from(text)).await?;
     let result: TxnResult = read(&answer)?;
@@ -73,7 +70,7 @@ fn read_input() -> Result<String, String> {
     let length = input.read_to_end(&mut bytes);
     if length.map_err(|why| format!("cannot read the transaction: {why}"))? > TXN_BYTES {
         return Err(format!(
-            "a transaction has at most {TXN_BYTES} bytes of JSON"
+            "a transaction must be at most {TXN_BYTES} bytes of JSON"
         ));
     }
     let text = String::from_utf8(bytes).map_err(|_| "the transaction is not UTF-8 text")?;

@@ -24,17 +24,17 @@ const OF_MAIN: [&str; 3] = ["member", "register", "status"];
 fn without_range(verb: &str) -> Option<&'static str> {
     match verb {
         _ if OF_A_STORE.contains(&verb) => None,
-        "register" => Some("DNS reads its records only from main"),
-        "access" => Some("users and their rights hold in all ranges"),
-        _ => Some("it is about the whole cluster; `raftwerk range list` shows each range"),
+        "register" => Some("DNS records are served only from main"),
+        "access" => Some("users and permissions apply to all ranges"),
+        _ => Some("it applies to the whole cluster; `raftwerk range list` shows each range"),
     }
 }
 
 /// A command whose help says where `--range` is refused. `verb`: the first word that leads to it.
 pub fn explained(command: Command, verb: &str) -> Command {
     let help = without_range(verb).map(|why| match OF_MAIN.contains(&verb) {
-        true => format!("Only `main` for this command: {why}"),
-        false => format!("Not for this command: {why}"),
+        true => format!("This command accepts only `main`: {why}"),
+        false => format!("Not supported by this command: {why}"),
     });
     command
         .mut_args(|flag| match &help {
@@ -87,7 +87,7 @@ pub fn check(program: &Command, given: &ArgMatches) -> Result<(), String> {
 fn check_range(verb: &str, is_main: bool) -> Result<(), String> {
     match without_range(verb) {
         Some(why) if !(is_main && OF_MAIN.contains(&verb)) => Err(format!(
-            "--range has no effect on `{verb}`: {why}. Nothing was done; leave it out"
+            "--range has no effect on `{verb}`: {why}. Nothing was done; omit the flag"
         )),
         _ => Ok(()),
     }
@@ -99,8 +99,8 @@ fn check_tls(given: &ArgMatches) -> Result<(), String> {
     // The command itself reports endpoints that cannot be used.
     match reach.named() {
         Ok(to) if !to.urls().iter().any(|url| url.starts_with("https://")) => Err(format!(
-            "--cacert and --cert have no effect, since {} is reached without TLS. Nothing was done; \
-             write the endpoint with https://",
+            "--cacert and --cert have no effect because {} does not use TLS. Nothing was done; \
+             use an https:// endpoint",
             to.urls().join(", ")
         )),
         _ => Ok(()),

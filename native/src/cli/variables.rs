@@ -13,7 +13,7 @@ const OF_CLIENTS: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY",
 
 /// The same for the build and the tests, which start this program.
 #[rustfmt::skip]
-const OF_THE_BUILD: [&str; 8] = ["AXE", "BASELINE", "BIN", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS"];
+const OF_THE_BUILD: [&str; 11] = ["AXE", "BASELINE", "BIN", "BLESS", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS", "TEST_INSIDE", "VERSION"];
 
 /// Prints the warnings.
 pub fn warn(is_node: bool) {
@@ -25,8 +25,7 @@ pub fn warn(is_node: bool) {
         if is_unknown && !is_from_kubernetes(&name) {
             let list = if is_node { "help node" } else { "help get" };
             output::warn(&format!(
-                "the variable {name} is unknown, and has no effect; `raftwerk {list}` explains the \
-                 variables"
+                "the variable {name} is unknown and has no effect; see `raftwerk {list}`"
             ));
         }
     }

@@ -15,38 +15,42 @@ use serde_json::json;
 use std::ffi::OsString;
 
 pub const HELP: &str = "\
-Each change is a line with tabs: the revision, `put` or `delete`, the key, the value of a put, and
-with --prev the value before. Over ranges, a revision looks like users:7. With --json each revision is
-a line.
+Examples:
+  raftwerk watch config/ --prefix
+  raftwerk watch city --from 2 --no-follow    # print past changes
 
-When its node stops or is cut off, the watch continues at another endpoint, and no revision is lost
-or repeated. It exits with status 1 if no node accepts it within --timeout, if the next revision is
-compacted, or if another cluster has taken the place of the one that it knew.";
+Each change is printed as a tab-separated line: revision, `put` or `delete`, key, value (for a put) and
+previous value (with --prev). In a multi-range watch, revisions look like users:7. With --json, each
+revision is one line.
+
+If the node stops or is partitioned, the watch fails over to another endpoint without losing or
+repeating events. It exits with status 1 if no node accepts it within --timeout, the next revision
+has been compacted, or the cluster has been replaced.";
 
 /// Flags of `watch`.
 #[derive(Debug, Args)]
 pub struct WatchFlags {
-    /// The key.
+    /// Key to watch.
     key: OsString,
-    /// Watch all keys that begin with KEY.
+    /// Watch all keys that start with KEY.
     #[arg(long)]
     prefix: bool,
-    /// Begin with this revision, which may be in the past [default: the next one].
+    /// Start at this revision, which may be in the past [default: the next revision].
     #[arg(long, value_name = "N")]
     from: Option<u64>,
     /// Also print the previous values.
     #[arg(long)]
     prev: bool,
-    /// Only changes of this kind.
+    /// Show only this type of event.
     #[arg(long, value_name = "KIND", value_parser = ["put", "delete"])]
     only: Option<String>,
     /// Exit after printing this many revisions.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// With --from: print the past, and exit.
+    /// With --from, print past events and exit.
     #[arg(long, requires = "from")]
     no_follow: bool,
-    /// KEY is in base64.
+    /// Decode KEY as base64.
     #[arg(long)]
     base64: bool,
     #[command(flatten)]

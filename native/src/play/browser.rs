@@ -17,9 +17,7 @@ pub fn open(url: &str) {
         .iter()
         .any(|name| std::env::var_os(name).is_some());
     if program == "xdg-open" && !screen {
-        say(&format!(
-            "There is no screen to open a browser on; open {url} yourself."
-        ));
+        say(&format!("No display found; open {url} in a browser."));
         return;
     }
     let mut command = Command::new(program);
@@ -34,7 +32,7 @@ pub fn open(url: &str) {
     std::thread::spawn(move || {
         let ended = command.status();
         if !ended.is_ok_and(|status| status.success()) {
-            say(&format!("The browser did not open; open {url} yourself."));
+            say(&format!("Could not launch a browser; open {url} manually."));
         }
     });
 }

@@ -119,7 +119,8 @@ impl FaultHandler {
             let mut cuts = handler.cuts.lock().await;
             if handler.send_orders(&mut cuts, &[node]).await.is_err() {
                 say(&format!(
-                    "Node {node} did not accept its cut links; heal or cut them again."
+                    "Node {node} did not apply the link faults; heal the network or cut the links \
+                     again."
                 ));
             }
         });
@@ -185,9 +186,12 @@ impl FaultHandler {
                     at_work.spawn(async move { handler.order(node, orders).await });
                 }
                 NodeCondition::Frozen => pending.push(format!(
-                    "node {node} is frozen; this is done when it continues"
+                    "node {node} is frozen; the change applies when it resumes"
                 )),
-                _ => pending.push(format!("node {node} is down; this is done when it runs")),
+                _ => pending.push(format!(
+                    "node {node} is down; the change applies when it \
+                                           restarts"
+                )),
             }
         }
         let mut failed = None;
@@ -208,7 +212,8 @@ impl FaultHandler {
     async fn order(self, node: u64, orders: Orders) -> (u64, Vec<(u64, bool)>, Option<ApiError>) {
         let mut carried_out = Vec::new();
         if !self.fleet.answers(node, ORDER).await {
-            let detail = format!("node {node} does not answer; its links are set when it restarts");
+            let detail =
+                format!("node {node} does not respond; its links are set when it restarts");
             return (
                 node,
                 carried_out,
@@ -316,10 +321,9 @@ impl From<PartitionError> for ApiError {
     fn from(error: PartitionError) -> ApiError {
         match error {
             PartitionError::NoSuchNode(node) => FleetError::NoSuchNode(node).into(),
-            PartitionError::Twice(node) => ApiError::new(
-                ErrorKind::BadFault,
-                format!("node {node} is named twice; name it once"),
-            ),
+            PartitionError::Twice(node) => {
+                ApiError::new(ErrorKind::BadFault, format!("node {node} is listed twice"))
+            }
         }
     }
 }

@@ -13,20 +13,21 @@ pub const DEFAULT_PORT: u16 = 7878;
 /// Flags of `raftwerk play`.
 #[derive(Clone, Debug, Args)]
 pub struct PlayFlags {
-    /// Number of nodes, 1 to 9; fixed once there is data [default: 5, or that of the data].
+    /// Number of nodes, 1 to 9. Cannot be changed for an existing data directory [default: 5, or
+    /// the existing cluster's size].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=9))]
     pub nodes: Option<u64>,
-    /// Port of the page and the API on 127.0.0.1; 0 takes any free one.
+    /// Port for the web UI and API on 127.0.0.1. 0 selects a free port.
     #[arg(long, value_name = "PORT", default_value_t = DEFAULT_PORT)]
     pub port: u16,
-    /// Also serve /poll and the API that it needs at this address of your network, such as
-    /// 192.168.1.5:7879. Enable users first (`raftwerk help access`).
+    /// Also serve the /poll example app and its API on this network address, such as
+    /// 192.168.1.5:7879. Enable authentication first (`raftwerk help access`).
     #[arg(long, value_name = "ADDRESS")]
     pub share: Option<SocketAddr>,
-    /// Directory of the data; the next start there continues with it.
+    /// Data directory. An existing cluster in it is resumed.
     #[arg(long, value_name = "DIR", default_value = "./data/play")]
     pub data: PathBuf,
-    /// Do not open the page in the browser.
+    /// Do not open the web UI in a browser.
     #[arg(long)]
     pub no_open: bool,
 }

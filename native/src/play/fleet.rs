@@ -144,11 +144,13 @@ impl Fleet {
         let slot = slots.get_mut(&node).ok_or(FleetError::NoSuchNode(node))?;
         if self.stopping.load(SeqCst) {
             return Err(FleetError::Refused(
-                "everything is being stopped".to_string(),
+                "the cluster is shutting down".to_string(),
             ));
         }
         if slot.process.is_some() {
-            return Err(FleetError::Refused(format!("node {node} runs already")));
+            return Err(FleetError::Refused(format!(
+                "node {node} is already running"
+            )));
         }
         let command = self.command(node, slot, &urls.join(","));
         let log = self.launch.data[&node].join("log.txt");
@@ -190,7 +192,7 @@ impl Fleet {
             let mut slots = self.lock();
             let slot = slots.get_mut(&node).ok_or(FleetError::NoSuchNode(node))?;
             let Some(process) = slot.process.clone() else {
-                return Err(FleetError::Refused(format!("node {node} is down already")));
+                return Err(FleetError::Refused(format!("node {node} is already down")));
             };
             slot.asked = true;
             process
@@ -201,7 +203,7 @@ impl Fleet {
         if gone.await {
             return Ok(process.pid);
         }
-        let why = format!("process {} of node {node} does not end", process.pid);
+        let why = format!("process {} of node {node} did not exit", process.pid);
         Err(FleetError::Failed(why))
     }
 
@@ -225,13 +227,13 @@ impl Fleet {
         let Some(process) = slot.process.clone().filter(|_| slot.condition == from) else {
             let why = match slot.condition {
                 NodeCondition::Crashed => "is down",
-                NodeCondition::Frozen => "is frozen already",
+                NodeCondition::Frozen => "is already frozen",
                 _ => "is not frozen",
             };
             return Err(FleetError::Refused(format!("node {node} {why}")));
         };
         if !process.signal(if frozen { Signal::STOP } else { Signal::CONT }) {
-            return Err(FleetError::Refused(format!("node {node} has just ended")));
+            return Err(FleetError::Refused(format!("node {node} has just exited")));
         }
         slot.condition = to;
         drop(slots);
@@ -283,7 +285,7 @@ impl Fleet {
         }
         self.signal_all(Signal::KILL);
         if !self.until(KILL_WAIT, all_gone).await {
-            say("Some processes do not end; the system will end them with this one.");
+            say("Some nodes did not exit; they will be terminated when this process exits.");
         }
     }
 
@@ -317,8 +319,8 @@ impl Fleet {
             let (pid, status, lines) = (how.pid, &how.status, how.lines.join("\n    "));
             let log = self.launch.data[&node].join("log.txt");
             say(&format!(
-                "Node {node} (process {pid}) ended by itself with {status}. It stays down until \
-                 you restart it in the page.\n  Last lines of {}:\n    {lines}",
+                "Node {node} (process {pid}) exited unexpectedly with {status}. It stays down \
+                 until you restart it in the web UI.\n  Last lines of {}:\n    {lines}",
                 log.display()
             ));
         }

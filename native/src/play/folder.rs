@@ -38,7 +38,7 @@ impl Cluster {
     /// What is wrong with them, to be printed after the name of the file.
     pub fn read(bytes: &[u8]) -> Result<Cluster, String> {
         let cluster: Cluster =
-            serde_json::from_slice(bytes).map_err(|why| format!("cannot be understood: {why}"))?;
+            serde_json::from_slice(bytes).map_err(|why| format!("cannot be parsed: {why}"))?;
         if cluster.format != FORMAT {
             let format = cluster.format;
             return Err(format!(
@@ -72,7 +72,7 @@ impl Folder {
         };
         location::check(path, Owner::Play, &[])?;
         let made = private::directory(path);
-        if let Some(note) = made.map_err(|why| about("cannot make the directory", why))? {
+        if let Some(note) = made.map_err(|why| about("cannot create the directory", why))? {
             eprintln!("WARNING: {note}");
         }
         let path = path
@@ -114,7 +114,7 @@ impl Folder {
         }
         let Some(cluster) = self.read()? else {
             let nodes = nodes.unwrap_or(DEFAULT_NODES);
-            let id = draw().map_err(|why| format!("no random number for the cluster id: {why}"))?;
+            let id = draw().map_err(|why| format!("cannot generate a cluster ID: {why}"))?;
             let (format, cluster, ports) = (FORMAT, format!("{id:032x}"), Vec::new());
             return Ok((
                 Cluster {
@@ -128,8 +128,8 @@ impl Folder {
         };
         match nodes {
             Some(nodes) if nodes != cluster.nodes => Err(format!(
-                "the data in {} is that of a cluster of {} nodes, not {nodes}. Leave out --nodes \
-                 to continue with it, or choose another directory with --data",
+                "{} contains a cluster of {} nodes, not {nodes}. Omit --nodes to resume it, or \
+                 choose another directory with --data",
                 self.path.display(),
                 cluster.nodes
             )),
@@ -150,7 +150,7 @@ impl Folder {
             Err(why) if why.kind() == std::io::ErrorKind::NotFound => {
                 // Without the file a new id would be drawn, and the nodes would refuse it.
                 if self.node(1).join("log.txt").exists() {
-                    let why = "is missing, although there is data of nodes";
+                    let why = "is missing, but node data exists";
                     return Err(about(why.to_string()));
                 }
                 return Ok(None);

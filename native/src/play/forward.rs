@@ -124,7 +124,7 @@ impl Forwarder {
             Some(why) => unknown(&request.path, &why),
             None if asked.is_empty() => ApiError::new(
                 ErrorKind::NoNode,
-                "no node is running. Nothing was done; restart one in the page",
+                "no node is running. Nothing was done; restart one in the web UI",
             ),
             None => ApiError::new(
                 ErrorKind::Unreachable,
@@ -167,9 +167,11 @@ impl Forwarder {
     /// Returns once there is no hope for an answer of a node, with the reason.
     async fn hopeless(&self, node: u64) -> String {
         let why = tokio::select! {
-            () = self.is_down(node) => format!("node {node} was frozen or ended meanwhile"),
+            () = self.is_down(node) => format!("node {node} was frozen or exited during the \
+                                                request"),
             () = self.overtaken(node) => {
-                format!("node {node} was asked, and another leads in a later term now")
+                format!("the request went to node {node}, but another leader has since been \
+                         elected")
             }
         };
         sleep(GRACE).await;
@@ -221,7 +223,7 @@ impl Forwarder {
             Some((NodeCondition::Frozen, _)) => "frozen",
             Some(_) => "down",
         };
-        let detail = format!("node {node} is {is}. Nothing was done; ask another node");
+        let detail = format!("node {node} is {is}. Nothing was done; try another node");
         Err(ApiError::new(ErrorKind::NodeDown, detail))
     }
 }

@@ -52,7 +52,10 @@ pub async fn observe(
         Err(error) => return error.into_response(),
     };
     let Ok(place) = Arc::clone(&pages.places).try_acquire_owned() else {
-        let detail = format!("{PAGES} pages are connected already; close one and reload this one");
+        let detail = format!(
+            "the limit of {PAGES} web UI connections is reached; close a tab and \
+                              reload"
+        );
         return ApiError::new(ErrorKind::TooManyPages, detail).into_response();
     };
     let upgrade = upgrade

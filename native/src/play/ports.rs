@@ -28,7 +28,7 @@ pub fn choose(count: u64, last: &[u16], base: u16) -> Result<Vec<u16>, String> {
         };
         let address = listener
             .local_addr()
-            .map_err(|why| format!("a port without a number: {why}"))?;
+            .map_err(|why| format!("cannot determine the port number: {why}"))?;
         chosen.push(address.port());
         held.push(listener);
     }

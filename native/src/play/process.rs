@@ -55,10 +55,10 @@ impl Process {
         std::thread::Builder::new()
             .name("supervise".to_string())
             .spawn(move || live(command, &log, &result, ended))
-            .map_err(|why| format!("no thread: {why}"))?;
+            .map_err(|why| format!("cannot start a thread: {why}"))?;
         started
             .recv()
-            .unwrap_or_else(|_| Err("the thread that starts it ended".to_string()))
+            .unwrap_or_else(|_| Err("the launcher thread exited".to_string()))
     }
 
     /// Sends a signal; `false` if the process has ended.

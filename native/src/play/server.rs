@@ -126,7 +126,7 @@ async fn enter(
         return ApiError::new(ErrorKind::Forbidden, &error.problem().detail).into_response();
     }
     let Ok(_place) = entrance.places.try_acquire() else {
-        let why = "too many requests are under way. Nothing was done; try again shortly";
+        let why = "too many requests are in progress. Nothing was done; try again shortly";
         return ApiError::new(ErrorKind::Overloaded, why).into_response();
     };
     let (path, query) = (
@@ -134,8 +134,8 @@ async fn enter(
         request.uri().query().unwrap_or_default(),
     );
     if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
-        let why =
-            "`raftwerk play` answers this itself, for all nodes. Nothing was done; leave out node";
+        let why = "`raftwerk play` serves this route for all nodes. Nothing was done; omit the node \
+             parameter";
         return ApiError::new(ErrorKind::BadParameter, why).into_response();
     }
     match accepted::check(request).await {
@@ -162,6 +162,6 @@ async fn metrics(State(board): State<Arc<Board>>) -> ApiError {
 }
 
 async fn unknown(uri: Uri) -> impl IntoResponse {
-    let detail = format!("there is nothing at {}", uri.path());
+    let detail = format!("no route for {}", uri.path());
     ApiError::new(ErrorKind::NoSuchPath, detail)
 }

@@ -19,7 +19,7 @@ static WATCHES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(Shares::no
 /// Passes on the watch of a running node.
 pub async fn watch(State(to): State<Forwarder>, request: Request) -> Response {
     let Ok(permit) = WATCHES.try_acquire() else {
-        let why = "too many watches are open on this port; end one, or ask a node itself";
+        let why = "too many watches are open on this port; close one or connect directly to a node";
         return ApiError::new(ErrorKind::Overloaded, why).into_response();
     };
     let response = forward_long(State(to.clone()), request).await;

@@ -181,7 +181,7 @@ const LOST_SNAPSHOT: &[&str] = &[
     "no other voter",
     "Restore the data directory",
 ];
-const LOST_COMMAND: &[&str] = &["is not what was proposed"];
+const LOST_COMMAND: &[&str] = &["failed its checksum"];
 
 /// Node 1 does not start, however often it is tried, and nothing on its disk changes.
 fn is_refused_and_unchanged(rig: &mut Rig, words: &[&str]) {

@@ -296,7 +296,7 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
     rig.leader().await;
     until(&rig, victim, "trusted", |status| status.suspect.is_none()).await;
     let disk = rig.status(victim).await.disk;
-    assert!(disk.ends_with("recovered everything since"), "{disk}");
+    assert!(disk.ends_with("have since been recovered"), "{disk}");
     for n in 0..20 {
         let read = rig.get(victim, &format!("k{n}?read=follower")).await;
         assert_eq!(read.body, "v");

@@ -269,7 +269,7 @@ async fn a_cluster_begins_when_all_first_members_have_met() {
     };
     assert_eq!((said.level, three.level), (one.level, 0), "{said:?}");
     let trouble = three.trouble.as_deref().unwrap_or_default();
-    assert!(trouble.starts_with("not met yet"), "{trouble}");
+    assert!(trouble.starts_with("never connected"), "{trouble}");
     ignore_each_other(&rig, [1, 2]).await;
     serves_nobody(&rig, 1, "waiting_for_members", "node 3").await;
     empty(&mut rig, 2).await;

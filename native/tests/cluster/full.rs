@@ -44,7 +44,7 @@ async fn a_node_without_memory_makes_all_refuse_data_but_not_deletions() {
     assert!(rig.status(3).await.memory_full && !rig.status(1).await.memory_full);
     let refused = rig.put(1, "more", b"value").await;
     assert_eq!(refused.status, 503);
-    assert!(String::from_utf8_lossy(&refused.body).contains("memory of a node is full"));
+    assert!(String::from_utf8_lossy(&refused.body).contains("near its memory limit"));
     let deletes = async || {
         let deleted = rig
             .send(1, axum::http::Method::DELETE, "/v1/kv/key", &[], b"")

@@ -103,7 +103,7 @@ async fn damage_is_shown_with_its_place() {
     let place = format!("log/{name}, byte {second}");
     let what = rotten.damage.iter().find(|one| one.place == place);
     let what = &what.unwrap_or_else(|| panic!("{rotten:?}")).what;
-    assert!(what.contains("is suspect"), "{what}");
+    assert!(what.contains("as suspect"), "{what}");
     assert_eq!((rotten.term, rotten.vote), (found.term, found.vote));
     assert_eq!(rotten.log.last, 0, "nothing in front of it");
 }
@@ -131,7 +131,7 @@ async fn a_log_without_its_snapshot_is_seen() {
     assert!(found.log.first > 1 && found.damage.is_empty(), "{found:?}");
     let snapshots = folder(&rig, 1).join("snapshots");
     std::fs::remove_dir_all(&snapshots).expect("writable");
-    let words = ["no snapshot that can be used", "no other voter"];
+    let words = ["no usable snapshot", "no other voter"];
     is_seen_before_a_start(&mut rig, options, "log", words);
 }
 

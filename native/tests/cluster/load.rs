@@ -352,7 +352,7 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
     txn(vec![list("c", "d")]).await.unwrap();
     for (read, why) in [
         (list("a", "b"), "would read 146304"),
-        (list("b", "c"), "the response would have"),
+        (list("b", "c"), "the response would be"),
     ] {
         let mut all = vec![read; 128];
         all[0] = put("refused".into());

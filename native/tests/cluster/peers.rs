@@ -97,9 +97,9 @@ async fn a_bad_greeting_is_refused_with_a_reason() {
         (Ws::binary(twin.encode()), "two nodes have the id 1"),
         (Ws::binary(nowhere.encode()), "invalid address"),
         (Ws::binary(others.encode()), "different --initial-cluster"),
-        (Ws::binary(old), "speaks version 200"),
-        (Ws::binary(vec![PROTOCOL, 2, 3]), "ends too early"),
-        (Ws::text("hello"), "no greeting"),
+        (Ws::binary(old), "protocol version 200"),
+        (Ws::binary(vec![PROTOCOL, 2, 3]), "truncated"),
+        (Ws::text("hello"), "no handshake"),
     ] {
         let reported = refused(open(&rig, "/v1/peer").await, what).await;
         let (code, reason) = reported.expect("a reason");
@@ -129,7 +129,7 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
         (Ws::binary(damaged), "damaged"),
         (Ws::binary(good(3, 0)), "from node 3"),
         (Ws::binary(good(2, 4_097)), "group 4097"),
-        (Ws::binary(hello().encode()), "second greeting"),
+        (Ws::binary(hello().encode()), "second handshake"),
         (Ws::text("hello"), "sent text"),
     ] {
         let reported = refused(greeted(&rig).await, what).await;

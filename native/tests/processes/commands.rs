@@ -57,12 +57,25 @@ fn code(output: &Output) -> i32 {
 fn the_version_names_the_feature_level() {
     let output = Command::new(PROGRAM).arg("--version").output().unwrap();
     let said = String::from_utf8(output.stdout).unwrap();
-    let version = env!("CARGO_PKG_VERSION");
+    let version = env!("RAFTWERK_VERSION");
     let level = raftwerk_wire::newer::LEVEL;
     assert_eq!(
         said,
         format!("raftwerk {version} (feature level {level})\n")
     );
+}
+
+#[tokio::test]
+async fn bench_warns_about_unoptimized_builds() {
+    let fleet = Fleet::start(1, &[]);
+    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
+    let output = run(&fleet, &["bench", "--requests", "1", "--json"]);
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let is_debug = env!("RAFTWERK_VERSION").ends_with("debug");
+    let expected: &[&str] = if is_debug { &["client", "node 1"] } else { &[] };
+    assert_eq!(report["unoptimized"], Value::from(expected));
+    let warning = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(warning.contains("not representative"), is_debug);
 }
 
 /// As when the first commands of the manual are pasted in one go: nobody listens yet.
@@ -286,7 +299,7 @@ async fn a_node_starts_again_with_its_data_and_an_address() {
     let elsewhere = tempfile::tempdir().unwrap();
     let refused = node(elsewhere.path()).output().unwrap();
     let why = String::from_utf8(refused.stderr).unwrap();
-    assert!(why.contains("does not hold the data of a node"), "{why}");
+    assert!(why.contains("contains no node data"), "{why}");
     let mut node = node(&fleet.data(1));
     node.arg("--exit-with-parent");
     let _node = Process::start(node, &elsewhere.path().join("log")).unwrap();

@@ -19,6 +19,7 @@ mod page;
 mod permits;
 mod play;
 mod ranges;
+mod reference;
 mod released;
 mod rig;
 mod slips;

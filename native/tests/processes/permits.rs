@@ -126,7 +126,7 @@ async fn a_node_that_may_open_too_few_files_says_so() {
     fleet.restart(1);
     let said = fleet.last_words(1).await;
     assert!(
-        said.contains("only 40 files") && said.contains("ulimit -n"),
+        said.contains("limit of 40") && said.contains("ulimit -n"),
         "{said}"
     );
 }

@@ -29,7 +29,7 @@ async fn a_healthy_member_is_not_removed_while_another_is_dead() {
         for body in [remove(id, false), format!(r#"{{"do":"demote","id":{id}}}"#)] {
             let reported = refused(&fleet, asked, &body).await;
             assert_eq!(reported.kind, "no_living_majority", "{reported:?}");
-            let silent = format!("no answer from node {dead}");
+            let silent = format!("no response from node {dead}");
             assert!(reported.detail.contains(&silent), "{reported:?}");
         }
     }

@@ -206,7 +206,7 @@ async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() ->
             let answers = calls.into_iter().map(read_to_string);
             let answers = answers.collect::<Result<Vec<_>, _>>()?;
             let some = |text| answers.iter().any(|answer| answer.contains(text));
-            Ok(some(" 200 OK") && some("already collecting figures"))
+            Ok(some(" 200 OK") && some("too many concurrent statistics"))
         },
     )
     .await?;

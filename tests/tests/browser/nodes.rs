@@ -29,7 +29,7 @@ async fn the_page_of_a_node_that_is_open_to_other_machines_says_so() -> Result<(
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("http://{address}/")).await?;
     browser
-        .wait_for_text("#live-notice", "without TLS and users")
+        .wait_for_text("#live-notice", "without TLS and authentication")
         .await
 }
 

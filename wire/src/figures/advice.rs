@@ -43,7 +43,7 @@ impl Figures {
             } else if range.bytes > limit / 100 * NEAR_LIMIT {
                 let (has, limit) = (size(range.bytes), size(limit));
                 (
-                    format!("The store of {name} has {has} of its limit of {limit}."),
+                    format!("The store of {name} uses {has} of its {limit} limit."),
                     format!("Delete keys and run etcdctl compaction, or split it: {split}"),
                 )
             } else if range.writes >= HOT_WRITES && range.writes > share {
@@ -51,9 +51,10 @@ impl Figures {
                 let own = range.writes;
                 (
                     format!(
-                        "The store of {name} is hot: it takes {own} of {writes} writes a second."
+                        "The store of {name} is hot: it receives {own} of {writes} writes per \
+                         second."
                     ),
-                    format!("If that lasts, split it, so that more nodes share them: {split}"),
+                    format!("If this persists, split it to spread the load: {split}"),
                 )
             } else {
                 continue;
@@ -77,8 +78,11 @@ impl RangeFigures {
             return Some((format!("The {why}."), remedy.replace('`', "")));
         }
         let remedy = match view.leader {
-            Some(_) => "An election takes a moment. If it lasts, check the nodes of its replicas.",
-            None => "Ranges need a leader of main, so start the nodes that are missing.",
+            Some(_) => {
+                "An election may be in progress. If this persists, check the nodes that \
+                        host its replicas."
+            }
+            None => "Ranges are unavailable while main has no leader. Start the stopped nodes.",
         };
         let why = format!("Range {} has no leader.", self.name);
         (self.leader == 0).then(|| (why, remedy.to_string()))
@@ -117,10 +121,10 @@ mod tests {
     fn a_split_is_advised_near_the_limit_and_where_other_nodes_could_take_writes() {
         for (nodes, quota, bytes, writes, said) in [
             (5, 0, 8_000, 1_999, ""),
-            (5, 0, 8_001, 9_000, "of its limit of 9.7 KiB"),
+            (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
             (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
             (3, 1_000, 801, 0, "has 801 B of its limit of 1000 B"),
-            (5, 0, 0, 2_000, "is hot: it takes 2000 of 3000"),
+            (5, 0, 0, 2_000, "is hot: it receives 2000 of 3000"),
             (4, 0, 0, 2_000, ""),
             (3, 0, 0, 50_000, ""),
         ] {

@@ -19,34 +19,34 @@ const STEP: &str = "The hand-over";
 /// The words in every decision that aborts a hand-over. No name of a range has a space.
 pub(super) const ABORTED: &str = "is aborted";
 
-/// A hand-over in progress.
+/// A key migration in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HandOver {
-    /// Counts the hand-overs of the cluster, from 1.
+    /// Migration ID, starting at 1.
     pub id: u64,
-    /// The group that gives the keys; 0 is `main`.
+    /// Source group ID. 0 is `main`.
     pub source: u32,
-    /// The group that gets them.
+    /// Target group ID.
     pub target: u32,
-    /// The first key.
+    /// Start key (inclusive).
     pub from: String,
-    /// The first key after them; empty if there is none.
+    /// End key (exclusive), or empty if unbounded.
     pub to: String,
-    /// How far it is.
+    /// Current phase.
     pub phase: Phase,
-    /// A range without an interval: a new target before the switch, or after it a source that has given
-    /// all of its own away. It is retired at the end.
+    /// A range that owns no interval: a new target before the switch, or an emptied source after
+    /// it. Retired when the migration ends.
     pub spare: Option<KeyRange>,
-    /// How many keys there are; 0 until that is known.
+    /// Number of keys to migrate, or 0 if not yet known.
     pub keys: u64,
-    /// How many of them the target had lately.
+    /// Number of keys copied so far.
     pub copied: u64,
-    /// From the switch on: the lowest revision at which the target may go on.
+    /// Minimum revision for the target after the switch.
     pub revision: u64,
 }
 
-/// How far a hand-over is.
+/// Phase of a key migration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
@@ -229,13 +229,15 @@ impl RangesView {
         }
         let mut after = self.clone();
         let (source, end) = match after.map.ranges.iter_mut().find(|it| it.name == name) {
-            Some(_) if to.is_some() => return Err("only a split of main takes an end".into()),
+            Some(_) if to.is_some() => {
+                return Err("an end key is allowed only when splitting main".into());
+            }
             Some(range) if *range.from < *at && range.keys().contains(at.as_bytes()) => {
                 (range.group, std::mem::replace(&mut range.to, at.into()))
             }
             Some(KeyRange { from, to, .. }) => {
                 return Err(format!(
-                    "the key must lie inside {from}..{to}, after its first"
+                    "the split key must be inside {from}..{to} and after its start key"
                 ));
             }
             None if name == MAIN => {
@@ -264,7 +266,9 @@ impl RangesView {
                 Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
                     Ok(None)
                 }
-                _ if name == MAIN => Err("main stays; a range can be merged into it".into()),
+                _ if name == MAIN => {
+                    Err("main cannot be removed; merge a range into it instead".into())
+                }
                 _ => Err(no_range(name)),
             };
         };
@@ -272,9 +276,7 @@ impl RangesView {
         let target = match self.map.named(into) {
             Some(other) if touch(other, range) || touch(range, other) => other.group,
             Some(_) => {
-                return Err(format!(
-                    "{name} must begin where {into} ends, or end where it begins"
-                ));
+                return Err(format!("{name} must be adjacent to {into}"));
             }
             None if into == MAIN => 0,
             None => return Err(no_range(into)),
@@ -294,9 +296,10 @@ impl RangesView {
                 let why = "an operator asked for it".to_string();
                 Ok(self.map.record(Progress::Abort(why)))
             }
-            Some(Phase::Switched) => {
-                Err("the map has already changed, so the hand-over can only be finished".into())
-            }
+            Some(Phase::Switched) => Err(
+                "the range map has already changed, so the migration can no longer be aborted"
+                    .into(),
+            ),
             Some(Phase::Aborting) | None => Ok(None),
         }
     }
@@ -320,7 +323,7 @@ impl RangesView {
             return Ok(None);
         }
         Err(format!(
-            "the keys {}..{} are being handed over; try again when that has ended",
+            "the keys {}..{} are migrating; try again when the migration completes",
             state.from, state.to
         ))
     }

@@ -3,18 +3,18 @@
 use raftwerk_core::{Span, Time};
 use serde::{Deserialize, Serialize};
 
-/// Whether a node answers; the best first.
+/// Node liveness, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Health {
-    /// It has answered for long enough to be given load.
+    /// Responsive for long enough to be assigned replicas.
     Steady,
-    /// It answers.
+    /// Responsive.
     Alive,
-    /// It does not answer.
+    /// Unresponsive.
     Silent,
-    /// It has been silent for long enough to be replaced.
+    /// Unresponsive for long enough to be replaced.
     Dead,
 }
 

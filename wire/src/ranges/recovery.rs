@@ -63,8 +63,8 @@ impl KeyRange {
     #[must_use]
     pub fn awaiting_keys(name: &str) -> String {
         format!(
-            "range {name} is being recovered, and has not got its keys yet. Unless that is under way, \
-             run `raftwerk range recover {name} --from FILE`"
+            "range {name} is being recovered and has no data yet. If no recovery command is \
+             running, run `raftwerk range recover {name} --from FILE`"
         )
     }
 }
@@ -130,15 +130,18 @@ impl RangesView {
                 // The hand-over ends without it.
                 Phase::Switched | Phase::Aborting => return None,
             },
-            (_, Some(target)) => format!("`raftwerk range recover {name}` when {target} works"),
+            (_, Some(target)) => format!(
+                "`raftwerk range recover {name}` once {target} is \
+                                          available"
+            ),
             _ => format!("`raftwerk range recover {name}`"),
         };
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let silent = nodes.filter(|node| !self.health(*node).is_alive());
         let silent = Vec::from_iter(silent.map(|node| format!("node {node}")));
         Some(format!(
-            "range {name} has lost its majority: there is no answer from {}. Start what is stopped; \
-             if it is gone for good, run {remedy}",
+            "range {name} has lost its majority: no response from {}. Start the stopped nodes; if \
+             they are permanently lost, run {remedy}",
             silent.join(" and ")
         ))
     }
@@ -167,8 +170,8 @@ impl RangesView {
     pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, String> {
         if let Some(target) = self.awaited_target(range) {
             return Err(format!(
-                "range {} may have the only copy of the keys that it is handing over to {target}. First \
-                 start the nodes of {target}, or run `raftwerk range recover {target}`",
+                "range {} may have the only copy of the keys migrating to {target}. First start \
+                 the nodes of {target}, or run `raftwerk range recover {target}`",
                 range.name
             ));
         }

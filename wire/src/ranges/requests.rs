@@ -22,7 +22,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "a name has 1 to {NAME_BYTES} lower-case letters, digits and hyphens"
+        "a name must be 1 to {NAME_BYTES} lower-case letters, digits and hyphens"
     ))
 }
 
@@ -42,7 +42,7 @@ impl RangesView {
             RangeChange::Undrain { node } => self.drain(*node, false),
             RangeChange::Split { name, at, to, new } => {
                 self.check_room(new)?;
-                let at = at.as_ref().ok_or("name the key at which to split")?;
+                let at = at.as_ref().ok_or("specify the split key")?;
                 self.split(name, at, to.as_deref(), new)
             }
             RangeChange::Merge { name, into } => self.merge(name, into),
@@ -54,11 +54,12 @@ impl RangesView {
 
     fn check_room(&self, name: &str) -> Result<(), String> {
         match self.map.named(name) {
-            None if self.map.ranges.len() >= MAX_RANGES => Err(format!(
-                "there are {MAX_RANGES} ranges already, which is the limit"
-            )),
+            None if self.map.ranges.len() >= MAX_RANGES => {
+                Err(format!("the limit of {MAX_RANGES} ranges is reached"))
+            }
             None if self.map.next_group() as usize > MAX_GROUPS => Err(format!(
-                "the cluster has had {MAX_GROUPS} ranges, which is the limit; restore a backup to a new one"
+                "the cluster has reached its lifetime limit of {MAX_GROUPS} ranges; restore a \
+                 backup to a new cluster"
             )),
             _ => Ok(()),
         }
@@ -72,7 +73,7 @@ impl RangesView {
         check_name(name)?;
         if from.len().max(to.len()) > MAX_SHORT_KEY_BYTES || (!to.is_empty() && from >= to) {
             return Err(format!(
-                "FROM must come before TO, and each has at most {MAX_SHORT_KEY_BYTES} bytes"
+                "FROM must come before TO, and each must be at most {MAX_SHORT_KEY_BYTES} bytes"
             ));
         }
         match self.map.named(name) {
@@ -120,7 +121,7 @@ impl RangesView {
             }
         }
         if range.replicas.is_empty() {
-            return Err("every node is silent or drained".to_string());
+            return Err("every node is unresponsive or drained".to_string());
         }
         Ok(Action::Add(range).because(format!(
             "Range {name} begins on the nodes that hold the fewest replicas."
@@ -141,17 +142,19 @@ impl RangesView {
             .or((range.moving > 0).then_some(range))
         {
             return Err(format!(
-                "range {} is moving; try again when it has arrived",
+                "range {} is moving; try again when the move completes",
                 busy.name
             ));
         }
         if keeps(to) || !keeps(from) {
             return Err(format!(
-                "node {from} must have a replica of {name}, and node {to} none"
+                "node {from} must have a replica of {name}, and node {to} must not"
             ));
         }
         if !self.health(to).is_alive() || !self.map.label(to).serves() {
-            return Err(format!("node {to} is silent, drained, or not a member"));
+            return Err(format!(
+                "node {to} is unresponsive, drained, or not a member"
+            ));
         }
         let placement = Placement::new(self);
         let decision = placement.shift(
@@ -160,7 +163,7 @@ impl RangesView {
             placement.host(to),
             "an operator asked for it",
         );
-        let mut decision = decision.ok_or("too few of its replicas would answer after the move")?;
+        let mut decision = decision.ok_or("too few replicas would be reachable after the move")?;
         if let Action::Move { pinned, .. } = &mut decision.action {
             *pinned = true;
         }

@@ -13,29 +13,29 @@ use serde::{Deserialize, Serialize};
 /// A replica that lacks more committed entries than this would keep clients waiting if it had to lead.
 const SLACK: u64 = 1_000;
 
-/// What the leader of a range sends to all nodes.
+/// Status that a range leader broadcasts to all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LeaderReport {
-    /// The group.
+    /// Raft group ID.
     pub group: u32,
-    /// The term.
+    /// Current term.
     pub term: u64,
-    /// The replica that leads.
+    /// Leader's replica ID.
     pub replica: u64,
-    /// The generation of the map that it follows.
+    /// Range map generation known to the leader.
     pub generation: u64,
-    /// The replicas that vote.
+    /// Replica IDs of the voters.
     pub voters: Vec<u64>,
-    /// Those that only receive the log.
+    /// Replica IDs of the learners.
     pub learners: Vec<u64>,
-    /// Those that have yet to catch up.
+    /// Replicas that have not caught up.
     pub behind: Vec<u64>,
-    /// These members are committed, and not joint.
+    /// Whether the membership is committed and not in joint consensus.
     pub settled: bool,
     /// The revision of the store.
     pub revision: u64,
-    /// How many keys it has.
+    /// Number of keys.
     pub keys: u64,
 }
 

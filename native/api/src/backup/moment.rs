@@ -129,8 +129,8 @@ impl Backup {
                     return Ok(pins);
                 }
                 Next::NoMoment => {
-                    let why = "the ranges kept changing while their writes were to wait, so they had no \
-                               moment in common. Try again, or save each of them with --range";
+                    let why = "cannot take a consistent backup because the ranges kept changing. \
+                               Try again, or back up each range with --range";
                     return Err(ApiError::new(ErrorKind::Overloaded, why));
                 }
             }

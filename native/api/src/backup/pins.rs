@@ -234,6 +234,6 @@ fn json(numbers: &impl Serialize) -> Bytes {
 }
 
 fn gone() -> ApiError {
-    let why = "a leader no longer has its copy for this backup; try again";
+    let why = "a range leader has released its snapshot for this backup; try again";
     ApiError::new(ErrorKind::LeaderLost, why)
 }

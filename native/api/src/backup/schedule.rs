@@ -64,7 +64,8 @@ impl Backups {
 
     /// The metric: its name, its help and its value.
     pub fn age(&self) -> (&'static str, &'static str, usize) {
-        let help = "Age of the newest scheduled backup; without one, the time since the start";
+        let help = "Age of the newest scheduled backup, or the uptime if there is none. Requires \
+                    --backup-dir";
         let age = now().saturating_sub(self.newest.load(Relaxed));
         ("backup_age_seconds", help, age as usize)
     }
@@ -150,7 +151,7 @@ pub async fn keep_schedule(groups: &Groups) {
                 interval.saturating_sub(now().saturating_sub(began)).max(1)
             }
             Err(why) => {
-                warn!("cannot write a backup, and will try again: {why}");
+                warn!("cannot write a backup; will try again: {why}");
                 interval.min(RETRY)
             }
         };

@@ -15,21 +15,21 @@ pub const PREVIEW_BYTES: usize = 160;
 /// A folder, a key, or a version of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Entry {
-    /// The whole key as text; for a folder, the prefix of its keys.
+    /// Full key as text, or the prefix for a folder.
     pub key: String,
-    /// The same in base64, if it is not the text.
+    /// Key in base64, if it is not valid text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// Only for a folder: how many keys it holds, at any depth.
+    /// For a folder, the number of keys at any depth.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,
-    /// The value, or its beginning, if that is UTF-8.
+    /// Value as UTF-8, truncated to 160 bytes unless `whole` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// The same in base64, if it is not UTF-8.
+    /// Value in base64, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The length of the whole value.
+    /// Size of the full value in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
     /// The revision that created the key.
@@ -41,7 +41,7 @@ pub struct Entry {
     /// Writes since the key was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The lease of the key, if it has one.
+    /// ID of the attached lease, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease: Option<i64>,
     /// The revision that deleted the key.
@@ -98,23 +98,26 @@ pub fn json_bound(entries: &[Entry]) -> usize {
     entries.iter().map(bound).sum()
 }
 
-/// Answer of `GET /v1/browse`.
+/// Response to `GET /v1/browse`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BrowsePage {
     /// Folders and keys in order.
     pub items: Vec<Entry>,
-    /// How many keys have the prefix, whatever is searched for; with `show=deleted`, how many are deleted.
+    /// Number of keys with the prefix, ignoring `contains`. With `show=deleted`, the number of
+    /// deleted keys.
     pub keys: u64,
-    /// More may follow. A search that has done its share of work ends early, even without a result.
+    /// Whether more results may follow. A search that reaches its scan limit can return a short or
+    /// empty page.
     pub more: bool,
-    /// Where the next page begins, if more may follow: ask for it with `?next=`.
+    /// Cursor for the next page. Pass it as `?next=`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// The user may read only a part of the keys with the prefix. The others are left out, and not counted.
+    /// Whether the user can read only part of the prefix. Unreadable keys are neither listed nor
+    /// counted.
     pub restricted: bool,
     /// Revision of the store; 0 if the prefix spans several ranges.
     pub revision: u64,
-    /// Then: the revision at which each range was read.
+    /// Revision at which each range was read, if the prefix spans several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revisions: Vec<RangeRevision>,
 }
@@ -154,14 +157,14 @@ impl BrowsePage {
     }
 }
 
-/// Answer of `GET /v1/versions`.
+/// Response to `GET /v1/versions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionPage {
     /// The versions and deletions of the key, newest first.
     pub items: Vec<Entry>,
-    /// Earlier ones follow: ask for them with a `revision` below that of the last.
+    /// Whether older versions exist. Request them with a `revision` below the last item's.
     pub more: bool,
-    /// What was replaced up to this revision is no longer kept; 0 while everything is.
+    /// Compaction revision, or 0 if nothing has been compacted.
     pub compacted: u64,
     /// Revision of the store.
     pub revision: u64,

@@ -97,7 +97,7 @@ impl Sockets {
 
     /// Answers until it is dropped.
     pub(crate) async fn serve(self, source: Arc<impl Source>) {
-        info!("answers DNS on {}, to anyone who reaches it", self.address);
+        info!("serving DNS on {} without authentication", self.address);
         let responder = Arc::new(Responder::new(source));
         tokio::join!(self.serve_udp(&responder), self.serve_tcp(&responder));
     }

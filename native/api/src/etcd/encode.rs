@@ -41,7 +41,7 @@ pub async fn encode(mut response: impl Encode) -> Result<Outgoing, Status> {
     } else {
         apart(part, make).await?
     };
-    let too_long = Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit");
+    let too_long = Code::ResourceExhausted.says("the response exceeds 2 GiB; set a limit");
     let mut outgoing = outgoing.ok_or(too_long)?;
     // Its values are copies if they have come from the leader.
     part.shrink(memory + outgoing.length());

@@ -14,7 +14,10 @@ pub const COMPACTED: Status =
     OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
 pub const LEARNER: Status = FailedPrecondition.says("etcdserver: rpc not supported for learner");
 pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
-pub const WRONG_ANSWER: Status = Internal.says("a bug: the answer does not fit the request");
+pub const WRONG_ANSWER: Status = Internal.says(
+    "internal error: the response does not match the \
+                                                request",
+);
 
 /// Why a request failed, for code that decides by the cause. A [`Status`] has only a code and a text.
 pub enum RequestError {

@@ -20,7 +20,8 @@ const COUNTED_KEYS: usize = ANSWERS_BYTES / 4 / KEY_BYTES;
 const TRANSACTION_KEYS: usize = 1 << 20;
 
 const REPEATS: Status = Code::ResourceExhausted.says(
-    "the reads of this transaction cover the store more than twice. Nothing was done; set limits",
+    "this transaction would scan the store more than twice. Nothing was done; set limits on its \
+     reads",
 );
 
 /// For a response with at most this many bytes.

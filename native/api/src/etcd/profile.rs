@@ -45,7 +45,7 @@ pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
         let leader = news.borrow_and_update().leader;
         if leader.is_some() && matches!(publish(main, profile).await, Ok(true)) && !logged {
             logged = true;
-            info!("is in etcd's member list as {:?}", profile.name);
+            info!("published to the etcd member list as {:?}", profile.name);
         }
         if leader == Some(main.node.id) {
             let _ = follow_up(main).await;

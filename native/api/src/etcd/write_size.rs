@@ -27,8 +27,8 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), Status
         return Ok(());
     };
     Err(Code::ResourceExhausted.because(format!(
-        "a transaction that writes may {verb} {most} keys, but this one would {verb} {keys}. \
-         Nothing was done; name fewer keys, or {verb} them in a request that does not write"
+        "a write transaction may {verb} at most {most} keys, but this one would {verb} {keys}. \
+         Nothing was done; select fewer keys, or {verb} them in a read-only request"
     )))
 }
 
@@ -68,8 +68,8 @@ pub fn check_response(transaction: &Transaction, store: &Store, most: usize) -> 
         return Ok(());
     }
     Err(Code::ResourceExhausted.because(format!(
-        "the response would have {bytes} bytes, but this node can return only {most} for a write. \
-         Nothing was done; name fewer keys, or do not ask for their values"
+        "the response would be {bytes} bytes, but the limit for a write is {most}. Nothing was \
+         done; select fewer keys or omit their values"
     )))
 }
 

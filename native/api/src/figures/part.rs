@@ -92,12 +92,12 @@ pub fn described(status: &Status) -> NodeFigures {
     } else if status.disk_full {
         (
             format!("The disk of {name} is full."),
-            "Free some space on it: as leader, the node refuses writes.",
+            "Free disk space. The node rejects writes while it is the leader.",
         )
     } else if status.memory_full {
         (
             format!("The memory of {name} is full."),
-            "Delete keys and compact, or give it more memory: the cluster takes no more data.",
+            "Delete keys and compact, or add memory. The cluster rejects new data until then.",
         )
     } else {
         Default::default()

@@ -93,10 +93,7 @@ pub fn is_request_of_client(node: &LocalNode, request: &Request<Body>) -> bool {
 pub async fn keep_copy(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let mut part: Part = serde_json::from_slice(&call.body).map_err(|error| {
-        ApiError::new(
-            ErrorKind::BadParameter,
-            format!("these are not samples: {error}"),
-        )
+        ApiError::new(ErrorKind::BadParameter, format!("invalid samples: {error}"))
     })?;
     part.set_to_own_clock();
     let is_of_peer = |sample: &Sample| sampler.node.peers.links.ids().any(|id| id == sample.node);

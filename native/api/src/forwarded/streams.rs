@@ -148,8 +148,8 @@ impl Streams {
         }
         if self.tasks.len() >= FORWARDED_STREAMS {
             let why = format!(
-                "another node already serves {FORWARDED_STREAMS} streams for this one. Nothing was \
-                 done; ask a node that has a replica"
+                "the limit of {FORWARDED_STREAMS} forwarded streams is reached. Nothing was done; \
+                 use a node that hosts a replica"
             );
             return Err(ApiError::new(ErrorKind::Overloaded, why));
         }

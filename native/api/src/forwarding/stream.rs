@@ -66,7 +66,7 @@ impl Forwarder {
         // Streams outlast terms.
         let queue = self.queue(0, open);
         if self.heard.replies.load(Relaxed) == 0 {
-            let late = |_| ClientError::NotSent("it does not answer".to_string());
+            let late = |_| ClientError::NotSent("it does not respond".to_string());
             let answered = timeout(CONNECT, enqueue(&queue, ping()).await?).await;
             answered.map_err(late)??;
         }

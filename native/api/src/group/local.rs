@@ -52,21 +52,21 @@ impl Group {
             // These bytes stay damaged: the client has to send them again.
             WriteOutcome::Damaged => ApiError::new(
                 ErrorKind::Damaged,
-                "the write was damaged in the memory of this node. Nothing was done; try again",
+                "the write was corrupted in this node's memory. Nothing was done; try again",
             ),
             WriteOutcome::NoSpace => ApiError::new(
                 ErrorKind::NoSpace,
                 format!(
-                    "the disk of the leader, node {}, is full, so it refuses writes. Nothing was \
-                     done. Free some space on that disk, or transfer leadership to another node",
+                    "the leader's disk is full (node {}). Nothing was done. Free disk space, or \
+                     transfer leadership to another node",
                     self.node.id
                 ),
             ),
             WriteOutcome::TooOld(member) => ApiError::new(
                 ErrorKind::TooOld,
                 format!(
-                    "node {member} runs a version that does not understand this. Nothing was done: \
-                     upgrade it first"
+                    "node {member} runs a version that does not support this request. Nothing was \
+                     done: upgrade it first"
                 ),
             ),
             WriteOutcome::OldMap => old_map(),
@@ -247,7 +247,8 @@ pub(super) fn read_error(why: ReadRefusal) -> ApiError {
     match why {
         // The request is not at fault, so the client must be free to ask another node.
         ReadRefusal::Refused(Refusal::UnknownMember) => {
-            let why = "this node is not a member: it was removed, or has not finished joining. Ask another node";
+            let why = "this node is not a member: it was removed, or has not finished joining. \
+                       Try another node";
             ApiError::new(ErrorKind::Removed, why)
         }
         ReadRefusal::Refused(why) => error(why),

@@ -38,8 +38,8 @@ impl Group {
         let name = &self.range.as_ref()?.name;
         if clock::now() >= self.node.local_settings.confirmed_until() {
             return Some(format!(
-                "range {name} pauses on node {}, which has not reached a leader of main lately; see \
-                 `raftwerk status`",
+                "range {name} is paused on node {}, which has lost contact with the leader of \
+                 main; see `raftwerk status`",
                 self.node.id
             ));
         }

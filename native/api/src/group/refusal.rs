@@ -10,7 +10,7 @@ pub fn error(why: Refusal) -> ApiError {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
         Refusal::Overloaded => ApiError::new(
             ErrorKind::Overloaded,
-            "this node has too many requests waiting. Nothing was done; try again shortly",
+            "this node's request queue is full. Nothing was done; try again shortly",
         ),
         Refusal::TooLarge => {
             let why = "the command is too large. Nothing was done";
@@ -25,11 +25,11 @@ pub fn error(why: Refusal) -> ApiError {
             ApiError::new(ErrorKind::LeaderLost, why)
         }
         Refusal::TimedOut => {
-            let why = "no majority of the voters answered in time. Nothing was changed; try again";
+            let why = "timed out waiting for a quorum. Nothing was changed; try again";
             ApiError::new(ErrorKind::NoMajority, why)
         }
         Refusal::Fenced => {
-            let why = "this node has stopped because of an error. Nothing was done; ask another \
+            let why = "this node has stopped because of an error. Nothing was done; try another \
                        node";
             ApiError::new(ErrorKind::Fenced, why)
         }
@@ -43,18 +43,18 @@ pub fn error(why: Refusal) -> ApiError {
             ApiError::new(ErrorKind::NotVoter, why)
         }
         Refusal::NoTarget => {
-            let why = "the leader has not heard from another voter lately, so none can take over. \
-                       The leader has not changed; try again shortly";
+            let why = "no other voter has responded recently. The leader has not changed; try \
+                       again shortly";
             ApiError::new(ErrorKind::NoTarget, why)
         }
         Refusal::Suspect => {
-            let why = "the log of that node is damaged, so it cannot lead until it has recovered. \
-                       The leader has not changed";
+            let why = "the target's log is damaged, so it cannot lead until it has recovered. The \
+                       leader has not changed";
             ApiError::new(ErrorKind::Suspect, why)
         }
         Refusal::NotReady => {
-            let why = "the leader was elected only just now, and cannot change the members yet. \
-                       Nothing was changed; try again shortly";
+            let why = "the leader was just elected and cannot change the membership yet. Nothing \
+                       was changed; try again shortly";
             ApiError::new(ErrorKind::NotReady, why)
         }
         Refusal::BadMembers(why) => ApiError::new(
@@ -65,7 +65,7 @@ pub fn error(why: Refusal) -> ApiError {
                     "a node cannot be both a voter and a learner. Nothing was changed"
                 }
                 BadMembers::Joint => {
-                    "only the leader itself can make a joint membership. Nothing was changed"
+                    "only the leader can enter joint consensus. Nothing was changed"
                 }
             },
         ),
@@ -76,7 +76,7 @@ pub fn error(why: Refusal) -> ApiError {
         ),
         Refusal::UnknownMember => ApiError::new(
             ErrorKind::Inapplicable,
-            "the node named is not a member of the cluster. Nothing was changed",
+            "the specified node is not a member of the cluster. Nothing was changed",
         ),
     }
 }

@@ -26,7 +26,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::atomic::Ordering::Relaxed;
 
-const UNREADABLE: &str = "the answer of the leader cannot be read";
+const UNREADABLE: &str = "cannot decode the leader's response";
 
 impl Group {
     /// A write that this node has checked, and whose answer comes back whole.
@@ -147,7 +147,7 @@ impl Group {
             opened
                 .await?
                 .map(TokioIo::new)
-                .ok_or_else(|| not_sent("has to be upgraded"))
+                .ok_or_else(|| not_sent("must be upgraded"))
         }
     }
 
@@ -207,7 +207,7 @@ impl Failure {
                 )
             }
             ClientError::Unknown(why) => kind.unanswered(&format!(
-                "the request was sent to the leader, and no answer came back ({why})"
+                "the request was sent to the leader, but no response arrived ({why})"
             )),
             ClientError::TooLarge { .. } => {
                 ApiError::new(ErrorKind::AnswerTooLarge, error.to_string()).into()

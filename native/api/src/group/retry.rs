@@ -100,8 +100,8 @@ impl Kind {
     /// The end of an attempt at this node that has taken too long.
     pub fn timed_out(self) -> Failure {
         self.unanswered(match self {
-            Kind::Change => "the change was not complete within the time limit",
-            _ => "the write was not committed within the time limit",
+            Kind::Change => "the change timed out",
+            _ => "the write was not committed in time",
         })
     }
 }
@@ -273,7 +273,7 @@ impl Group {
             node::Failure::Replied(_) => ApiError::wrong_result(),
             node::Failure::Reported(problem) => ApiError::from_problem(problem),
             node::Failure::TimedOut => *kind.timed_out().error,
-            node::Failure::Silent => unanswered("the leader did not answer within the time limit"),
+            node::Failure::Silent => unanswered("the leader did not respond in time"),
             node::Failure::Replaced => unanswered("a newer leader was elected meanwhile"),
             node::Failure::Stopped(has_begun) => stopped(kind, has_begun),
             node::Failure::Retired => old_map(),

@@ -54,7 +54,8 @@ impl Group {
                 return Ok(result);
             }
         }
-        let why = "others keep changing the settings. Nothing was changed; try again shortly";
+        let why = "conflict with concurrent settings changes. Nothing was changed; try again \
+                   shortly";
         Err(ApiError::new(ErrorKind::Overloaded, why).into())
     }
 }

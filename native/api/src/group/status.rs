@@ -28,7 +28,7 @@ impl Group {
         }
         if status.members.is_empty() {
             let why =
-                "this node does not know the members yet; try again shortly, or ask another node";
+                "this node does not know the members yet; try again shortly, or try another node";
             return Err(ApiError::new(ErrorKind::Starting, why));
         }
         Ok(status)
@@ -37,6 +37,6 @@ impl Group {
 
 /// The error if the event loop does not answer.
 pub fn silent() -> ApiError {
-    let why = "the node does not answer: it is overloaded, its disk hangs, or it has stopped";
+    let why = "the node is unresponsive: it is overloaded, blocked on disk I/O, or stopped";
     ApiError::new(ErrorKind::Unhealthy, why)
 }

@@ -36,8 +36,8 @@ pub fn revision(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
                 Ok(Some(number.unwrap_or(NEVER)))
             }
             _ => Err(bad(
-                "If-Match must be one tag: the revision of the key in double quotes, as in the \
-                 header ETag of a read. Nothing was done",
+                "If-Match must be a single ETag: the key's revision in double quotes. Nothing was \
+                 done",
             )),
         },
         (None, Some(_)) => Err(bad(

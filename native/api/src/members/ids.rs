@@ -21,7 +21,10 @@ pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
         let known = members.iter().map(|member| member.id).chain(links.ids());
         settings.last_id = roster.used().next_free(known, settings.last_id);
         if settings.last_id > MAX_NODE_ID {
-            return Err(ApiError::new(ErrorKind::NotPossible, "all ids were used"));
+            return Err(ApiError::new(
+                ErrorKind::NotPossible,
+                "no unused node IDs remain",
+            ));
         }
         Ok(settings.last_id)
     };

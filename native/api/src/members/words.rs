@@ -12,20 +12,19 @@ pub fn not_changed(outcome: Outcome) -> ApiError {
         Outcome::Aborted(Abort::NotCaughtUp(NodeId(node))) => ApiError::new(
             ErrorKind::NotCaughtUp,
             format!(
-                "node {node} does not keep up or does not answer, so it was not made a voter. It \
-                 is still a learner; check that it runs, then try again"
+                "node {node} is lagging or unresponsive, so it was not promoted. It is still a \
+                 learner; check that it is running, then try again"
             ),
         ),
         Outcome::Aborted(Abort::CalledOff(NodeId(node))) => ApiError::new(
             ErrorKind::CalledOff,
             format!(
-                "node {node} was removed or demoted before it had caught up, so it was not made a \
-                 voter"
+                "node {node} was removed or demoted before it caught up, so it was not promoted"
             ),
         ),
         Outcome::Aborted(Abort::LeadershipLost) | Outcome::Lost => ApiError::new(
             ErrorKind::LeaderLost,
-            "the leader changed before this request was carried out. Nothing was done; try again",
+            "the leader changed before this request was executed. Nothing was done; try again",
         ),
         _ => ApiError::change_unknown("the leader changed while the change was in progress"),
     }
@@ -36,7 +35,7 @@ pub fn not_transferred(outcome: Outcome) -> ApiError {
     match outcome {
         Outcome::Aborted(Abort::TimeLimit) => ApiError::new(
             ErrorKind::TimeLimit,
-            "that node did not take over in time. The leader has not changed; try again",
+            "the leadership transfer timed out. The leader has not changed; try again",
         ),
         Outcome::Aborted(Abort::TargetGone) => ApiError::new(
             ErrorKind::NoLongerVoter,
@@ -44,10 +43,10 @@ pub fn not_transferred(outcome: Outcome) -> ApiError {
         ),
         Outcome::Aborted(Abort::TargetSuspect) => ApiError::new(
             ErrorKind::Suspect,
-            "the log of that node is damaged. The leader has not changed",
+            "the target's log is damaged. The leader has not changed",
         ),
         // The target may have been asked to campaign, and win after this.
-        _ => ApiError::change_unknown("the old leader stepped down before it knew the new one"),
+        _ => ApiError::change_unknown("the old leader stepped down before a new leader was known"),
     }
 }
 
@@ -58,7 +57,7 @@ pub fn objection(why: Objection) -> ApiError {
         Objection::UsedId(id) => (
             ErrorKind::IdUsed,
             format!(
-                "id {id} was used by an earlier member; a new node needs an id that was never used"
+                "id {id} was used by an earlier member; a new node needs an ID that was never used"
             ),
         ),
         Objection::NotLearner(id) => (
@@ -73,15 +72,16 @@ pub fn objection(why: Objection) -> ApiError {
         Objection::SilentVoter(id) => (
             ErrorKind::SilentMember,
             format!(
-                "node {id} does not answer the leader, so it cannot become a voter; start it first"
+                "node {id} does not respond to the leader, so it cannot be promoted; start it \
+                 first"
             ),
         ),
         Objection::NoMajority { voters, silent } => (
             ErrorKind::NoLivingMajority,
             format!(
-                "the cluster would stop: it would need a majority of {}, but there is no answer \
-                 from {}. Start the silent nodes first, or change another member. To make this \
-                 change anyway, use --force (in JSON \"force\": true)",
+                "the cluster would lose quorum: it would need a majority of {}, but there is no \
+                 response from {}. Start those nodes first, or change another member. To proceed \
+                 anyway, use --force (in JSON, \"force\": true)",
                 nodes(&voters),
                 nodes(&silent)
             ),
@@ -89,8 +89,8 @@ pub fn objection(why: Objection) -> ApiError {
         Objection::TooOld(id) => (
             ErrorKind::TooOld,
             format!(
-                "node {id} runs an older version of raftwerk, which cannot read the log; start it \
-                 with the version of the other nodes"
+                "node {id} runs an older version of raftwerk that cannot read the log; upgrade it \
+                 to match the other nodes"
             ),
         ),
         Objection::Pending(what) => (

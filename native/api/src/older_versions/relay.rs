@@ -66,7 +66,7 @@ where
     // It is in memory already, within the limit of a relayed request.
     let body = axum::body::to_bytes(body, usize::MAX).await;
     let body = body.unwrap_or_default();
-    let why = "the answer of the leader cannot be read";
+    let why = "cannot decode the leader's response";
     let unreadable = |_| *kind(call).unanswered(why).error;
     if head.status.is_success() {
         return serde_json::from_slice(&body).map_err(unreadable);
@@ -169,7 +169,7 @@ fn judge(kind: Kind, reply: Result<Reply, ClientError>) -> Attempt<Response<Body
     if status.is_server_error() || status == StatusCode::MISDIRECTED_REQUEST {
         return Err(match serde_json::from_slice(&reply.body) {
             Ok(problem) => Failure::reported(problem),
-            Err(_) => kind.unanswered(&format!("the leader answered {status} without a reason")),
+            Err(_) => kind.unanswered(&format!("the leader returned {status} without details")),
         });
     }
     let mut response = Response::new(Body::from(reply.body));

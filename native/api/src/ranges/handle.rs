@@ -14,8 +14,8 @@ use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use std::sync::Arc;
 use tokio::time::timeout;
 
-const BUSY: &str = "too many changes of the ranges or the settings are waiting. Nothing was \
-                    changed; try again shortly";
+const BUSY: &str = "too many pending range or settings changes. Nothing was changed; try again \
+                    shortly";
 const STOPPED: &str = "outcome unknown: this node stopped, so the change may or may not happen. \
                        `raftwerk range list` shows the result";
 

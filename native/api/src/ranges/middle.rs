@@ -33,8 +33,8 @@ pub async fn border(groups: &Groups, name: &str, new: &str) -> Result<String, Ap
     let found = middle(&group, Origin::NODE, keys).await?.result;
     found.ok_or_else(|| {
         let why = format!(
-            "{name} has no middle: it has fewer than two keys, or they differ only in bytes that are not \
-             text. Nothing was changed; name the key at which to split"
+            "cannot find a midpoint for {name}: it has fewer than two keys, or they differ only \
+             in non-text bytes. Nothing was changed; specify the split key"
         );
         ApiError::new(ErrorKind::NotPossible, why)
     })

@@ -36,7 +36,8 @@ impl Ranges {
             }
         }
         let why = format!(
-            "node {leader} leads now, but the map may not say so, and then the lead returns. Try again"
+            "node {leader} is now the leader, but the range map may not have been updated, so \
+             leadership may move back. Try again"
         );
         Err(ApiError::new(ErrorKind::OutcomeUnknown, why))
     }
@@ -49,8 +50,8 @@ pub fn successor(group: &Group, node: u64) -> Result<u64, ApiError> {
     let replica = range.and_then(|range| range.serving_on(node));
     replica.map(|replica| replica.id).ok_or_else(|| {
         let why = format!(
-            "node {node} has no replica of this range, or one that is moving. The leader has not \
-             changed; see `raftwerk range list`"
+            "node {node} has no replica of this range, or its replica is moving. The leader has \
+             not changed; see `raftwerk range list`"
         );
         ApiError::new(ErrorKind::Inapplicable, why)
     })

@@ -33,13 +33,13 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
             && count_keys(&groups.of_range(range, false)).await? <= Some(0);
     }
     if !is_empty && main.is_importing() {
-        let why = "an earlier restore was interrupted, and has left keys or other ranges. Nothing was \
-                   done. Complete it with its own backup, or restore to a new cluster; or run \
-                   `raftwerk restore --abort`, after which this one takes only keys and values";
+        let why = "an interrupted restore left keys or other ranges behind. Nothing was done. \
+                   Complete it with the original backup, restore to a new cluster, or run \
+                   `raftwerk restore --abort` and then restore only keys and values";
         return Err(ApiError::new(ErrorKind::NotPossible, why));
     }
     if !is_empty {
-        let why = "the cluster has keys, or ranges that the backup lacks. Nothing was done";
+        let why = "the cluster has keys, or ranges that are not in the backup. Nothing was done";
         return Err(ApiError::new(ErrorKind::NotEmpty, why));
     }
     if saved.len() > present.len() {
@@ -71,9 +71,9 @@ pub async fn prepare_one(
     {
         let (name, source) = (&range.name, map.name_of(state.source));
         let why = format!(
-            "{source} is handing keys over to {name}, and this restore could lose them. Nothing was \
-             done. If {name} is being recovered, run `raftwerk range recover {name} --from FILE`, \
-             which takes those keys as well; otherwise try again when the hand-over has ended"
+            "keys are migrating from {source} to {name}, and this restore could lose them. \
+             Nothing was done. If {name} is being recovered, run `raftwerk range recover {name} \
+             --from FILE`, which includes those keys; otherwise try again after the migration"
         );
         return Err(ApiError::new(ErrorKind::NotPossible, why));
     }
@@ -135,7 +135,12 @@ pub async fn recover(groups: &Groups, map: &Ranges, group: &Group) -> Result<(),
     let main = groups.main.store(true).await?;
     let view = map.view().await?;
     let range = view.map.group(group.number());
-    let range = range.ok_or_else(|| impossible("name a range; main needs `raftwerk recover`"))?;
+    let range = range.ok_or_else(|| {
+        impossible(
+            "specify a range; to recover main, use `raftwerk \
+                                                recover`",
+        )
+    })?;
     if !view.has_lost_majority(range) {
         return match count_keys(group).await? {
             // The step was repeated.

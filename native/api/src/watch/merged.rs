@@ -67,7 +67,7 @@ pub async fn open(
 ) -> Answer {
     let query = call.parameters()?;
     let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
-        let why = "the header Last-Event-ID must be the id of an event, such as main:7,users:3";
+        let why = "the Last-Event-ID header must be an event ID, such as main:7,users:3";
         id.to_str()
             .ok()
             .and_then(parse)

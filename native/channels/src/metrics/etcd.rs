@@ -42,11 +42,11 @@ impl CallCounts {
                 let code = code.map_or("OK".to_string(), |code| format!("{code:?}"));
                 ([vec![("grpc_code", code)], labels(path)].concat(), count)
             });
-        let help = "Calls of the etcd API that have ended";
+        let help = "Completed etcd API calls";
         registry.register("grpc_server_handled", help, Counts(series.collect()));
         let series = self.durations.all().into_iter();
         let series = series.map(|(path, durations)| durations.series(labels(path)));
-        let help = "Time of the calls of the etcd API about keys and leases";
+        let help = "Latency of etcd key and lease calls";
         registry.register(
             "grpc_server_handling_seconds",
             help,
@@ -108,7 +108,7 @@ impl Metrics {
             gauge(
                 registry,
                 "process_resident_memory_bytes",
-                "Resident memory",
+                "Resident memory size (Linux only)",
                 bytes,
             );
         }
@@ -117,15 +117,15 @@ impl Metrics {
         #[rustfmt::skip]
         let gauges = [
             ("server_has_leader", "1 if a leader is known", self.leader.get().min(1)),
-            ("server_is_leader", "1 if this node leads", (self.role.get() == 3).into()),
+            ("server_is_leader", "1 if this node is the leader", (self.role.get() == 3).into()),
             ("server_is_learner", "1 if this node is a learner", self.learner.get()),
             ("server_proposals_committed_total", "Commit index", self.commit.get()),
             ("server_proposals_applied_total", "Applied index", self.applied.get()),
-            ("server_proposals_pending", "Entries that are not committed", pending),
-            ("mvcc_db_total_size_in_bytes", "Size of the store", self.bytes.get()),
-            ("mvcc_db_total_size_in_use_in_bytes", "Size of the store", self.bytes.get()),
-            ("debugging_mvcc_keys_total", "Keys in the store", self.keys.get()),
-            ("debugging_mvcc_current_revision", "Newest revision", self.revision.get()),
+            ("server_proposals_pending", "Uncommitted log entries", pending),
+            ("mvcc_db_total_size_in_bytes", "Store size, including history", self.bytes.get()),
+            ("mvcc_db_total_size_in_use_in_bytes", "Store size, including history", self.bytes.get()),
+            ("debugging_mvcc_keys_total", "Number of keys", self.keys.get()),
+            ("debugging_mvcc_current_revision", "Current store revision", self.revision.get()),
             ("debugging_mvcc_compact_revision", "Revision of the last compaction", self.compacted.get()),
             ("debugging_mvcc_watcher_total", "Open watches", self.watches.get()),
         ];
@@ -133,10 +133,14 @@ impl Metrics {
             gauge(etcd, name, help, value);
         }
         for (name, help, counter) in [
-            ("server_leader_changes_seen", "New leaders", &self.leaders),
+            (
+                "server_leader_changes_seen",
+                "Leader changes observed",
+                &self.leaders,
+            ),
             (
                 "server_proposals_failed",
-                "Proposals refused",
+                "Proposals rejected",
                 &self.failed_proposals,
             ),
             ("mvcc_put", "Puts applied", &self.puts),
@@ -152,17 +156,22 @@ impl Metrics {
         );
         let (name, help) = (
             "network_peer_round_trip_time_seconds",
-            "Pings to other nodes",
+            "Round-trip time to peers",
         );
         etcd.register(name, help, self.round_trips.metric());
         if let Some(quota) = scrape.quota {
-            gauge(etcd, "server_quota_backend_bytes", "The quota", quota);
+            gauge(
+                etcd,
+                "server_quota_backend_bytes",
+                "Storage quota. Requires --quota-bytes",
+                quota,
+            );
         }
         let full = scrape.etcd_version;
         let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();
         for (name, version) in [("server_version", full), ("cluster_version", minor)] {
             let labeled = etcd.sub_registry_with_label((name.into(), version.to_string().into()));
-            gauge(labeled, name, "The version reported to clients", 1);
+            gauge(labeled, name, "etcd version reported to clients", 1);
         }
         let (name, syncs) = ("disk_wal_fsync_duration_seconds", &self.sync_seconds);
         etcd.sub_registry_with_label(node)

@@ -9,7 +9,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 
-pub(super) const SYNCS: &str = "Time to write and sync one batch of the log";
+pub(super) const SYNCS: &str = "Latency of writing and fsyncing one WAL batch";
 
 /// What only the server knows when it is asked for its metrics.
 pub struct Scrape<'a> {
@@ -40,37 +40,37 @@ type OfReplica<T> = (&'static str, &'static str, fn(&Metrics) -> &T);
 
 #[rustfmt::skip]
 const GAUGES_OF_A_REPLICA: [OfReplica<Gauge>; 15] = [
-    ("term", "Current term", |all| &all.term),
-    ("role", "0 follower, 1 pre-candidate, 2 candidate, 3 leader", |all| &all.role),
-    ("log_last_index", "Last index in the log", |all| &all.last),
-    ("log_durable_index", "Last index on disk", |all| &all.durable),
+    ("term", "Current Raft term", |all| &all.term),
+    ("role", "Raft role: 0 follower, 1 pre-candidate, 2 candidate, 3 leader", |all| &all.role),
+    ("log_last_index", "Index of the last log entry", |all| &all.last),
+    ("log_durable_index", "Index of the last fsynced log entry", |all| &all.durable),
     ("commit_index", "Commit index", |all| &all.commit),
     ("applied_index", "Applied index", |all| &all.applied),
-    ("store_revision", "Revision of the store", |all| &all.revision),
-    ("store_compacted_revision", "Oldest revision that can be read; 0 is all", |all| &all.compacted),
-    ("store_history_bytes", "Memory of the past revisions, about", |all| &all.history_bytes),
-    ("store_keys", "Keys in the store", |all| &all.keys),
-    ("store_bytes", "Keys and values, with their past versions", |all| &all.bytes),
-    ("open_requests", "Requests that wait for the core", |all| &all.open),
-    ("suspect", "1 while the node is recovering what its log lost", |all| &all.suspect),
-    ("watches", "Open watches of keys", |all| &all.watches),
-    ("snapshot_index", "Last index inside the newest snapshot; 0 is none", |all| &all.snapshot),
+    ("store_revision", "Current store revision", |all| &all.revision),
+    ("store_compacted_revision", "Oldest readable revision, or 0 before the first compaction", |all| &all.compacted),
+    ("store_history_bytes", "Estimated memory used by MVCC history", |all| &all.history_bytes),
+    ("store_keys", "Number of keys", |all| &all.keys),
+    ("store_bytes", "Size of keys and values, including history", |all| &all.bytes),
+    ("open_requests", "Requests waiting for Raft", |all| &all.open),
+    ("suspect", "1 while the node is recovering lost log entries", |all| &all.suspect),
+    ("watches", "Number of open watches", |all| &all.watches),
+    ("snapshot_index", "Last log index in the newest snapshot, or 0", |all| &all.snapshot),
 ];
 
 /// Each name gets the ending `_total`.
 #[rustfmt::skip]
 const COUNTERS_OF_A_REPLICA: [OfReplica<Counter>; 11] = [
-    ("leader_changes", "Terms whose leader this node has seen", |all| &all.leaders),
+    ("leader_changes", "Leader changes observed", |all| &all.leaders),
     ("proposals", "Proposals accepted into the log", |all| &all.proposals),
-    ("refused", "Proposals and reads refused", |all| &all.refused),
-    ("damaged", "Appends and writes refused: a command was damaged", |all| &all.damaged),
+    ("refused", "Proposals and reads rejected", |all| &all.refused),
+    ("damaged", "AppendEntries and writes rejected for a checksum mismatch", |all| &all.damaged),
     ("reads", "Reads served", |all| &all.reads),
-    ("elections", "Elections and pre-elections started", |all| &all.elections),
+    ("elections", "Elections and PreVote rounds started", |all| &all.elections),
     ("forwarded", "Requests forwarded to the leader", |all| &all.forwarded),
     ("snapshots_taken", "Snapshots written", |all| &all.taken),
     ("snapshots_failed", "Snapshots that could not be written", |all| &all.not_taken),
     ("snapshots_installed", "Snapshots installed from a leader", |all| &all.installed),
-    ("compactions_forced", "Compactions proposed for lack of memory", |all| &all.forced_compactions),
+    ("compactions_forced", "Early compactions due to memory pressure", |all| &all.forced_compactions),
 ];
 
 impl Metrics {
@@ -100,13 +100,13 @@ impl Metrics {
         }
         #[rustfmt::skip]
         let gauges = [
-            ("leader", "Leader this node believes in; 0 is none", &self.leader),
+            ("leader", "Node ID of the known leader, or 0", &self.leader),
             ("learner", "1 while the node is a learner", &self.learner),
-            ("fenced", "1 when the node has stopped for good", &self.fenced),
+            ("fenced", "1 if the node has stopped after a fatal error", &self.fenced),
             ("disk_low", "1 while the disk is full and the reserve is in use", &self.low),
             ("peers_connected", "Peers with an open connection", &self.connected),
-            ("members", "Voters and learners of the cluster", &self.members),
-            ("observers", "Subscribers of the observe stream", &self.observers),
+            ("members", "Number of voters and learners", &self.members),
+            ("observers", "Number of /v1/observe subscribers", &self.observers),
         ];
         for (name, help, value) in gauges {
             gauge(registry, name, help, value.get());
@@ -117,7 +117,7 @@ impl Metrics {
         for (name, help, of) in COUNTERS_OF_A_REPLICA {
             registry.register(name, help, of(self).clone());
         }
-        registry.register("log_writes", "Writes made durable", self.writes.clone());
+        registry.register("log_writes", "WAL writes made durable", self.writes.clone());
         for (fate, counts) in [
             ("sent", &self.sent),
             ("received", &self.received),
@@ -143,7 +143,7 @@ fn register_ranges(registry: &mut Registry, ranges: &[RangeScrape]) {
     }
     let label = |range: &RangeScrape| vec![("range", range.name.clone())];
     let leaders = ranges.iter().map(|range| (label(range), range.leader));
-    let help = "Node that leads the range; 0 if none was heard lately";
+    let help = "Node ID of the range leader, or 0 if none has reported recently";
     registry.register("leader", help, Gauges(leaders.collect()));
     let series = |value: &dyn Fn(&Metrics) -> u64| {
         let of = |range: &RangeScrape| Some((label(range), value(range.replica.as_deref()?)));

@@ -83,7 +83,7 @@ impl Partial {
         });
         let preamble = whole.map_err(|why| failed(&why))?;
         if !replace && self.target.exists() {
-            return Err(failed(&"another process created this file meanwhile"));
+            return Err(failed(&"another process created this file concurrently"));
         }
         let folder = match self.target.parent() {
             Some(folder) if !folder.as_os_str().is_empty() => folder,
@@ -94,7 +94,7 @@ impl Partial {
         let synced = File::open(folder).and_then(|folder| folder.sync_all());
         synced.map_err(|why| {
             SaveError::NotSynced(format!(
-                "{place} is complete, but a power failure may still destroy it: {why}"
+                "{place} is complete but may not survive a power failure: {why}"
             ))
         })?;
         Ok(preamble)

@@ -65,8 +65,8 @@ pub fn check(path: &Path, owner: Owner, named: &[&PathBuf]) -> Result<(), String
     match objection {
         None => Ok(()),
         Some(why) => Err(format!(
-            "{} {why}. Nothing was changed, and no new cluster was begun. Correct --data; new data \
-             needs an empty directory of its own",
+            "{} {why}. Nothing was changed, and no new cluster was created. Correct --data; a new \
+             node needs its own empty directory",
             path.display()
         )),
     }
@@ -98,8 +98,8 @@ pub fn check_expanded(path: &Path) -> Result<(), String> {
     {
         None => Ok(()),
         Some(name) => Err(format!(
-            "the path {} contains {name:?}, which looks as if a shell should have replaced it. \
-             Nothing was changed; write the path out in full",
+            "the path {} contains {name:?}, which looks like an unexpanded shell expression. \
+             Nothing was changed; use the full path",
             path.display()
         )),
     }
@@ -111,10 +111,11 @@ fn user_of(path: &Path) -> Option<String> {
     if let Ok(Some(identity)) = read_small::<Identity>(&path.join("identity.json")) {
         Some(format!("the data directory of node {}", identity.node))
     } else if path.join("cluster.json").exists() && path.join("lock").exists() {
-        Some("a directory of `raftwerk play`, with a folder for each node".to_string())
+        Some("a `raftwerk play` directory, with one subdirectory per node".to_string())
     } else if is_etcd(path) || is_etcd(&path.join("member")) {
-        let how = "which Raftwerk cannot read (`etcdctl make-mirror` copies keys to a new cluster)";
-        Some(format!("a data directory of etcd, {how}"))
+        let how = "which Raftwerk cannot open (migrate with `etcdctl snapshot save` and `raftwerk \
+                   restore`)";
+        Some(format!("an etcd data directory, {how}"))
     } else {
         None
     }
@@ -129,7 +130,7 @@ fn outer(path: &Path) -> Option<String> {
     let owns_all = |at: &&Path| at.join("identity.json").exists() || at.join("snap/db").exists();
     real.ancestors().filter(owns_all).find_map(|at| {
         let user = user_of(at)?;
-        Some(format!("lies inside {}, which is {user}", at.display()))
+        Some(format!("is inside {}, which is {user}", at.display()))
     })
 }
 
@@ -140,7 +141,7 @@ fn content(path: &Path, owner: Owner, named: &[PathBuf]) -> Option<String> {
     entries.retain(|entry| !is_own(&entry.file_name().to_string_lossy(), owner));
     let inner = entries.iter().find_map(|entry| {
         let (name, user) = (entry.file_name(), user_of(&entry.path())?);
-        Some(format!("holds {}, which is {user}", name.display()))
+        Some(format!("contains {}, which is {user}", name.display()))
     });
     inner.or_else(|| {
         entries.retain(|entry| !is_harmless(entry, named, DEPTH));
@@ -148,12 +149,15 @@ fn content(path: &Path, owner: Owner, named: &[PathBuf]) -> Option<String> {
         let mut lost = names.filter(|name| AFTER_IDENTITY.iter().any(|own| name == own));
         Some(match lost.next() {
             Some(name) => format!(
-                "holds {} of a node, but identity.json is missing",
+                "contains a node's {}, but identity.json is missing",
                 name.display()
             ),
             None => {
                 let name = entries.first()?.file_name();
-                format!("holds {}, which is not Raftwerk's", name.display())
+                format!(
+                    "contains {}, which does not belong to Raftwerk",
+                    name.display()
+                )
             }
         })
     })

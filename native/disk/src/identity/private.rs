@@ -50,7 +50,8 @@ pub fn directory(path: &Path) -> io::Result<Option<String>> {
     if own && mode & SHARED == 0 && holds_only_data(path)? {
         std::fs::set_permissions(path, Permissions::from_mode(0o700))?;
         return Ok(Some(format!(
-            "{place} had mode {mode:o}, so other users could read the data. Its mode is 700 now"
+            "{place} had mode {mode:o}, so other users could read the data. Changed its mode to \
+             700"
         )));
     }
     Ok(Some(format!(

@@ -17,9 +17,7 @@ pub fn replace<T: Serialize>(folder: &Path, name: &str, value: &T) -> io::Result
     let mut text = serde_json::to_vec_pretty(value)?;
     text.push(b'\n');
     if text.len() as u64 > MAX_FILE_BYTES {
-        return Err(io::Error::other(
-            "the file would be too long to be read again",
-        ));
+        return Err(io::Error::other("the file would exceed its size limit"));
     }
     let draft = folder.join(format!("{name}.new"));
     let mut file = File::create(&draft)?;

@@ -126,7 +126,7 @@ impl Inspected {
         let folder = snapshots_folder(group);
         let (snapshots, _) = self.verify(path, &folder, cluster_of(cluster, group), state)?;
         if snapshots.iter().map(|one| one.last).max().unwrap_or(0) < state.base.0 {
-            self.damaged(folder, format!("no snapshot fits the log. {EMPTIED}"));
+            self.damaged(folder, format!("no snapshot matches the log. {EMPTIED}"));
         }
         Ok(Replica {
             group,

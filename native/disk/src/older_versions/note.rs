@@ -43,7 +43,7 @@ impl NoteFile {
         let read = files.open(NOTE).and_then(|mut file| file.read());
         let bytes = read.map_err(io_error(format!("reading {NOTE}")))?;
         if is_newer(&bytes) {
-            let newer = Newer::new(format!("the file {NOTE}"), "an unknown format of it");
+            let newer = Newer::new(format!("the file {NOTE}"), "an unknown file format");
             return Err(WalError::Newer(newer));
         }
         Ok(Some(

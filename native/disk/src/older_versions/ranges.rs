@@ -97,7 +97,7 @@ pub fn inspect(data: &Path) -> Result<Nested, WalError> {
 /// The nested log is damaged, or the disk failed. No data is lost by that.
 pub fn convert(data: &Path, opening: Opening) -> Result<bool, WalError> {
     let (nested, done) = (data.join(NESTED), data.join(RANGES).join("log.converted"));
-    let failed = || io_error("converting the log of the ranges");
+    let failed = || io_error("converting the range log");
     let due = is_due(data);
     if due {
         let root = DirFiles::new(data).map_err(failed())?;
@@ -145,7 +145,7 @@ fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Resu
             rewrite(log, opening, Sizes::default(), &groups)?;
         }
     }
-    applied::add(root, &nested.applied).map_err(io_error("writing what is applied"))?;
+    applied::add(root, &nested.applied).map_err(io_error("writing the applied index"))?;
     for (files, name) in [(log, segment_name(MARK)), (root, PROOF.to_string())] {
         if has(files, &name)? {
             let what = io_error(format!("removing {name}"));

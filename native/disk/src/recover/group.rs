@@ -104,7 +104,7 @@ impl GroupState {
             Answer::Compared {
                 succeeded: true, ..
             } => Ok(()),
-            _ => Err("the settings have no room for the new map of ranges".to_string()),
+            _ => Err("the new range map exceeds the settings size limit".to_string()),
         }
     }
 
@@ -168,8 +168,8 @@ fn following<'a>(log: &'a State, covered: LogId, lost: &mut Vec<String>) -> &'a 
     let entries = &log.entries;
     if log.base > covered.index {
         lost.push(format!(
-            "the log begins after entry {}, and no readable snapshot contains what was before: the \
-             state ends with entry {}",
+            "the log starts after entry {}, and no readable snapshot covers the earlier entries: \
+             the state ends with entry {}",
             log.base, covered.index
         ));
         return &[];

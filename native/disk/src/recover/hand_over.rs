@@ -131,8 +131,8 @@ pub(super) fn lost(map: &RangeMap, stores: &Stores) -> Vec<String> {
         let phase = phase.map(|state| state.phase);
         if id > map.hand_overs || (phase == Some(Phase::Copying) && staged(store, id).is_none()) {
             lost.push(format!(
-                "{name} has gone further in a hand-over than the map in this directory, so the keys \
-                 that were handed over may be missing"
+                "{name} is further along in a key migration than this directory's range map, so \
+                 migrated keys may be missing"
             ));
         } else if (phase.is_none() && store.is_receiving())
             || map
@@ -140,7 +140,7 @@ pub(super) fn lost(map: &RangeMap, stores: &Stores) -> Vec<String> {
                 .is_some_and(|it| store.ended_hand_over() < it.received)
         {
             lost.push(format!(
-                "{name} has missed the end of a hand-over, so keys that it was given may be missing"
+                "{name} missed the end of a key migration, so migrated keys may be missing"
             ));
         }
     }
@@ -157,7 +157,7 @@ pub(super) fn lost(map: &RangeMap, stores: &Stores) -> Vec<String> {
         if has < state.keys {
             let (name, keys) = (map.name_of(state.target), state.keys);
             lost.push(format!(
-                "{name} has only {has} of the {keys} keys that were handed over to it"
+                "{name} has only {has} of the {keys} keys that migrated to it"
             ));
         }
     }

@@ -169,7 +169,7 @@ fn what_is_damaged_is_said() {
     std::fs::write(&log, bytes).unwrap();
     let why = Survivor::read(path).err().unwrap();
     assert!(
-        why.contains("holds no data") && why.contains("damaged"),
+        why.contains("no readable data") && why.contains("damaged"),
         "{why}"
     );
     let why = Survivor::read(&path.join("nothing")).err().unwrap();

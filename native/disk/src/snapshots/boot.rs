@@ -116,7 +116,7 @@ pub fn load<F: Files>(
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
     Ok(folder.load(name, &Store::new())?.and_then(|(meta, store)| {
         if meta.last != last {
-            let why = "its last entry is not the one in its name".to_string();
+            let why = "its last entry does not match its file name".to_string();
             return Err(Unusable::Damaged(why));
         }
         Ok((meta, store))

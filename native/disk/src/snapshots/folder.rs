@@ -175,7 +175,7 @@ impl<F: Files> Folder<F> {
         if self.has(&snap(last))? {
             return Ok(());
         }
-        let why = format!("the received snapshot up to {last} is missing in its folder");
+        let why = format!("the received snapshot up to {last} is missing from its directory");
         Err(io::Error::new(io::ErrorKind::NotFound, why))
     }
 

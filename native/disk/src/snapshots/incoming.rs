@@ -82,7 +82,7 @@ impl<F: Files> Incoming<F> {
         }
         match here.finish(folder, &older()) {
             Ok(Ok(store)) => ChunkOutcome::Complete(chunk.meta.into(), store),
-            Ok(Err(why)) => broken("did not arrive as it was sent", &why),
+            Ok(Err(why)) => broken("was corrupted in transit", &why),
             Err(error) => broken("cannot be stored", &error),
         }
     }

@@ -67,7 +67,7 @@ fn check(
         Unusable::Newer(Newer::new(what, unknown))
     })?;
     if store.applied() > head.meta.last.index.0 {
-        let why = "its state goes further than its last entry".to_string();
+        let why = "its state is newer than its last entry".to_string();
         return Err(Unusable::Damaged(why));
     }
     Ok((head.meta, store))

@@ -389,7 +389,7 @@ fn s7_what_is_not_what_it_says_is_never_staged() {
     let mut wrong = state.clone();
     wrong[90] ^= 4;
     assert_eq!(rig.ask(2, &meta, 0, &wrong), (0, false));
-    assert!(matches!(rig.report(), Report::Note(why) if why.contains("as it was sent")));
+    assert!(matches!(rig.report(), Report::Note(why) if why.contains("in transit")));
     // The hash is right, but the content is not a state.
     let mut other = meta.clone();
     sign(&mut other, b"no state at all");
@@ -399,7 +399,7 @@ fn s7_what_is_not_what_it_says_is_never_staged() {
     let mut short = meta.clone();
     short.last.index = Index(39);
     assert_eq!(rig.ask(2, &short, 0, &state), (0, false));
-    assert!(matches!(rig.report(), Report::Note(why) if why.contains("further")));
+    assert!(matches!(rig.report(), Report::Note(why) if why.contains("newer than")));
     let huge = SnapshotMeta {
         bytes: SNAPSHOT_BYTES + 1,
         ..meta.clone()

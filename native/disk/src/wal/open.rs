@@ -122,14 +122,14 @@ impl<F: Files> Wal<F> {
 fn settle<F: LogFile>(last: &mut Segment<F>, end: &End) -> Result<u64, WalError> {
     let mut length = last.bytes.len();
     if end.dirty {
-        let what = format!("cutting the torn tail of {}", last.name);
+        let what = format!("truncating the torn tail of {}", last.name);
         last.file
             .set_len(end.offset as u64)
             .map_err(io_error(what))?;
         length = end.offset;
     }
     if let Some(from) = end.unsynced {
-        let what = format!("writing the end of {} again", last.name);
+        let what = format!("rewriting the tail of {}", last.name);
         last.file
             .write_at(from as u64, &last.bytes[from..end.offset.min(length)])
             .map_err(io_error(what))?;

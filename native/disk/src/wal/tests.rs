@@ -396,11 +396,11 @@ fn a_full_disk_says_what_to_do() {
     };
     let words = full(std::io::ErrorKind::StorageFull).to_string();
     assert!(
-        words.contains("writing the log file x") && words.contains("make room"),
+        words.contains("writing the log file x") && words.contains("free disk space"),
         "{words}"
     );
     let other = full(std::io::ErrorKind::Other).to_string();
-    assert!(!other.contains("make room"), "{other}");
+    assert!(!other.contains("free disk space"), "{other}");
 }
 
 /// A sync that fails for lack of space must not be repeated (trap D2).
@@ -410,5 +410,5 @@ fn d2_a_sync_without_space_is_not_taken_for_a_write_without_space() {
     let written = super::io_error(what)(kind.into());
     let synced = super::sync_error(what)(kind.into());
     assert!(written.is_full() && !synced.is_full());
-    assert!(synced.to_string().contains("make room"), "{synced}");
+    assert!(synced.to_string().contains("free disk space"), "{synced}");
 }

@@ -165,7 +165,7 @@ impl Names {
             return Ok(running);
         }
         if hosts.values().filter(|host| host.running.is_some()).count() >= NAME_LOOKUPS {
-            return Err("too many names are being looked up".to_string());
+            return Err("too many concurrent DNS lookups".to_string());
         }
         if hosts.len() >= NAMES_KEPT && !hosts.contains_key(host) {
             hosts.retain(|_, host| host.running.is_some());
@@ -181,7 +181,7 @@ impl Names {
         let thread = std::thread::Builder::new().name("name look-up".to_string());
         thread
             .spawn(work)
-            .map_err(|why| format!("cannot start a thread to look the name up: {why}"))?;
+            .map_err(|why| format!("cannot start a DNS lookup thread: {why}"))?;
         hosts.entry(host.to_string()).or_default().running = Some(answer.clone());
         Ok(answer)
     }
@@ -193,7 +193,7 @@ impl Names {
         host.running = None;
         let mut addresses = found?;
         if addresses.is_empty() {
-            return Err("the answer is empty".to_string());
+            return Err("empty DNS response".to_string());
         }
         addresses.truncate(NAME_ADDRESSES);
         addresses.sort_by_key(|ip| host.addresses.iter().position(|known| known == ip));
@@ -212,14 +212,14 @@ async fn answer_within(
     patience: Duration,
 ) -> Lookup {
     let found = timeout(patience, answer_of(answer)).await;
-    let found = found.map_err(|_| format!("the name {host} is still being looked up"))?;
-    found.map_err(|why| format!("the name {host} has no address: {why}"))
+    let found = found.map_err(|_| format!("the DNS lookup for {host} is still in progress"))?;
+    found.map_err(|why| format!("cannot resolve {host}: {why}"))
 }
 
 async fn answer_of(answer: &mut watch::Receiver<Option<Lookup>>) -> Lookup {
     match answer.wait_for(Option::is_some).await {
         Ok(found) => found.clone().unwrap_or_else(|| Ok(Vec::new())),
-        Err(_) => Err("the look-up ended without an answer".to_string()),
+        Err(_) => Err("the DNS lookup returned no result".to_string()),
     }
 }
 
@@ -247,7 +247,7 @@ async fn race(places: &[SocketAddr], patience: Duration) -> Result<TcpStream, St
         }
     };
     let in_time = timeout(patience, first).await;
-    in_time.unwrap_or_else(|_| Err("no connection in time".to_string()))
+    in_time.unwrap_or_else(|_| Err("connection timed out".to_string()))
 }
 
 #[cfg(test)]

@@ -63,10 +63,10 @@ impl Client {
             match answer.status() {
                 StatusCode::SWITCHING_PROTOCOLS => Ok(Some(hyper::upgrade::on(answer).await?)),
                 StatusCode::NOT_FOUND => Ok(None),
-                status => Err(format!("it answered {status}").into()),
+                status => Err(format!("it returned {status}").into()),
             }
         };
-        let silent = |_| unreachable(node, "it accepted the connection, but does not answer");
+        let silent = |_| unreachable(node, "it accepted the connection, but does not respond");
         let answer = timeout(limits.connect, ask).await.map_err(silent)?;
         answer.map_err(|why: Box<dyn std::error::Error>| unreachable(node, why))
     }
@@ -141,7 +141,7 @@ pub(super) async fn read(
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
     let Some(part) = ANSWERS.take(length.min(limits.body)).await else {
-        let why = format!("{authority} answered, but there is no free memory for the answer");
+        let why = format!("not enough memory for the response from {authority}");
         return Err(ClientError::Unknown(why));
     };
     match Limited::new(body, limits.body).collect().await {
@@ -155,19 +155,21 @@ pub(super) async fn read(
             limit: limits.body,
         }),
         Err(why) => Err(ClientError::Unknown(format!(
-            "the answer of {authority} broke off: {why}"
+            "the response from {authority} was interrupted: {why}"
         ))),
     }
 }
 
 fn unanswered(authority: &str, error: &hyper::Error) -> ClientError {
     match dial::refusal(error) {
-        Some(why) => ClientError::Invalid(format!("{authority} refuses the connection: {why}")),
-        None => ClientError::Unknown(format!("no answer from {authority}: {error}")),
+        Some(why) => ClientError::Invalid(format!("{authority} rejected the connection: {why}")),
+        None => ClientError::Unknown(format!("no response from {authority}: {error}")),
     }
 }
 
 pub(super) fn late(authority: &str, limits: Limits) -> ClientError {
     let seconds = limits.total.as_secs_f32();
-    ClientError::Unknown(format!("no answer from {authority} within {seconds:.1} s"))
+    ClientError::Unknown(format!(
+        "no response from {authority} within {seconds:.1} s"
+    ))
 }

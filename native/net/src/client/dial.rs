@@ -92,7 +92,7 @@ impl Client {
             connect: limits.connect,
         };
         match timeout(limits.total, self.try_dial(node, patience)).await {
-            Err(_) => Err(unreachable(node, "no connection in time")),
+            Err(_) => Err(unreachable(node, "connection timed out")),
             Ok(Err(ClientError::Invalid(why))) => {
                 Err(ClientError::Invalid(format!("cannot use {node}: {why}")))
             }
@@ -122,7 +122,7 @@ impl Client {
                 Some(why) => ClientError::Invalid(self.explain(why)),
                 None => not_sent(why),
             },
-            Err(_) => ClientError::NotSent("no TLS handshake in time".to_string()),
+            Err(_) => ClientError::NotSent("TLS handshake timed out".to_string()),
         };
         distrust(&url.authority, place);
         Err(error)
@@ -141,7 +141,7 @@ impl Client {
                 .map(|nodes| Arc::clone(&nodes.dial)),
         };
         if url.tls && config.is_none() {
-            let why = "for https://, a command needs --cacert, and a node --listen https://";
+            let why = "https:// requires --cacert for a client, or --listen https:// for a node";
             return Err(ClientError::Invalid(why.to_string()));
         }
         Ok(config)
@@ -155,18 +155,17 @@ impl Client {
                     Trust::Node(_) => "give all nodes a copy of the same --tls-dir or --peer-ca",
                     _ => "check --cacert",
                 };
-                format!("its certificate is from another authority: {advice}")
+                format!("its certificate is signed by an unknown CA: {advice}")
             }
             // Its own words have the time, so the log would take each attempt for a new problem.
             rustls::Error::InvalidCertificate(ExpiredContext { .. }) => {
                 "its certificate has expired".to_string()
             }
-            rustls::Error::InvalidMessage(_) => "it does not speak TLS".to_string(),
+            rustls::Error::InvalidMessage(_) => "it does not use TLS".to_string(),
             rustls::Error::AlertReceived(Alert::HandshakeFailure) => {
-                "it refuses the TLS handshake. It may need a client \
-                 certificate, or have a P-521 key as \
-                 `etcd --auto-tls` makes, which Raftwerk cannot verify: give it a certificate with \
-                 a P-256, P-384, Ed25519 or RSA key"
+                "it rejected the TLS handshake. It may require a client certificate, or use an \
+                 unsupported P-521 key (as `etcd --auto-tls` does); supported key types are \
+                 P-256, P-384, Ed25519 and RSA"
                     .to_string()
             }
             other => other.to_string(),
@@ -193,14 +192,14 @@ pub(super) fn refusal(error: &hyper::Error) -> Option<String> {
         Alert::CertificateRequired => "missing",
         Alert::CertificateRevoked => "revoked",
         Alert::CertificateExpired => "out of date",
-        Alert::UnknownCA | Alert::DecryptError => "from another authority",
+        Alert::UnknownCA | Alert::DecryptError => "signed by an unknown CA",
         Alert::BadCertificate | Alert::CertificateUnknown | Alert::UnsupportedCertificate => {
             "unsuitable"
         }
         _ => return None,
     };
     Some(format!(
-        "the certificate of this client is {why}: check --cert and --key"
+        "the client certificate is {why}: check --cert and --key"
     ))
 }
 

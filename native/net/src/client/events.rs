@@ -33,7 +33,7 @@ impl EventReader {
             self.0.extend_from_slice(line);
             if self.0.ends_with(b"\n\n") {
                 let event = parse(&std::mem::take(&mut self.0));
-                events.extend(event.map_err(|why| format!("an event is not valid: {why}"))?);
+                events.extend(event.map_err(|why| format!("invalid event: {why}"))?);
             }
         }
         Ok(events)

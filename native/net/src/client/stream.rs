@@ -77,8 +77,12 @@ impl ResponseStream {
         loop {
             let frame = timeout(self.limits.total, self.body.frame()).await;
             let authority = &self.authority;
-            let broken =
-                |why| ClientError::Unknown(format!("the answer of {authority} broke off: {why}"));
+            let broken = |why| {
+                ClientError::Unknown(format!(
+                    "the response from {authority} was interrupted: \
+                                                    {why}"
+                ))
+            };
             match frame.map_err(|_| late(authority, self.limits))? {
                 None => return Ok(None),
                 Some(frame) => {

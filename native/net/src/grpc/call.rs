@@ -29,7 +29,7 @@ const TEXT_BYTES: usize = 2_048;
 
 const CUT_OFF: Status = Code::Internal.says("the request ended in the middle of a message");
 
-const LATE: Status = Code::Unavailable.says("the request did not arrive in time. Nothing was done");
+const LATE: Status = Code::Unavailable.says("timed out reading the request. Nothing was done");
 
 /// The messages that the client sends, each of at most `most` bytes.
 pub fn requests(streams: SharedStreams, id: u32, most: usize) -> Messages {
@@ -44,7 +44,12 @@ async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option
     let length = match streams.take(id, 5, 5).await.ok_or(BUSY)?[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
-        [_, _, _, _, _] => return Err(Code::Unimplemented.says("send messages uncompressed")),
+        [_, _, _, _, _] => {
+            return Err(Code::Unimplemented.says(
+                "compression is not supported; send messages \
+                                                                uncompressed",
+            ));
+        }
         _ => return Err(CUT_OFF),
     };
     if length > most {

@@ -60,7 +60,8 @@ impl From<AccessError> for Status {
         let (code, text) = match error {
             AccessError::Busy => return BUSY,
             AccessError::LongName => {
-                return InvalidArgument.because(format!("a name has at most {NAME_BYTES} bytes"));
+                return InvalidArgument
+                    .because(format!("a name must be at most {NAME_BYTES} bytes"));
             }
             AccessError::Anonymous | AccessError::EmptyUser => {
                 (InvalidArgument, "user name is empty")

@@ -190,7 +190,7 @@ pub async fn respond(
             }
         }
         None => {
-            let why = "the headers of this request break the rules of HTTP/2. Nothing was done";
+            let why = "invalid HTTP/2 request headers. Nothing was done";
             ApiError::new(ErrorKind::BadRequest, why).into_response()
         }
     };

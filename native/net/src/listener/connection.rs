@@ -115,7 +115,7 @@ struct Http2<'a> {
 impl http2::Service for Http2<'_> {
     fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Responses {
         let Some(node) = self.node.clone() else {
-            let why = "this connection does not serve gRPC. Nothing was done; ask another member \
+            let why = "this connection does not serve gRPC. Nothing was done; try another member \
                        of the cluster";
             return stream::iter([Err(Code::Unavailable.says(why))]).boxed();
         };
@@ -315,8 +315,8 @@ impl Context {
             let why = format!("this port serves only {}", PROBES.join(", "));
             ApiError::new(ErrorKind::NoSuchPath, why).into_response()
         } else if !self.remote.node_routes && is_for_nodes(&request) {
-            let why = "only nodes may send this request: to the port of --listen and, with TLS, \
-                       with the certificate of a node. Nothing was done";
+            let why = "only nodes may send this request, on the --listen port and with a peer \
+                       certificate if TLS is enabled. Nothing was done";
             ApiError::new(ErrorKind::NodesOnly, why).into_response()
         } else if opens_forwarding(&request) {
             *self.forwards() = Some(hyper::upgrade::on(request));
@@ -364,7 +364,7 @@ async fn refuse(request: Request<Body>) -> Response<Body> {
     let _ = timeout(PERMIT_WAIT, body).await;
     ApiError::new(
         ErrorKind::Overloaded,
-        "all connections for clients are in use. Nothing was done; try again shortly, or ask \
+        "the client connection limit is reached. Nothing was done; try again shortly or use \
          another node",
     )
     .into_response()

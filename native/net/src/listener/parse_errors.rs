@@ -59,7 +59,7 @@ fn one_host<B>(request: &Request<B>) -> Result<(), ApiError> {
     if hosts == 1 || (hosts == 0 && request.version() != Version::HTTP_11) {
         return Ok(());
     }
-    let why = format!("a request must have one header Host, not {hosts}. Nothing was done");
+    let why = format!("a request must have exactly one Host header, not {hosts}. Nothing was done");
     Err(ApiError::new(ErrorKind::BadHost, why))
 }
 

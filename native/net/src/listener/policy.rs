@@ -98,10 +98,10 @@ impl ListenerPolicy {
             if self.plain {
                 return Some(Either::Left(socket));
             }
-            let why = "this port speaks only TLS: use https:// in the URL";
+            let why = "this port requires TLS: use https:// in the URL";
             // A probe of the port sends nothing.
             if first != [0] {
-                tls.log_refusal(remote.address, "it does not speak TLS");
+                tls.log_refusal(remote.address, "it does not use TLS");
             }
             let answer = last_answer(ErrorKind::BadRequest, why)?;
             return refuse(socket, &answer).await;
@@ -150,7 +150,7 @@ impl ListenerPolicy {
                 remote.common_name = common_name(certificate);
             }
         } else if self.nodes && tls.requires_peer_cert() {
-            let why = "it has shown no certificate, which --require-peer-cert demands at this port";
+            let why = "it presented no certificate, but --require-peer-cert is set";
             tls.log_refusal(address, why);
             return None;
         }

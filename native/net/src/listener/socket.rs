@@ -76,7 +76,7 @@ impl Socket {
             taken: 0,
         });
         ready!(slow.end.as_mut().poll(cx));
-        let why = "the client does not read its answer";
+        let why = "the client is not reading the response";
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, why)))
     }
 }

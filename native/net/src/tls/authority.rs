@@ -69,7 +69,12 @@ pub fn issue(
         let chain = vec![node.signed_by(&key, &issuer)?.into()];
         Ok(CertifiedKey::from_der(chain, key.into(), &provider())?)
     };
-    let failed = |why| format!("cannot make a certificate with {}: {why}", folder.display());
+    let failed = |why| {
+        format!(
+            "cannot generate a certificate with {}: {why}",
+            folder.display()
+        )
+    };
     issue().map(Arc::new).map_err(failed)
 }
 

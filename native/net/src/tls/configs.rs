@@ -230,7 +230,7 @@ fn between_nodes(
         identity,
         flaw: None,
     };
-    let flaw = |why| format!("other nodes would refuse the certificate of this node: {why}");
+    let flaw = |why| format!("peers would reject this node's certificate: {why}");
     nodes.flaw = nodes.verify_own(host).err().map(flaw);
     Ok(nodes)
 }

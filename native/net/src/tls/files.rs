@@ -42,9 +42,10 @@ impl Files {
         self.note(cert, validities.min_by_key(|validity| validity.end));
         match CertifiedKey::from_der(chain, self.key(key)?, &provider()) {
             Ok(identity) => Ok(Arc::new(identity)),
-            Err(Error::InconsistentKeys(_)) => {
-                Err(at(key, format!("it is not the key of {}", cert.display())))
-            }
+            Err(Error::InconsistentKeys(_)) => Err(at(
+                key,
+                format!("the key does not match {}", cert.display()),
+            )),
             Err(why) => Err(at(
                 key,
                 format!("it must be RSA, P-256, P-384 or Ed25519 ({why})"),
@@ -55,12 +56,7 @@ impl Files {
     pub fn key(&mut self, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
         let keys = pem(&self.read(path)?);
         let key = keys.and_then(|keys| keys.into_iter().next());
-        key.ok_or_else(|| {
-            at(
-                path,
-                "it must hold a private key as PEM, without a password",
-            )
-        })
+        key.ok_or_else(|| at(path, "expected an unencrypted private key in PEM format"))
     }
 
     pub fn authorities(&mut self, path: &Path) -> Result<Arc<RootCertStore>, String> {
@@ -83,18 +79,14 @@ impl Files {
         let lists: Vec<CertificateRevocationListDer> =
             pem(&bytes).unwrap_or_else(|| vec![bytes.into()]);
         for list in &lists {
-            webpki::OwnedCertRevocationList::from_der(list).map_err(|why| {
-                at(
-                    path,
-                    format!("it must hold revocation lists of version 2 ({why})"),
-                )
-            })?;
+            webpki::OwnedCertRevocationList::from_der(list)
+                .map_err(|why| at(path, format!("expected version 2 revocation lists ({why})")))?;
         }
         Ok(lists)
     }
 
     pub fn certificates(&mut self, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-        pem(&self.read(path)?).ok_or_else(|| at(path, "it must hold certificates as PEM"))
+        pem(&self.read(path)?).ok_or_else(|| at(path, "expected certificates in PEM format"))
     }
 
     fn note(&mut self, file: &Path, validity: Option<Validity>) {
@@ -138,7 +130,8 @@ fn pem<T: PemObject>(bytes: &[u8]) -> Option<Vec<T>> {
 fn check_dates(certificate: &CertificateDer) -> Result<(), String> {
     use CertificateError::{ExpiredContext, NotValidYetContext};
     let parsed = ParsedCertificate::try_from(certificate);
-    let parsed = parsed.map_err(|why| format!("it must be X.509 of version 3 ({why})"))?;
+    let parsed =
+        parsed.map_err(|why| format!("expected an X.509 version 3 certificate ({why})"))?;
     match verify(&parsed, &RootCertStore::empty(), &[], UnixTime::now(), &[]) {
         Err(Error::InvalidCertificate(ExpiredContext { .. })) => Err("it has expired".into()),
         Err(Error::InvalidCertificate(NotValidYetContext { .. })) => {

@@ -7,36 +7,36 @@ use std::path::PathBuf;
 #[expect(missing_docs)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct TlsOptions {
-    /// Folder of the authority that signs this node's certificate if none is given. It is made at
-    /// the first start; all nodes of a cluster need a copy of the same [default: tls in --data].
+    /// Directory of the CA that signs this node's certificate when none is provided. Created on
+    /// first start; every node needs a copy of the same CA [default: tls in --data].
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// Certificate that clients see at https:// addresses, as PEM [default: the one that nodes see].
+    /// PEM certificate presented to clients on https:// addresses [default: the peer certificate].
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
-    /// Private key of --tls-cert.
+    /// Private key for --tls-cert.
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// Authorities that sign the certificates of clients.
+    /// CA bundle for verifying client certificates.
     #[arg(long, value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// Refuse clients without a certificate at https:// addresses.
+    /// Require a client certificate on https:// addresses.
     #[arg(long, requires = "client_ca")]
     pub require_client_cert: bool,
-    /// Lists of revoked certificates, one for each authority of the clients, as PEM or DER.
+    /// Certificate revocation lists (PEM or DER), one for each CA that issues client certificates.
     #[arg(long, value_name = "FILE", requires = "client_ca")]
     pub client_crl: Option<PathBuf>,
-    /// Certificate that other nodes see, valid for a server and for a client.
+    /// Certificate presented to other nodes. Must be valid for both server and client
+    /// authentication.
     #[arg(long, value_name = "FILE", requires_all = ["peer_key", "peer_ca"])]
     pub peer_cert: Option<PathBuf>,
-    /// Private key of --peer-cert.
+    /// Private key for --peer-cert.
     #[arg(long, value_name = "FILE", requires = "peer_cert")]
     pub peer_key: Option<PathBuf>,
-    /// Authorities that sign the certificates of nodes. Whoever has such a certificate has all
-    /// rights.
+    /// CA bundle for verifying peer certificates. A peer certificate grants full access.
     #[arg(long, value_name = "FILE", requires = "peer_cert")]
     pub peer_ca: Option<PathBuf>,
-    /// Refuse whoever has no certificate at --listen, but not at the addresses of --etcd-listen.
+    /// Require a certificate on the --listen address. Does not affect --etcd-listen.
     #[arg(long)]
     pub require_peer_cert: bool,
 }
@@ -53,13 +53,13 @@ impl TlsOptions {
 #[expect(missing_docs)]
 #[derive(Clone, Debug, Default, Args)]
 pub struct ClientTlsOptions {
-    /// Authorities to trust at https:// endpoints, such as tls/ca.pem in a node's data directory.
+    /// CA bundle for verifying https:// endpoints, such as tls/ca.pem in a node's data directory.
     #[arg(long, value_name = "FILE", env = "RAFTWERK_CACERT")]
     pub cacert: Option<PathBuf>,
-    /// Certificate of this client, as PEM.
+    /// Client certificate in PEM format.
     #[arg(long, value_name = "FILE", env = "RAFTWERK_CERT", requires_all = ["cert_key", "cacert"])]
     pub cert: Option<PathBuf>,
-    /// Private key of --cert.
+    /// Private key for --cert.
     #[arg(
         long = "key",
         value_name = "FILE",

@@ -47,17 +47,17 @@ pub fn explain(error: &Error) -> String {
             Why::Expired | Why::ExpiredContext { .. } => "has expired",
             Why::NotValidYet | Why::NotValidYetContext { .. } => "is not valid yet",
             Why::Revoked => "is revoked",
-            Why::UnknownIssuer | Why::BadSignature => "is from another authority",
+            Why::UnknownIssuer | Why::BadSignature => "is signed by an unknown CA",
             Why::Other(why)
                 if why.0.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion) =>
             {
-                "is not X.509 of version 3: sign it again with an extension, such as \
+                "is not X.509 version 3: reissue it with an extension, such as \
                  extendedKeyUsage=clientAuth"
             }
             other => return format!("its certificate is not valid: {other}"),
         },
         Error::AlertReceived(alert) => {
-            return format!("it has sent {alert:?}; it may not trust the certificate of this node");
+            return format!("it sent {alert:?}; it may not trust this node's certificate");
         }
         other => return other.to_string(),
     };

@@ -80,7 +80,7 @@ pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, String> {
     let mut question = Message::new((new_id()? >> 1) as u16, MessageType::Query, OpCode::Query);
     question.metadata.recursion_desired = true;
     question.add_query(Query::query(name.clone(), RecordType::SRV));
-    let mut why = "/etc/resolv.conf names no server".to_string();
+    let mut why = "/etc/resolv.conf lists no name server".to_string();
     for server in server.map_or_else(system_servers, |server| vec![server]) {
         why = match timeout(PATIENCE, exchange(server, &question)).await {
             Ok(Ok(answer)) if answer.response_code == ResponseCode::NoError => {
@@ -88,14 +88,14 @@ pub async fn targets(text: &str, tls: bool) -> Result<Vec<Target>, String> {
                 if !targets.is_empty() {
                     return Ok(targets);
                 }
-                format!("{server} knows none")
+                format!("{server} returned no records")
             }
             Ok(Ok(answer)) => format!("{server} answers: {}", answer.response_code),
             Ok(Err(error)) => format!("{server}: {error}"),
-            Err(_) => format!("{server} does not answer"),
+            Err(_) => format!("{server} does not respond"),
         };
     }
-    Err(format!("found no SRV record of {name} ({why})"))
+    Err(format!("found no SRV record for {name} ({why})"))
 }
 
 async fn exchange(server: SocketAddr, question: &Message) -> io::Result<Message> {
@@ -103,7 +103,7 @@ async fn exchange(server: SocketAddr, question: &Message) -> io::Result<Message>
     let read = |bytes: &[u8]| {
         let answer = Message::from_vec(bytes).map_err(io::Error::other)?;
         if answer.id != question.id || answer.queries != question.queries {
-            return Err(io::Error::other("it answered another question"));
+            return Err(io::Error::other("the response does not match the query"));
         }
         Ok(answer)
     };

@@ -19,7 +19,7 @@ pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Ident
     let mut founders: Vec<u64> = founders;
     founders.sort_unstable();
     if founders.is_empty() {
-        let why = "the cluster did not name its first members; does it run another version?";
+        let why = "the cluster did not report its initial members; it may run a different version";
         return Err(NodeError::Options(vec![why.to_string()]));
     }
     Ok(Identity {

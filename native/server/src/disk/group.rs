@@ -126,7 +126,7 @@ impl GroupDisk {
             if loaded.alone || raft.view().suspect_alone() {
                 return Err(beyond_help(&self.data, &self.condition));
             }
-            warn!("does not vote until it has recovered everything that its log has lost");
+            warn!("not voting until the lost log entries are recovered");
         }
         let (folder, levels) = (self.snapshots.folder.clone(), Arc::clone(&peers.levels));
         let settings = Arc::clone(settings);

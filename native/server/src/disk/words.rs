@@ -8,16 +8,16 @@ use raftwerk_wire::explain::suspicion as suspicion_in_words;
 use std::path::Path;
 
 /// A refusal to start: nothing says whose log this is.
-pub const NO_IDENTITY: &str = "there is a log, but identity.json is missing. Restore that file; or \
-                               remove the node from the cluster, and start a new one with an id \
-                               that was never used";
+pub const NO_IDENTITY: &str = "there is a log, but identity.json is missing. Restore that file; \
+                               or remove the node from the cluster, and start a new one with an \
+                               ID that was never used";
 
 /// The condition of a log in words.
 pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
     match (condition, torn) {
         (Condition::Suspect(suspicion), _) => format!(
-            "suspect: acknowledged {}; the log was cut before them, and copies of the damaged files \
-             are kept beside it",
+            "suspect: acknowledged {}; the log was truncated before them, and copies of the \
+             damaged files are kept in the log directory",
             suspicion_in_words(suspicion)
         ),
         (
@@ -28,8 +28,8 @@ pub fn describe(condition: Condition, torn: Option<TornTail>) -> String {
                 bytes,
             }),
         ) => format!(
-            "torn tail: the node was interrupted during a write; {bytes} bytes after byte {offset} of \
-             {file} were cut off (from index {cut_at}), and nothing acknowledged was lost"
+            "torn tail: the node was interrupted during a write; truncated {bytes} bytes after \
+             byte {offset} of {file} (from index {cut_at}). No acknowledged data was lost"
         ),
         _ => "clean".to_string(),
     }
@@ -42,9 +42,9 @@ pub fn begins(data: &Path, asks: &[u64]) -> String {
     let when = if asks.is_empty() {
         ""
     } else {
-        ", once all first members have met"
+        " once all initial members have connected"
     };
-    format!("begins a new cluster in {}{when}", place.display())
+    format!("bootstrapping a new cluster in {}{when}", place.display())
 }
 
 /// The log has rotted, and no other node votes.

@@ -87,7 +87,7 @@ impl Turn<'_> {
         match reply {
             Reply::Write(WriteOutcome::Damaged) => {
                 self.own.metrics.damaged.inc();
-                error!("refused a write: it was damaged in the memory of this machine");
+                error!("rejected a write that was damaged in this host's memory");
             }
             Reply::Write(
                 WriteOutcome::Refused(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_),

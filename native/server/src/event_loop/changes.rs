@@ -10,23 +10,21 @@ use raftwerk_node::{Halt, Input};
 use raftwerk_wire::entries::of_newer;
 use tracing::{error, info, warn};
 
-const GONE: &str = "the data directory was deleted or renamed while the node is running: \
-                    everything that the node acknowledges now is lost when it stops. Put the \
-                    directory back, or remove this node from the cluster and start a new one with \
-                    an id that was never used";
+const GONE: &str = "the data directory was deleted or renamed while the node was running: writes \
+                    that it acknowledges now will be lost when it stops. Put the directory back, \
+                    or remove this node from the cluster and start a new one with an ID that was \
+                    never used";
 
-const LOW: &str = "the disk is full, and the node is using its reserve. As leader it \
-                   refuses writes of clients; when the reserve is used up, it stops. Free some \
-                   space on that disk";
+const LOW: &str = "the disk is full and the node is using its reserve. It rejects client writes \
+                   as leader, and stops when the reserve runs out. Free disk space";
 
 /// The error of a node that stops because of a damaged entry.
 fn damage_error(entry: LogId) -> String {
     format!(
-        "entry {entry} is not what was proposed: it was damaged in the memory of this machine. The \
-         node has stopped before applying it. Test the memory, then start the node again: it \
-         replaces the damaged entry with the copy of another node. A node with ranges may refuse to \
-         start, and has to be replaced then. If all nodes report this entry, \
-         all of them received it damaged: restore the cluster from a backup"
+        "entry {entry} failed its checksum: it was damaged in this host's memory. The node \
+         stopped before applying it. Run a memory test, then restart the node to fetch an intact \
+         copy from a peer. A node with ranges may refuse to start and must then be replaced. If \
+         all nodes report this entry, restore the cluster from a backup"
     )
 }
 
@@ -75,7 +73,7 @@ impl Turn<'_> {
             warn!("{LOW}");
             self.input(now, Input::DiskFull);
         } else {
-            info!("has disk space again, and accepts writes");
+            info!("disk space is available again; accepting writes");
         }
     }
 
@@ -107,9 +105,12 @@ impl Turn<'_> {
             self.peers.streams.end(group);
         }
         match id {
-            Some(id) if id == me => info!("leads in term {term}"),
-            Some(id) => info!("follows node {} in term {term}", groups.node_of(group, id)),
-            None => info!("knows no leader in term {term}"),
+            Some(id) if id == me => info!("elected leader in term {term}"),
+            Some(id) => info!(
+                "following node {} in term {term}",
+                groups.node_of(group, id)
+            ),
+            None => info!("no known leader in term {term}"),
         }
     }
 
@@ -126,8 +127,8 @@ impl Turn<'_> {
         let error = match (why, self.own.disk_error.take()) {
             (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
             (why, _) => NodeError::Fenced(format!(
-                "the node has stopped because it reached a state that must not occur ({why:?}). \
-                 Keep its data directory, and report this"
+                "the node stopped because an invariant was violated ({why:?}). Keep its data \
+                 directory and report this bug"
             )),
         };
         self.end(error);

@@ -64,9 +64,9 @@ impl ServerHost {
         {
             self.warned = Some(Instant::now());
             warn!(
-                "the history has reached its bound of memory, so revisions are compacted before their \
-                 time. Clients that fall behind have to read everything again; to keep more, raise \
-                 --history-bytes, or make room if the store is nearly full"
+                "the history has reached its memory limit, so revisions are compacted early. \
+                 Clients that fall behind must list their keys again. To retain more, raise \
+                 --history-bytes, or delete keys if the store is nearly full"
             );
         }
     }

@@ -146,7 +146,7 @@ impl EventLoop {
                 if is_removed {
                     warn!("{REMOVED}");
                 } else {
-                    info!("is a member again");
+                    info!("rejoined the cluster");
                 }
             }
             Output::Peers(nodes) => peers.serve_only(nodes),

@@ -253,8 +253,8 @@ impl Turn<'_> {
             Output::Trusted => {
                 self.own.flusher.forget_suspicion();
                 info!(
-                    "has recovered everything that its log had lost, and is no longer suspect: it \
-                     votes, may lead and answers quorum reads"
+                    "recovered all lost log entries and is no longer suspect; voting and quorum \
+                     reads have resumed"
                 );
             }
             Output::Fenced(why) => self.fenced(why),

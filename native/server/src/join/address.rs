@@ -50,7 +50,8 @@ async fn own_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
         }
         if !std::mem::replace(&mut logged, true) {
             let (span, seconds) = (logging::node(options.id), JOIN.as_secs());
-            warn!(parent: &span, "--join leads nowhere yet; trying for {seconds} s: {why}");
+            warn!(parent: &span, "no route to a --join address yet; retrying for {seconds} s: \
+                                  {why}");
         }
         sleep(JOIN_PAUSE).await;
     }

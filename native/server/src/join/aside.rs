@@ -68,8 +68,8 @@ fn sync(folder: &Path) -> io::Result<()> {
 
 fn cannot_move(data: &Path, why: &io::Error) -> NodeError {
     NodeError::Data(format!(
-        "this node was removed from its cluster, and cannot set the data in {} aside: {why}. Empty \
-         the directory, and start the node again",
+        "this node was removed from its cluster and cannot archive the data in {}: {why}. Empty \
+         the directory and restart the node",
         data.display()
     ))
 }

@@ -45,7 +45,7 @@ pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result
     if is_new {
         let number = u128::from_str_radix(&cluster, 16);
         let number = number
-            .map_err(|_| NodeError::Data(format!("{cluster:?} is not the id of a cluster")))?;
+            .map_err(|_| NodeError::Data(format!("{cluster:?} is not a valid cluster ID")))?;
         (options.id, options.cluster) = (id, ClusterId(number));
     } else if cluster != options.cluster.to_string() {
         // `raftwerk recover` has made another cluster of it.
@@ -119,7 +119,7 @@ impl Driver<'_> {
                     self.search.record.assignment = Some(assignment.clone());
                     record::write(&self.search.record, &self.options.data)?;
                     let span = logging::node(assignment.id);
-                    info!(parent: &span, "got its id in cluster {}", assignment.cluster);
+                    info!(parent: &span, "assigned a node ID by cluster {}", assignment.cluster);
                     return Ok(assignment);
                 }
                 Err(why) if self.options.placement.expect.is_none() && Instant::now() >= until => {
@@ -178,12 +178,13 @@ impl Driver<'_> {
             .ask(&self.client, Method::POST, "/v1/cluster/ids", &[])
             .await?;
         match serde_json::from_slice::<Problem>(&answer.body) {
-            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => {
-                Err("its version assigns no ids: upgrade it, or use --id and --cluster".to_string())
-            }
+            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => Err(
+                "its version cannot assign node IDs: upgrade it, or use --id and --cluster"
+                    .to_string(),
+            ),
             Ok(problem) => Err(problem.detail),
             Err(_) => serde_json::from_slice(&answer.body)
-                .map_err(|_| format!("it answered {} without an id", answer.status)),
+                .map_err(|_| format!("it returned {} without an id", answer.status)),
         }
     }
 }

@@ -35,7 +35,7 @@ pub async fn serve(
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
     let answer = move || {
         let state = serde_json::json!(*state.borrow()).to_string();
-        let why = "this node has no cluster yet; its log says what it waits for";
+        let why = "this node has not joined a cluster yet; see its log for the reason";
         std::future::ready(([(HEADER, state)], ApiError::new(ErrorKind::Starting, why)))
     };
     // A probe must not restart a node that only waits for others.

@@ -18,7 +18,7 @@ pub fn read(data: &Path) -> Result<Option<Record>, NodeError> {
     let path = data.join(JOINING_FILE);
     read_small(&path).map_err(|why| {
         NodeError::Data(format!(
-            "{} cannot be used: {why}. If the cluster runs, delete this file",
+            "{} cannot be used: {why}. If the cluster is running, delete this file",
             path.display()
         ))
     })

@@ -10,28 +10,28 @@ use raftwerk_node::Retention;
 /// By default, the history of a group takes at most one in this many bytes of the memory.
 const MEMORY_PER_HISTORY_BYTE: u64 = 8;
 
-/// The flags; `None` is the default.
+/// Resource limit flags. `None` selects the default.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct BoundOptions {
-    /// Memory that the node may use; at 80 % of it the cluster takes no more data. 0 sets no limit
-    /// [default: that of its cgroup, or of the machine].
+    /// Memory limit. When this node reaches 80% of it, the cluster rejects new data. 0 disables the
+    /// limit [default: the cgroup limit, or the host's memory].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     pub memory_bytes: Option<u64>,
-    /// How long past revisions can be read and watched; 0 keeps them until --history-bytes is reached
-    /// [default: 10m].
+    /// How long past revisions remain available to reads and watches. 0 retains them until
+    /// --history-bytes is reached [default: 10m].
     #[arg(long, value_name = "SECONDS", value_parser = within::<u64>(units::seconds, 0..=31_536_000))]
     pub history_seconds: Option<u64>,
-    /// Memory for the past revisions of `main`, and of each range; beyond it they go before their time.
-    /// They get less when the keys come near --quota-bytes or 8GiB [default: 512MiB, or an eighth of
-    /// --memory-bytes if that is less].
+    /// Memory limit for the MVCC history of `main` and of each range. Older revisions are compacted
+    /// early to stay within it. The limit shrinks as the store approaches --quota-bytes or 8GiB
+    /// [default: the smaller of 512MiB and 1/8 of --memory-bytes].
     // A snapshot has to hold the history beside the keys.
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
-    /// Longest request of the etcd API, up to 10MiB [default: 1.5MiB].
+    /// Maximum etcd API request size, up to 10MiB [default: 1.5MiB].
     #[arg(long, value_name = "BYTES", value_parser = within::<usize>(units::bytes, 1..=Limits::HIGHEST.value_bytes as u64))]
     pub max_request_bytes: Option<usize>,
-    /// Most comparisons, and most operations in each branch, of a transaction of the etcd API, up to
-    /// 16384 [default: 128].
+    /// Maximum number of comparisons, and of operations per branch, in an etcd API transaction, up
+    /// to 16384 [default: 128].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=Limits::HIGHEST.operations as i64))]
     pub max_txn_ops: Option<u16>,
 }

@@ -43,11 +43,11 @@ impl NodeOptions {
         let mut seen = BTreeSet::new();
         for (port, _) in &self.placement.etcd_range {
             if !seen.insert(port) {
-                wrong.push(format!("--etcd-range names port {port} twice"));
+                wrong.push(format!("--etcd-range lists port {port} twice"));
             } else if self.listen_urls().all(|url| url.address.port() != *port) {
                 wrong.push(format!(
-                    "--etcd-range names port {port}, on which this node does not listen: add it to \
-                     --etcd-listen"
+                    "--etcd-range lists port {port}, but this node does not listen on it: add it \
+                     to --etcd-listen"
                 ));
             }
         }

@@ -13,25 +13,26 @@ use raftwerk_node::placement::{Options, Timing};
 use raftwerk_wire::ranges::{REPLICAS, RangeChange, check_name};
 use std::time::Duration;
 
-/// See the module.
+/// Scaling and replica placement flags.
 #[derive(Clone, Debug, Default, Args)]
 pub struct PlacementOptions {
-    /// With --join: if there is no cluster yet, found one when this many nodes have met. Its voters
-    /// follow the nodes that are there, and dead nodes are removed, down to this number. Must be the same
-    /// for all nodes.
+    /// With --join, bootstrap a cluster once this many nodes have discovered each other, unless one
+    /// already exists. Voters are then managed automatically, and dead nodes are removed down to
+    /// this size. Must be the same on all nodes.
     #[arg(long, value_name = "NODES", conflicts_with = "autopilot", value_parser = clap::value_parser!(u8).range(1..=7))]
     pub expect: Option<u8>,
-    /// When stopped, give all replicas away and leave the cluster, if enough nodes stay: as many as
-    /// --expect, or else 3.
+    /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes
+    /// remain (3 without --expect).
     #[arg(long)]
     pub leave: bool,
-    /// Rack or site of this node. The replicas of a range are kept in different zones.
+    /// Failure domain of this node, such as a rack or site. A range's replicas are spread across
+    /// zones.
     #[arg(long, value_name = "NAME", value_parser = name)]
     pub zone: Option<String>,
-    /// Ranges to add if they are missing, such as low=a..n,high=n..
+    /// Ranges to create if they do not exist, such as `low=a..n,high=n..`.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = range)]
     pub ranges: Vec<RangeChange>,
-    /// The range that a port of --etcd-listen serves, such as 2380=users [default: main].
+    /// Assign --etcd-listen ports to ranges, such as 2380=users [default: main].
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = port)]
     pub etcd_range: Vec<(u16, String)>,
 }
@@ -97,7 +98,10 @@ pub fn bounds(text: &str) -> Result<(String, String), String> {
     let ends = text
         .split_once("..")
         .filter(|(from, to)| to.is_empty() || from < to);
-    let (from, to) = ends.ok_or("bounds look like a..n, ..n or n.., with the lower one first")?;
+    let (from, to) = ends.ok_or(
+        "expected bounds such as a..n, ..n or n.., with the lower bound \
+                                 first",
+    )?;
     Ok((from.to_string(), to.to_string()))
 }
 
@@ -105,7 +109,7 @@ fn range(text: &str) -> Result<RangeChange, String> {
     let (range, keys) = text
         .trim_start()
         .split_once('=')
-        .ok_or("it must look like NAME=FROM..TO")?;
+        .ok_or("expected the form NAME=FROM..TO")?;
     let (name, (from, to)) = (name(range)?, bounds(keys)?);
     Ok(RangeChange::Add { name, from, to })
 }
@@ -115,6 +119,6 @@ fn port(text: &str) -> Result<(u16, String), String> {
         .trim()
         .split_once('=')
         .and_then(|(port, range)| Some((port.parse().ok()?, range)));
-    let (port, range) = pair.ok_or("it must look like PORT=NAME")?;
+    let (port, range) = pair.ok_or("expected the form PORT=NAME")?;
     Ok((port, name(range)?))
 }

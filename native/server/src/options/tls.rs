@@ -19,7 +19,7 @@ impl NodeOptions {
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
             None if self.tls.require_peer_cert => "--require-peer-cert".to_string(),
             None if self.uses_tls() || self.tls == TlsOptions::default() => return,
-            None => "a flag for certificates".to_string(),
+            None => "a certificate flag".to_string(),
         };
         wrong.push(format!(
             "{what} needs TLS: use --listen https://{}",
@@ -30,7 +30,8 @@ impl NodeOptions {
     /// An authority that signs nothing would be taken for one that is trusted.
     pub(super) fn check_tls_dir(&self, wrong: &mut Vec<String>) {
         if self.tls.tls_dir.is_some() && !self.tls.need_authority(self.listen_tls) {
-            let why = "--tls-dir has no effect, since flags name all certificates: leave it out";
+            let why = "--tls-dir has no effect because all certificates are set explicitly: omit \
+                       it";
             wrong.push(why.to_string());
         }
     }
@@ -76,8 +77,8 @@ impl NodeOptions {
             };
             return plain.map(gap).collect();
         }
-        let gap = "--client-ca admits clients without a certificate, unlike etcd's \
-                   --trusted-ca-file. To refuse them, add --require-client-cert";
+        let gap = "--client-ca accepts clients without a certificate, unlike etcd's \
+                   --trusted-ca-file. To reject them, add --require-client-cert";
         self.tls.client_ca.iter().map(|_| gap.to_string()).collect()
     }
 
@@ -89,12 +90,12 @@ impl NodeOptions {
         let url = open.min_by_key(|url| url.tls)?;
         let all = "read and change everything";
         let (lacks, danger) = match (url.tls, users) {
-            (false, false) => ("TLS and users", all),
+            (false, false) => ("TLS and authentication", all),
             (false, true) if url.address == self.listen => {
-                ("TLS", "pose as a node, which needs no password")
+                ("TLS", "impersonate a node without a password")
             }
-            (false, true) => ("TLS", "read passwords and data on their way"),
-            (true, false) if !self.tls.require_client_cert => ("users", all),
+            (false, true) => ("TLS", "read passwords and data in transit"),
+            (true, false) if !self.tls.require_client_cert => ("authentication", all),
             (true, _) => return None,
         };
         Some(format!(
@@ -145,10 +146,25 @@ mod tests {
         let mut options = options("http://a:1");
         assert_eq!(options.unguarded(false), None);
         options.listen = "0.0.0.0:1".parse().unwrap();
-        assert!(options.unguarded(false).unwrap().contains("TLS and users"));
-        assert!(options.unguarded(true).unwrap().contains("pose as a node"));
+        assert!(
+            options
+                .unguarded(false)
+                .unwrap()
+                .contains("TLS and authentication")
+        );
+        assert!(
+            options
+                .unguarded(true)
+                .unwrap()
+                .contains("impersonate a node")
+        );
         options.listen_tls = true;
-        assert!(options.unguarded(false).unwrap().contains("without users"));
+        assert!(
+            options
+                .unguarded(false)
+                .unwrap()
+                .contains("without authentication")
+        );
         assert_eq!(options.unguarded(true), None);
         options.tls.require_peer_cert = true;
         assert_eq!(options.unguarded(false), None);

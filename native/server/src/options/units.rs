@@ -28,7 +28,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
     let has_unit = text.ends_with(char::is_alphabetic);
     let size = text.parse().ok();
     size.or_else(|| parse_size::parse_size(text).ok().filter(|_| has_unit))
-        .ok_or_else(|| "it must be a number of bytes, or a size such as 64MiB or 2GB".to_string())
+        .ok_or_else(|| "expected a number of bytes, or a size such as 64MiB or 2GB".to_string())
 }
 
 /// One of these parsers, for a flag with bounds.
@@ -54,7 +54,7 @@ fn count(text: &str, unit: Duration, name: &str) -> Result<u64, String> {
         u64::try_from(all / one).ok().filter(|_| all % one == 0)
     };
     text.parse().ok().or_else(with_unit).ok_or_else(|| {
-        format!("it must be a whole number of {name}, bare or with units such as 30s or 1h30m")
+        format!("expected a whole number of {name}, or a duration such as 30s or 1h30m")
     })
 }
 

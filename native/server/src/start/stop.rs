@@ -61,11 +61,11 @@ impl Node {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
                 self.peers.disks.unlock();
-                info!(parent: &self.span, "has stopped");
+                info!(parent: &self.span, "stopped");
             }
             Err(_) => {
-                warn!(parent: &self.span, "has stopped without waiting any longer for its disk; nothing that it acknowledged \
-                 is lost")
+                warn!(parent: &self.span, "stopped without waiting for pending disk I/O; no \
+                                           acknowledged data was lost")
             }
         }
     }

@@ -118,8 +118,8 @@ impl BackupFile {
             == Kind::Etcd {
                 has_checksum: false,
             };
-        let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no checksum, and \
-                    may lack the last writes; prefer the file of `etcdctl snapshot save`";
+        let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no \
+                    checksum and may be missing recent writes; prefer `etcdctl snapshot save`";
         let lacks = super::lacks(self.preamble.head.omitted_entries);
         let lost = self
             .preamble
@@ -159,7 +159,7 @@ fn for_each_key(
 fn seekable(path: &Path) -> Result<File, Bad> {
     if path == Path::new("-") {
         if io::stdin().is_terminal() {
-            return Err(io::Error::other("it is a terminal; name a file, or use a pipe").into());
+            return Err(io::Error::other("it is a terminal; specify a file or use a pipe").into());
         }
         return spool(io::stdin().lock());
     }
@@ -167,7 +167,7 @@ fn seekable(path: &Path) -> Result<File, Bad> {
     match file.metadata()? {
         found if found.is_file() => Ok(file),
         found if found.is_dir() => Err(Bad::Unfit(
-            "it is a directory: name the file of `raftwerk backup` or `etcdctl snapshot save`"
+            "it is a directory; specify a file from `raftwerk backup` or `etcdctl snapshot save`"
                 .into(),
         )),
         _ => spool(file),
@@ -206,7 +206,7 @@ fn temporary() -> io::Result<File> {
 fn in_temporary_folder(why: io::Error) -> io::Error {
     let folder = std::env::temp_dir();
     io::Error::other(format!(
-        "{why}, while a copy was made in {}; TMPDIR chooses another folder",
+        "{why} while creating a temporary copy in {}; set TMPDIR to use another directory",
         folder.display()
     ))
 }
@@ -258,10 +258,10 @@ fn check_store(
     let (mut keys, mut leased, mut longest_key) = (0, 0, 0);
     while let Some(item) = reader.next_key()? {
         if !item.can_be_imported() || item.mod_revision > reader.preamble.head.revision {
-            return Err(Bad::Damaged("a key has impossible revisions"));
+            return Err(Bad::Damaged("a key has invalid revisions"));
         }
         if item.lease != 0 && !reader.preamble.has_lease(item.lease) {
-            return Err(Bad::Damaged("the lease of a key is missing"));
+            return Err(Bad::Damaged("a key refers to a missing lease"));
         }
         keys += 1;
         leased += u64::from(item.lease != 0);

@@ -34,7 +34,7 @@ impl Tally {
         let (answered, errors): (u64, _) = (self.latencies.values().sum(), self.errors);
         let failures = self
             .first_error
-            .map(|why| format!("{errors} requests failed; the first: {why}"));
+            .map(|why| format!("{errors} requests failed; first error: {why}"));
         if answered == 0 {
             return Err(Failure::unknown(failures.unwrap_or_default()));
         }

@@ -121,9 +121,9 @@ impl EtcdSettings {
             );
             match meaning(plain(&name)) {
                 None if is_from_kubernetes(&variable) => {}
-                None => warnings.push(format!("{written} is unknown, and has no effect")),
+                None => warnings.push(format!("{written} is unknown and has no effect")),
                 Some(meaning) if has_own_data => warnings.push(format!(
-                    "{written} is not read, since the node has --data. In Raftwerk: {meaning}"
+                    "{written} is ignored because --data is set. In Raftwerk: {meaning}"
                 )),
                 Some(_) => self.add(&name, &value.to_string_lossy(), written),
             }
@@ -193,8 +193,8 @@ impl EtcdSettings {
             .value("initial-cluster-state")
             .is_some_and(|state| state != "new")
         {
-            let why = "--initial-cluster-state must be `new`. To join a running cluster, leave out \
-                       `etcdctl member add`, and use --join with the URL of a member";
+            let why = "--initial-cluster-state must be `new`. To join a running cluster, skip \
+                       `etcdctl member add` and use --join with a member's URL";
             return Err(why.to_string());
         }
         let flags = flags.map_err(|why| format!("--initial-cluster: {why}"))?;
@@ -266,7 +266,7 @@ impl Given {
         let (first, others) = self.value.split_once(',').unwrap_or((&self.value, ""));
         if !others.is_empty() {
             let warning = format!(
-                "{}: a node has one such URL, so {others} is not used",
+                "{}: only one URL is supported, so {others} is not used",
                 self.written
             );
             settings.warnings.push(warning);

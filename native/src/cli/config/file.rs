@@ -17,7 +17,7 @@ pub fn read(path: &Path, settings: &mut Settings) -> Result<(), String> {
     let entries: BTreeMap<Spanned<String>, Value> = toml::from_str(&text).map_err(|why| {
         let is_yaml = |line: &str| line.contains(": ") && !line.contains(['=', '#']);
         let advice = match text.lines().any(is_yaml) {
-            true => "\nIt looks like YAML. For the file of etcd, use --config-file",
+            true => "\nThis looks like YAML. For an etcd configuration file, use --config-file",
             false => "",
         };
         format!("{}{advice}", why.to_string().trim_end())
@@ -43,7 +43,7 @@ pub fn text(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|why| format!("cannot read it: {why}"))? as u64 > FILE_BYTES {
-        return Err(format!("a config file has at most {FILE_BYTES} bytes"));
+        return Err(format!("a config file must be at most {FILE_BYTES} bytes"));
     }
     let text = String::from_utf8(bytes)
         .ok()
@@ -65,7 +65,7 @@ fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Resul
         Value::String(text) => text.into(),
         // The number 0x10 would become the digits 16, which name another cluster.
         _ if is_path || name == "cluster" => {
-            return Err(format!("{name} must be a text in quotes"));
+            return Err(format!("{name} must be a quoted string"));
         }
         Value::Integer(number) => number.to_string().into(),
         Value::Boolean(switch) => switch.to_string().into(),
@@ -73,7 +73,7 @@ fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Resul
             match list.iter().map(Value::as_str).collect::<Option<Vec<_>>>() {
                 Some(texts) if texts.is_empty() => return Ok(()),
                 Some(texts) => texts.join(",").into(),
-                None => return Err(format!("{name} must be a list of texts in quotes")),
+                None => return Err(format!("{name} must be a list of quoted strings")),
             }
         }
         other => return Err(format!("{name} cannot have the type {}", other.type_str())),

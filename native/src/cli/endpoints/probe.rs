@@ -93,7 +93,7 @@ fn best(health: &[Health]) -> Option<(usize, Rank)> {
 fn reasons(to: &Endpoints, health: &[Health]) -> String {
     let lines = to.urls.iter().zip(health).map(|(url, one)| match one {
         Health::Unusable(why) => format!("{url}: {why}"),
-        Health::Silent | Health::Usable(_) => format!("{url}: no answer"),
+        Health::Silent | Health::Usable(_) => format!("{url}: no response"),
     });
     lines.collect::<Vec<_>>().join("\n")
 }

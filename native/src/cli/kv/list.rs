@@ -20,28 +20,28 @@ const SHOWN: usize = 200;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("bytes").args(["prefix", "after"]).multiple(true))]
 pub struct ListFlags {
-    /// Only keys with this prefix.
+    /// List only keys with this prefix.
     #[arg(default_value = "")]
     prefix: OsString,
-    /// Most keys to print; a page also ends after 4 MiB.
+    /// Maximum number of keys to print. A page is also limited to 4 MiB.
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: u64,
-    /// Continue after a page, with the cursor that was printed below it.
+    /// Fetch the next page, using the cursor printed after the previous page.
     #[arg(long, value_name = "CURSOR", conflicts_with = "after")]
     next: Option<String>,
-    /// Only keys after this one.
+    /// Start after this key.
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     after: Option<OsString>,
-    /// The keys as they were at this revision of the store.
+    /// Read at this past revision.
     #[arg(long, value_name = "N")]
     revision: Option<u64>,
-    /// Print the keys only.
+    /// Print keys without values.
     #[arg(long)]
     keys: bool,
-    /// Consistency, as for `get`.
+    /// Read consistency; see `raftwerk help get`.
     #[arg(long, value_name = "MODE", default_value = "leader", value_parser = read_mode)]
     read: ReadMode,
-    /// PREFIX and --after are in base64.
+    /// Decode PREFIX and --after as base64.
     #[arg(long, requires = "bytes")]
     base64: bool,
     #[command(flatten)]

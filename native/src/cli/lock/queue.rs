@@ -71,10 +71,7 @@ impl<'a> Queue<'a> {
                 .iter()
                 .position(|item| key_of(item).is_ok_and(|other| other == key));
             let place = place.ok_or_else(|| {
-                Failure::new(
-                    "lock_lost",
-                    "the key of this command was deleted while it waited",
-                )
+                Failure::new("lock_lost", "the contender key was deleted while waiting")
             })?;
             let Some(before) = items[..place].last() else {
                 return Ok(items.swap_remove(0));

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::str::FromStr;
 
-const FORM: &str = "it must look like 127.0.0.1:7001, localhost:7001 or :7001";
+const FORM: &str = "expected the form 127.0.0.1:7001, localhost:7001 or :7001";
 
 /// The value of `--listen`. Its host name is resolved later, since that may take long.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ impl FromStr for Listen {
             None => (false, text),
             Some(("http", rest)) => (false, rest),
             Some(("https", rest)) => (true, rest),
-            Some(_) => return Err("its protocol must be http:// or https://".to_string()),
+            Some(_) => return Err("the scheme must be http:// or https://".to_string()),
         };
         // Without a host only this machine can connect: opening a node is a deliberate step.
         let full = match text.strip_prefix(':') {

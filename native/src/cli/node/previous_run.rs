@@ -68,7 +68,7 @@ impl PreviousRun {
 pub fn url_of(listen: SocketAddr) -> Result<String, String> {
     if listen.ip().is_unspecified() {
         Err(format!(
-            "others cannot reach this node at {listen}: add --advertise http://host:port"
+            "peers cannot reach this node at {listen}: add --advertise http://host:port"
         ))
     } else {
         Ok(format!("http://{listen}"))
@@ -80,15 +80,13 @@ pub fn missing(data: &Path) -> String {
     let place = std::path::absolute(data).unwrap_or_else(|_| data.to_path_buf());
     if data.join("log").is_dir() {
         return format!(
-            "{} has a log, but identity.json is missing: start the node with all flags of its \
-             first \
-             start",
+            "{} has a log, but identity.json is missing: start the node with its original flags",
             place.display()
         );
     }
     format!(
-        "{} does not hold the data of a node. To restart a node, correct --data. A new node needs \
-         --join alone, or --id and --cluster with --initial-cluster or --join",
+        "{} contains no node data. To restart a node, correct --data. A new node needs --join \
+         alone, or --id and --cluster with --initial-cluster or --join",
         place.display()
     )
 }

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// The flags of a command that may move keys.
 #[derive(Debug, Args)]
 pub struct HandOverFlags {
-    /// Only say what clients would notice, or why the change would be refused.
+    /// Validate the change and show its impact on clients without applying it.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -47,10 +47,7 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
         }
         let why = view.map.last_abort();
         let why = why.map_or("The hand-over was aborted.", String::as_str);
-        Err(Failure::new(
-            "aborted",
-            format!("{why} The keys stay where they were"),
-        ))
+        Err(Failure::new("aborted", format!("{why} No keys were moved")))
     })
 }
 
@@ -59,7 +56,7 @@ pub fn abort(reach: &ClientFlags) -> ExitCode {
     crate::cli::ask(reach, Kind::Change, async |to| {
         let before = look(to).await?;
         if before.map.hand_over.is_none() {
-            complain("no keys are being handed over");
+            complain("no key migration is in progress");
         }
         let view = follow(to, &before, &RangeChange::Abort {}).await?;
         Ok(table(&view, &[]))
@@ -77,12 +74,7 @@ pub fn next_name(map: &RangeMap, name: &str) -> String {
 /// The hand-over in progress, as a line for people.
 pub fn describe(map: &RangeMap) -> Option<String> {
     let state = map.hand_over.as_ref()?;
-    let plain = || {
-        format!(
-            "The keys {}..{} are being handed over.",
-            state.from, state.to
-        )
-    };
+    let plain = || format!("The keys {}..{} are migrating.", state.from, state.to);
     Some(map.last_hand_over_step().cloned().unwrap_or_else(plain))
 }
 
@@ -116,7 +108,7 @@ fn rehearse(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
     let why = match change {
         // Only the server can find the middle.
         RangeChange::Split { at: None, .. } if view.map.hand_over.is_none() => None,
-        RangeChange::Split { at: None, .. } => Some("keys are being handed over".to_string()),
+        RangeChange::Split { at: None, .. } => Some("a key migration is in progress".to_string()),
         _ => view.request(change).err(),
     };
     why.map_or(Ok(()), |why| refuse("not_possible", why))
@@ -144,36 +136,35 @@ async fn notice(
         _ => false,
     };
     let mut lines = vec![if is_empty {
-        "No keys exist there, so none move. Clients will notice this:\n\
-         - Watches that etcd's clients have in the interval are cancelled."
+        "The interval is empty, so no keys move. Clients will notice the following:\n- etcd \
+         watches in the interval are cancelled."
             .to_string()
     } else {
         format!(
-            "Keys move from {source} to {target}. Clients will notice this:\n\
-             - Requests for these keys wait while they are copied. Over HTTP they fail if that takes over \
-             5 seconds.\n\
-             - Watches of these keys end as compacted, and past revisions of both groups cannot be read."
+            "Keys move from {source} to {target}. Clients will notice the following:\n- Requests \
+             for these keys block during the copy. HTTP requests fail if it takes over 5 \
+             seconds.\n- Watches on these keys end with a compaction error, and both groups lose \
+             their past revisions."
         )
     }];
     lines.push(if is_split {
         format!(
-            "- A transaction cannot cross the new border.\n\
-             - To use these keys with a session or a lease, a client has to name {target}. Leases that \
-             keys have now go on, and are renewed as before.\n\
-             - etcd's clients of {source} are refused these keys. They need a port for {target} \
-             (--etcd-range), or its header."
+            "- Transactions cannot cross the new boundary.\n- Clients must select {target} to use \
+             these keys with a session or lease. Existing leases remain valid and are renewed as \
+             before.\n- etcd clients of {source} can no longer access these keys. They need a \
+             port for {target} (--etcd-range) or the range header."
         )
     } else {
         format!(
-            "- The name {source} and its sessions end. Clients that name it, and its ports of \
-             --etcd-range, have to use {target}.\n\
-             - The leases of {source} go on in {target}, and have to be renewed there."
+            "- {source} and its sessions are removed. Clients and --etcd-range ports that use it \
+             must switch to {target}.\n- Leases move from {source} to {target} and must be \
+             renewed there."
         )
     });
     if map.ranges.is_empty() {
         lines.push(
-            "- `etcdctl snapshot save` fails while there are ranges, unless it names one. Use `raftwerk \
-             backup`."
+            "- `etcdctl snapshot save` fails on a cluster with ranges unless it selects one. Use \
+             `raftwerk backup`."
                 .to_string(),
         );
     }
@@ -193,9 +184,9 @@ fn size_warning(change: &RangeChange, source: &str, bytes: u64) -> Option<String
     };
     (moved > LARGE_MOVE).then(|| {
         format!(
-            "Warning: up to {} move, and more than about {} take over 5 seconds, so requests for these \
-             keys get 503. To avoid that, split off smaller intervals with `raftwerk range split \
-             {source} AT`, and move one at a time.",
+            "Warning: up to {} will move. Copying more than about {} takes over 5 seconds, so \
+             requests for these keys get 503. To avoid this, move smaller intervals one at a time \
+             with `raftwerk range split {source} AT`.",
             size(moved),
             size(LARGE_MOVE)
         )
@@ -245,9 +236,10 @@ async fn follow(
         }
         if progress.elapsed() > to.patience() {
             return Err(Failure::unknown(match view.obstacle_to_hand_over() {
-                Some(why) => format!("this cannot end, since {why}"),
-                None => "this has begun, but has not ended yet. `raftwerk range list` shows how far it is, \
-                         and `raftwerk range abort` undoes it while keys are being copied"
+                Some(why) => format!("the migration cannot complete because {why}"),
+                None => "the migration is still in progress. Follow it with `raftwerk range \
+                         list`, or cancel it with `raftwerk range abort` while keys are being \
+                         copied"
                     .to_string(),
             }));
         }

@@ -26,15 +26,19 @@ use std::time::{Duration, SystemTime};
 use stores::{Stores, is_sealed};
 
 pub const HELP: &str = "\
-Only for nodes that are gone for good: a range comes back by itself when they are started again. The
-other ranges keep working meanwhile.
+Examples:
+  raftwerk range recover users
+  raftwerk range recover users --from monday.backup
 
-Each surviving replica is first saved to a file. Without --from, the range gets all that the best one has.
-Writes that reached only the lost nodes are gone. The range gets new replicas on nodes that answer. Its
-revisions go on far above the old ones, and clients that watch it have to list their keys again.
+Use this only if the failed nodes are permanently lost. If they can be restarted, the range recovers
+automatically. Other ranges stay available during recovery.
 
-The range gets the keys within its present bounds, also from a backup of the cluster that is older than a
-split or a merge. Keys that are being handed over to it come from their source.";
+Each surviving replica is first saved to a file. Without --from, the most up-to-date one is restored,
+and writes that reached only the failed nodes are lost. New replicas are placed on reachable nodes.
+The revision jumps forward, so watchers must list their keys again.
+
+Keys within the range's current bounds are restored, even from a cluster backup that predates a split
+or merge. Keys that are migrating into the range are taken from the source range.";
 
 /// A lost node that gives no answer within this time is silent for this command, too.
 const PROBE: Duration = Duration::from_secs(2);
@@ -42,22 +46,23 @@ const PROBE: Duration = Duration::from_secs(2);
 /// Flags of `raftwerk range recover`.
 #[derive(Debug, Args)]
 pub struct RecoverFlags {
-    /// The range.
+    /// Range name.
     #[arg(value_parser = name)]
     name: String,
-    /// Take the keys from this backup of the cluster or of the range, instead of its survivors.
+    /// Restore from this cluster or range backup instead of the surviving replicas.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
-    /// Give the keys up, except those that are being handed over to the range.
+    /// Discard the range's keys, except for keys that are migrating into it.
     #[arg(long, conflicts_with = "from")]
     empty: bool,
-    /// The folder in which the data of the survivors is saved.
+    /// Directory for backups of the surviving replicas.
     #[arg(long, value_name = "DIR", default_value = ".")]
     save_to: PathBuf,
-    /// Continue even if a survivor has lost acknowledged writes or cannot be saved, or if keys that were handed over may be missing.
+    /// Proceed even if a surviving replica has lost acknowledged writes or cannot be saved, or if
+    /// migrated keys may be missing.
     #[arg(long)]
     accept_loss: bool,
-    /// Do not ask for confirmation; needed without a terminal.
+    /// Skip the confirmation prompt. Required without a terminal.
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -79,13 +84,15 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     };
     let source = match &given {
         Some(file) => format!("its keys in {}; later writes are lost", file.name),
-        None if flags.empty => "nothing: its keys are given up".to_string(),
+        None if flags.empty => "no data: its keys are discarded".to_string(),
         None if survivors.is_empty() => return Err(no_survivor(name)),
-        None => "what has survived; writes that reached only the lost nodes are gone".to_string(),
+        None => {
+            "the surviving data; writes that reached only the failed nodes are lost".to_string()
+        }
     };
-    complain(&format!("Range {name} begins again with {source}."));
+    complain(&format!("Range {name} will be recreated with {source}."));
     if !flags.yes {
-        confirm("Are its lost nodes gone for good?")?;
+        confirm("Are its failed nodes permanently lost?")?;
     }
     let saved = save_all(&naming(to, name)?, &survivors, flags).await?;
     let survived = chosen
@@ -150,12 +157,13 @@ async fn replace(
         .await
         .map_err(interrupted)?;
     if now.map.named(name).map(KeyRange::keys) != Some(range.keys()) {
-        let why = "a hand-over has changed the bounds of the range meanwhile";
+        let why = "a concurrent key migration changed the range's bounds";
         return Err(interrupted(Failure::new("old_map", why)));
     }
     let begun = Restore::begin(&named, store, arriving.map(|state| state.id));
     let Ok(restore) = begun.await.map_err(interrupted)? else {
-        let why = format!("range {name} has got keys from somebody else meanwhile, and keeps them");
+        let why =
+            format!("another client has already written keys to range {name}; they were kept");
         return Err(Failure::new("not_empty", why));
     };
     restore.complete(store, false).await.map_err(interrupted)
@@ -187,8 +195,7 @@ async fn survivors(
         return Err(refused(format!("range {name} has a majority")));
     }
     if view.leader.is_none() {
-        let why =
-            "main has no leader; if it has lost its majority for good, use `raftwerk recover`";
+        let why = "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
         return Err(refused(why.to_string()));
     }
     view.recover(range).map_err(refused)?;
@@ -209,7 +216,8 @@ async fn survivors(
         let is_same = |status: &Status| status.node == node && status.cluster == cluster.cluster;
         if status.is_some_and(|status| is_same(&status) && status.outside.is_none()) {
             return Err(refused(format!(
-                "node {node} is running, although not all nodes reach it; repair the network, or stop it"
+                "node {node} is running, but some nodes cannot reach it; repair the network or \
+                 stop the node"
             )));
         }
     }
@@ -276,7 +284,7 @@ fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Fail
     // This is no fault of the survivor, so --accept-loss must not give up its keys.
     if let Err(Failure { detail, .. }) = begin(&file, false) {
         return Err(refused(format!(
-            "{detail}. Name a folder for the data of the survivors with --save-to"
+            "{detail}. Use --save-to to choose a directory for the surviving replicas"
         )));
     }
     Ok(file)
@@ -295,7 +303,7 @@ async fn save_one(
     if head.node != node {
         // Its name would mislead.
         let _ = std::fs::remove_file(file);
-        return Err(format!("the answer came from node {}", head.node));
+        return Err(format!("the response came from node {}", head.node));
     }
     let (keys, place) = (head.keys, file.display());
     complain(&format!("Saved {keys} keys of node {node} to {place}."));
@@ -324,11 +332,11 @@ fn lacking(name: &str, missing: &[Keys], given: Option<&BackupFile>) -> String {
     let missing = Vec::from_iter(missing.iter().map(Keys::to_string)).join(" and ");
     let why = match given {
         Some(file) => format!("{} is not known to hold them", file.name),
-        None => "no replica that answers is known to hold them all".to_string(),
+        None => "no reachable replica is known to hold them all".to_string(),
     };
     format!(
-        "range {name} may lack keys in {missing}: they were handed over to it, and {why}. To keep them, \
-         start a lost node, or name a backup of the whole cluster with --from"
+        "range {name} may lack keys in {missing}: they were migrated to it, and {why}. To keep \
+         them, start a failed node, or pass a full cluster backup with --from"
     )
 }
 
@@ -346,8 +354,8 @@ fn accept(loss: &str, flags: &RecoverFlags) -> Result<(), Failure> {
 
 fn no_survivor(name: &str) -> Failure {
     refused(format!(
-        "no replica of range {name} has survived; name a backup with --from FILE, or give its keys up \
-         with --empty"
+        "no replica of range {name} has survived; specify a backup with --from FILE, or discard \
+         its keys with --empty"
     ))
 }
 
@@ -355,7 +363,7 @@ fn stores_in<'a>(file: &'a BackupFile, range: &'a KeyRange) -> Result<Stores<'a>
     file.warnings().for_each(|warning| complain(&warning));
     Stores::of(range, file).ok_or_else(|| {
         refused(format!(
-            "{} is no backup of all of range {}; `raftwerk inspect` shows what it holds",
+            "{} is not a complete backup of range {}; `raftwerk inspect` shows its contents",
             file.name, range.name
         ))
     })

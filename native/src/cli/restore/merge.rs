@@ -82,8 +82,9 @@ pub async fn merge(
         let named = Vec::from_iter(named.map(String::as_str)).join(", ");
         let more = if others > NAMED as u64 { ", ..." } else { "" };
         let why = format!(
-            "{others} of {total} keys exist with another value: {named}{more}. Nothing was changed. \
-             Replace them with --overwrite, or restore next to them with --below PREFIX"
+            "{others} of {total} keys exist with a different value: {named}{more}. Nothing was \
+             changed. Replace them with --overwrite, or restore alongside them with --below \
+             PREFIX"
         );
         return Err(Failure::new("exists", why));
     }
@@ -132,8 +133,9 @@ fn left_out(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
     let users = users.map_or(0, |access| access.users.len());
     (leased > 0 || users > 0).then(|| {
         format!(
-            "warning: only keys and values were restored, so {leased} keys of leases are permanent now, and \
-             {users} users were left out. Only a cluster without keys and other ranges takes a whole backup"
+            "warning: only keys and values were restored, so {leased} leased keys are now \
+             permanent and {users} users were skipped. A full restore requires an empty cluster \
+             with no additional ranges"
         )
     })
 }
@@ -302,7 +304,7 @@ async fn carry_out(
     let part = |done: usize, why: &str| {
         let why = format!(
             "{why}\n{done} of {total} keys were restored, and up to {WRITES} more may have been. \
-             Run the command again: it continues from there"
+             Run the command again to resume"
         );
         Failure {
             unknown: true,

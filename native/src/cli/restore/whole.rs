@@ -23,7 +23,7 @@ const PIECE_BYTES: u64 = 512 << 10;
 
 /// What to do after an interruption.
 const AGAIN: &str =
-    "To complete it, run the command again; to give it up, run `raftwerk restore --abort`";
+    "To complete it, run the command again; to cancel it, run `raftwerk restore --abort`";
 
 /// A restore that has begun.
 pub struct Restore {
@@ -68,8 +68,8 @@ impl Restore {
                 return Ok(Err(Obstacle::NotEmpty));
             }
             Some(ErrorKind::NoSuchPath) => {
-                "the node runs a version that cannot restore a whole backup. Nothing was done: \
-                 upgrade it first"
+                "the node's version does not support a full restore. Nothing was done: upgrade it \
+                 first"
             }
             Some(ErrorKind::TooOld) => &failure.detail,
             _ => return Err(failure),
@@ -83,7 +83,7 @@ impl Restore {
         self.add_all(file).await.map_err(|failure| {
             interrupted(
                 failure,
-                "The cluster shows no keys, and refuses writes",
+                "The cluster appears empty and rejects writes",
                 AGAIN,
             )
         })?;
@@ -99,8 +99,8 @@ impl Restore {
         let finish = format!("finish&keys={}&revision={wanted}", head.keys);
         let finished = self.step(&finish, last).await;
         let revision = finished.map_err(|failure| {
-            let state = "It may be complete nevertheless: then the cluster has keys. The cluster \
-                         may already ask for the users of the backup";
+            let state = "It may have completed anyway; check whether the cluster has keys. You \
+                         may need credentials from the backup";
             interrupted(failure, state, AGAIN)
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
@@ -232,7 +232,10 @@ fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
 
 fn note(file: &BackupFile) -> Option<&'static str> {
     match &file.users {
-        Some(users) if users.enabled => Some("the cluster now asks for the users of the backup"),
+        Some(users) if users.enabled => Some(
+            "authentication is now enabled, with the users from \
+                                              the backup",
+        ),
         _ if older_versions::has_only_keys(file) => Some(older_versions::RESTORED_ONLY_KEYS),
         _ => None,
     }

@@ -53,9 +53,8 @@ impl Overview {
         let stops = 2 * last.count() <= voters().count();
         (stops && !full.is_empty()).then(|| {
             format!(
-                "WARNING: the cluster is about to stop. The disks of these nodes are full, and \
-                 without them there is no majority when their reserves are used up: {}. Free some \
-                 space there\n",
+                "WARNING: the cluster is about to stop. It will lose quorum when these nodes \
+                 exhaust their disk reserves: {}. Free disk space on them\n",
                 full.join(", ")
             )
         })
@@ -108,17 +107,19 @@ impl Row {
         }
         if report.disk_full {
             remarks
-                .push("its disk is full, so it refuses writes as leader: free some space".into());
+                .push("its disk is full, so it rejects writes as leader: free disk space".into());
         }
         if report.memory_full {
             remarks.push(
-                "its memory is full, so the cluster takes no more data: delete keys and compact"
+                "its memory is full, so the cluster rejects new data: delete keys and compact"
                     .into(),
             );
         }
         if report.disk_gone {
             remarks.push(
-                "its data directory was deleted or renamed: what it acknowledges is lost when it stops".into(),
+                "its data directory was deleted or renamed: writes that it acknowledges will be \
+                 lost when it stops"
+                    .into(),
             );
         }
         if let Some(lost) = &report.suspect {

@@ -119,7 +119,7 @@ async fn a_majority_that_runs_out_of_disk_space_is_warned_of() {
         });
         let words = Overview::from(&to, answers.collect()).await.words();
         let ids: Vec<String> = full.iter().map(ToString::to_string).collect();
-        let named = format!("used up: {}. Free", ids.join(", "));
+        let named = format!("disk reserves: {}. Free", ids.join(", "));
         assert_eq!(words.contains(&named), warns, "{full:?} {down:?}: {words}");
     }
 }
@@ -163,11 +163,7 @@ async fn a_node_of_another_cluster_is_no_member() {
     let to = Endpoints::new(&urls[..1], 1).unwrap();
     let answers = [report(1, 10, Some(1)), foreign].map(Ok);
     let overview = Overview::from(&to, urls.into_iter().zip(answers).collect()).await;
-    assert!(
-        overview
-            .words()
-            .contains("of cluster d answers at this address")
-    );
+    assert!(overview.words().contains("belongs to node 2 of cluster d"));
 }
 
 /// Only a node that was removed is asked. It names the others, and one of them leads.

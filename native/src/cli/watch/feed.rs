@@ -97,7 +97,7 @@ impl<'a> Feed<'a> {
             .get("content-type")
             .is_none_or(|form| form != EVENT_STREAM)
         {
-            return Err(not_understood("it is not a stream of events"));
+            return Err(not_understood("expected an event stream"));
         }
         let revision = stream.headers.get(HEADER_REVISION);
         if let Some(revision) = revision.and_then(|text| text.to_str().ok()?.parse::<u64>().ok()) {

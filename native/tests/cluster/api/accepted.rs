@@ -52,7 +52,7 @@ async fn no_route_takes_what_belongs_to_another() {
             }
         }
         if operation["requestBody"].is_null() {
-            refused("", &[], "if_revision=5", "no body").await;
+            refused("", &[], "if_revision=5", "not accept a body").await;
         }
     }
     let session = [("raftwerk-session", "1"), ("raftwerk-sequence", "1")];

@@ -93,7 +93,7 @@ async fn a_node_joins_once_root_has_added_it() {
         .output()
         .unwrap();
     assert!(
-        String::from_utf8_lossy(&stale.stderr).contains("users are enabled"),
+        String::from_utf8_lossy(&stale.stderr).contains("authentication is enabled"),
         "{stale:?}"
     );
 }

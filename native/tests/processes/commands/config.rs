@@ -61,7 +61,7 @@ fn a_mistake_in_the_file_is_named() {
         ),
         (
             b"id = 2\ninitial-cluster = '1=:1'",
-            "does not name this node",
+            "does not include this node",
         ),
         (b"client-ca = 'ca.pem'", "needs TLS"),
         (
@@ -71,10 +71,10 @@ fn a_mistake_in_the_file_is_named() {
         (b"quota-bytes = '2 apples'", "such as 64MiB"),
         (b"name: a", "use --config-file"),
         (b"id = -1", "not valid for id"),
-        (b"data = '~/raft'", "a shell"),
+        (b"data = '~/raft'", "unexpanded"),
         (b"id = [1]", "the type array"),
         (b"\nlisten = :1", "line 2"),
-        (b"cluster = 0x10", "in quotes"),
+        (b"cluster = 0x10", "quoted string"),
         (b"lease-reads = 'yes'", "true or false"),
         (b"heartbeat-ms = 1\nheartbeat_ms = 2", "set twice"),
         (

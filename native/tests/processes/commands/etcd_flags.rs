@@ -61,7 +61,7 @@ fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
     site.says("put city Basel --endpoint http://@2", "status: 0");
     let answer = site.curl("--cacert ca.pem https://@1/v1/kv/city");
     assert!(!answer.starts_with("HTTP/"), "{answer}");
-    site.logs(1, "which --require-peer-cert demands");
+    site.logs(1, "--require-peer-cert is set");
 }
 
 #[test]
@@ -188,14 +188,10 @@ fn no_setting_of_etcd_is_ignored_in_silence() {
         (
             "--cipher-suites X --wal-dir w",
             "",
-            "put that on the fast disk",
+            "put that directory on the fast disk",
         ),
-        ("--tls-min-version=TLS1.3", "", "refused unless `TLS1.2`"),
-        (
-            "--config-file etcd.yml",
-            allowed,
-            "an authority of their own",
-        ),
+        ("--tls-min-version=TLS1.3", "", "rejected unless `TLS1.2`"),
+        ("--config-file etcd.yml", allowed, "a dedicated peer CA"),
         ("--config-file etcd.yml", "client-cert-aut: true", "unknown"),
         ("--client-cert-auth", "", "--client-ca"),
         ("--initial-cluster a=http://h:1", "", "check --name"),

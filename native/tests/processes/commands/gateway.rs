@@ -31,7 +31,10 @@ fn any_user_lists_alarms_and_a_watch_is_told_that_its_token_is_not_valid() {
     ] {
         site.says(&format!("access {change} --timeout 60 --endpoint @1"), DONE);
     }
-    site.says("status --timeout 600 --endpoint @2", "needs a valid user");
+    site.says(
+        "status --timeout 600 --endpoint @2",
+        "authentication required",
+    );
     let swapped = "access grant root ada --user root:pw --endpoint @1";
     site.says(swapped, r#"(user "root", role "ada")"#);
     let alarm = |action| format!(r#"-d {{"action":"{action}"}} http://@1/v3/maintenance/alarm"#);

@@ -80,8 +80,8 @@ fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
         "2 users, 1 roles; users are enabled",
         "raftwerk_backup_age_seconds",
         "\nyes",
-        "no role of this user permits that",
-        "users are enabled: send",
+        "permission denied",
+        "authentication is enabled: send",
     ] {
         assert!(said.contains(part), "no {part:?} in {said}");
     }

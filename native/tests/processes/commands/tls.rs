@@ -35,7 +35,7 @@ fn nodes_trust_each_other_once_they_have_the_same_folder() {
         3,
         "--listen https://@3 --advertise @3 --join @1 --tls-dir n1/tls",
     );
-    site.logs(3, "is a member");
+    site.logs(3, "joined the cluster");
     // A learner passes everything on. The value is longer than the buffers of TLS.
     let (learner, long) = (format!("{ca} --endpoint https://@3"), "x".repeat(100_000));
     site.says(&format!("put long {long} {learner}"), DONE);
@@ -180,11 +180,14 @@ fn a_new_certificate_is_used_without_a_restart_and_a_bad_one_is_not() {
     );
     let list = |ca| format!("list --endpoint https://@1 --cacert {ca}.pem");
     write(site.path().join("server.pem"), "half a file").unwrap();
-    site.logs(1, "keeps its old certificates: server.pem cannot be used");
+    site.logs(
+        1,
+        "keeping the previous certificates: server.pem cannot be used",
+    );
     new.sign_until("server", 2001);
     site.logs(1, "it has expired");
     copy(site.path().join("new.pem"), site.path().join("server.pem")).unwrap();
-    site.logs(1, "it is not the key of server.pem");
+    site.logs(1, "the key does not match server.pem");
     site.says(&list("old"), DONE);
     new.sign("server");
     site.says(&list("new"), DONE);
@@ -204,9 +207,12 @@ fn a_client_needs_a_certificate_that_is_not_revoked() {
     let put_as = |name| format!("{put} --cert {name}.pem --key {name}.key");
     site.says(&put_as("ada"), DONE);
     site.says(put, "is missing: check --cert and --key\nexit status: 1");
-    site.says(&put_as("eve"), "client is from another authority");
+    site.says(
+        &put_as("eve"),
+        "client certificate is signed by an unknown CA",
+    );
     site.logs(1, "its certificate is missing");
-    site.logs(1, "its certificate is from another authority");
+    site.logs(1, "its certificate is signed by an unknown CA");
     authority.revoke("ada");
     site.says(&put_as("ada"), "is revoked");
 }
@@ -247,7 +253,7 @@ fn a_node_that_is_open_to_other_machines_says_so() {
         1,
         "--listen @1 --initial-cluster 1=@1 --etcd-listen 0.0.0.0:0",
     );
-    let warning = "without TLS and users";
+    let warning = "without TLS and authentication";
     site.logs(1, warning);
     site.says("status --endpoint @1", warning);
     site.answers("http://@1/v1/cluster", warning);

@@ -84,7 +84,7 @@ fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
         ),
         ("access permit r write '' --prefix", "add --all"),
         ("restore f --below '' --overwrite", "--below is empty"),
-        ("put k v --cacert ca.pem", "without TLS"),
+        ("put k v --cacert ca.pem", "does not use TLS"),
         ("list --base64", "required"),
         ("backup f --base64", "--prefix"),
         ("restore f --base64", "--below"),
@@ -92,18 +92,18 @@ fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
         ("bench --empty --keys 5", "cannot be used"),
         ("config --etcd-range 2380=users", "does not listen"),
         ("config --autopilot 4", "--autopilot must"),
-        ("config --autopilot-dead-ms 999999999", "a day"),
+        ("config --autopilot-dead-ms 999999999", "one day"),
         (
             "config --tls-dir d --tls-cert c --tls-key k",
             "--tls-dir has no effect",
         ),
-        ("node --data ~/raft", "a shell"),
-        ("node --data d --tls-dir $HOME/tls", "a shell"),
-        ("play --no-open --port 0 --data ~", "a shell"),
-        ("backup ${NAME}.backup", "a shell"),
-        ("record ~", "a shell"),
-        ("recover ~/raft", "a shell"),
-        ("man ~/man", "a shell"),
+        ("node --data ~/raft", "unexpanded"),
+        ("node --data d --tls-dir $HOME/tls", "unexpanded"),
+        ("play --no-open --port 0 --data ~", "unexpanded"),
+        ("backup ${NAME}.backup", "unexpanded"),
+        ("record ~", "unexpanded"),
+        ("recover ~/raft", "unexpanded"),
+        ("man ~/man", "unexpanded"),
     ] {
         let output = run_in(folder.path(), &fleet, line);
         assert!(
@@ -148,6 +148,9 @@ async fn a_node_leaves_the_directory_of_etcd_as_it_is() {
     std::fs::write(snap.join("db"), "").unwrap();
     fleet.restart(1);
     let (status, why) = fleet.end_of(1).await;
-    assert!(status == Some(1) && why.contains("of etcd"), "{why}");
+    assert!(
+        status == Some(1) && why.contains("etcd data directory"),
+        "{why}"
+    );
     assert_eq!(fleet.data(1).read_dir().unwrap().count(), 1);
 }

@@ -44,7 +44,7 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
     let before = files(&data);
     let (status, why) = said(&["recover", text(&data)]);
     assert!(
-        status == 1 && why.contains("--yes") && why.contains("left behind"),
+        status == 1 && why.contains("--yes") && why.contains("Excluded members"),
         "{why}"
     );
     assert_eq!(files(&data), before);

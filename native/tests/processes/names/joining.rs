@@ -43,8 +43,8 @@ fn nodes_may_die_and_move_at_every_stage_of_founding() {
     net.start(5, 5, SAME);
     for (stage, times, shift) in [
         ("has proposed", 1, 1),
-        ("got its id", 1, 2),
-        ("got its id", 4, 3),
+        ("assigned a node ID", 1, 2),
+        ("assigned a node ID", 4, 3),
     ] {
         logged(stage, times);
         (1..=5).for_each(|n| net.kill(n + shift - 1));
@@ -129,7 +129,7 @@ fn with_tls_and_users_a_node_joins_by_srv_records() {
     net.list(1..=3);
     let tls = "--listen https://0.0.0.0:7878 --tls-dir tls --dns 0.0.0.0:53";
     (1..=3).for_each(|n| net.start(n, n, &format!("{SAME} {tls}")));
-    logged("follows node", 2);
+    logged("following node", 2);
     let reach = "export RAFTWERK_CACERT=tls/ca.pem RAFTWERK_ENDPOINT=https://node:7878";
     sh(&format!("{reach}; {USERS}"));
     net.start(
@@ -137,7 +137,7 @@ fn with_tls_and_users_a_node_joins_by_srv_records() {
         4,
         &format!("--join srv://raftwerk.internal --expect 3 {tls}"),
     );
-    logged("node 4: follows node", 1);
+    logged("node 4: following node", 1);
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn with_users_and_without_tls_root_adds_the_node() {
     net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
     sh(USERS);
     net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
-    logged("root has to run", 1);
+    logged("root must run", 1);
     sh("raftwerk member add 2 http://10.9.0.2:7878 --user root:secret");
     net.united();
 }
@@ -159,7 +159,10 @@ fn mistakes_are_named_before_anything_is_written() {
     for (words, part) in [
         ("node --data d --join srv://a:1", "srv://example.com"),
         ("node --data d --join node", "has no port"),
-        ("node --data d --join :1 --dns https://:53", "not speak TLS"),
+        (
+            "node --data d --join :1 --dns https://:53",
+            "not support TLS",
+        ),
         ("register a/b --port 1", "web.example.com"),
         ("register a --port 1 --timeout 1 -- mkdir d", "10.9.0.1"),
     ] {

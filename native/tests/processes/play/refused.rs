@@ -62,7 +62,7 @@ async fn errors_have_one_form_and_say_what_to_do() {
             "/v1/kv/a?if_revision=x",
             "1",
             400,
-            "whole number",
+            "an integer",
         ),
         (
             Method::GET,
@@ -72,18 +72,18 @@ async fn errors_have_one_form_and_say_what_to_do() {
             "leader, lease, follower, quorum or stale",
         ),
         (Method::GET, "/v1/kv/a?read=%ff", "", 400, "UTF-8"),
-        (Method::GET, "/v1/past?node=1", "", 400, "itself"),
+        (Method::GET, "/v1/past?node=1", "", 400, "for all nodes"),
         (Method::POST, "/v1/chaos?dry_run", "{}", 400, "dry_run"),
-        (Method::GET, "/v1/kv/a?node=x", "", 400, "by its number"),
+        (Method::GET, "/v1/kv/a?node=x", "", 400, "numeric node ID"),
         (Method::GET, "/v1/kv/a?node=7", "", 404, "no node 7"),
         (Method::POST, "/v1/kv/a", "", 405, "Allow"),
         (Method::GET, "/v1/chaos", "", 405, "Allow"),
-        (Method::POST, "/v1/chaos", "{", 400, "not a fault"),
+        (Method::POST, "/v1/chaos", "{", 400, "invalid fault"),
         (Method::POST, "/v1/chaos", &long, 413, "65536 bytes"),
         (Method::GET, "/v1/observe", "", 426, "ws://"),
-        (Method::GET, "/v1/peer", "", 404, "nothing at"),
+        (Method::GET, "/v1/peer", "", 404, "no route for"),
         (Method::GET, "/metrics", "", 404, "/metrics"),
-        (Method::GET, "/v1/", "", 404, "nothing at"),
+        (Method::GET, "/v1/", "", 404, "no route for"),
     ] {
         let answer = play.ask(method.clone(), path, &[], body).await;
         let said = String::from_utf8_lossy(&answer.body).into_owned();

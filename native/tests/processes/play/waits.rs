@@ -51,7 +51,7 @@ async fn a_node_that_stands_still_is_not_waited_for() {
         let put = play.ask(Method::PUT, "/v1/kv/a", &[], "2").await;
         let said = String::from_utf8_lossy(&put.body).into_owned();
         assert!(matches!(put.status.as_u16(), 200 | 504), "{put:?}");
-        if put.status == 504 && said.contains("another leads") {
+        if put.status == 504 && said.contains("another leader") {
             break;
         }
         kill_process(stopped, Signal::CONT).unwrap();

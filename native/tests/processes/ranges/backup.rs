@@ -110,7 +110,7 @@ async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_back
         assert_eq!(answer.await.unwrap().status, 204, "{range} {step}");
     }
     let refused = new.run(1, &format!("restore {other}")).unwrap_err();
-    assert!(refused.contains("with its own backup"), "{refused}");
+    assert!(refused.contains("with the original backup"), "{refused}");
     new.run(1, &format!("restore {}", old.data(9).display()))
         .unwrap();
     for (before, after) in stores.iter().zip(new.backup(1)) {
@@ -176,7 +176,7 @@ fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
     site.says(&format!("range list {}", root(1)), "range recover users");
     site.says(
         &format!("range recover users --yes {ca} --endpoint https://@1"),
-        "users are enabled",
+        "authentication is enabled",
     );
     site.says(
         &format!("range recover users --yes {}", root(1)),
@@ -191,7 +191,7 @@ fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
     let anonymous = format!("{ca} --endpoint https://@4");
     site.says(
         &format!("restore copy2 {anonymous}"),
-        "now asks for the users",
+        "authentication is now enabled",
     );
     site.answers(
         &format!("{ca} --http1.1 https://@4/v1/kv/user/1"),

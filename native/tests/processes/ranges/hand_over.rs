@@ -82,9 +82,9 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     assert_eq!(once().await.status, 200);
     let before = everything(&fleet, 1).await;
 
-    assert!(run("range add all .. --dry-run").contains("Watches of these keys end"));
+    assert!(run("range add all .. --dry-run").contains("Watches on these keys end"));
     let empty = run("range add none x..y --dry-run");
-    assert!(empty.contains("none move") && empty.contains("new border"));
+    assert!(empty.contains("no keys move") && empty.contains("new boundary"));
     assert!(empty.contains("snapshot save"));
     assert!(run("range add all ..").ends_with("keys 3\n"));
     let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
@@ -111,8 +111,8 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
 
     for (line, why) in [
         ("add more x..y", "overlaps"),
-        ("split all x --new more", "must lie inside"),
-        ("merge all all", "must begin where"),
+        ("split all x --new more", "must be inside"),
+        ("merge all all", "must be adjacent"),
     ] {
         assert!(refusal(&format!("range {line} --dry-run")).contains(why));
     }
@@ -147,7 +147,7 @@ async fn a_hand_over_that_cannot_go_on_is_aborted() {
         fleet
             .run(node, "range add high m..")
             .unwrap_err()
-            .contains("being handed over")
+            .contains("migrat")
     );
     lost.into_iter().for_each(|id| fleet.restart(id));
     assert!(fleet.run(node, "range abort").unwrap().starts_with("low"));

@@ -146,7 +146,7 @@ async fn the_rights_for_a_lease_cover_all_keys_of_its_copies() {
     fleet.add_users().await;
     for line in ["put a mine --lease 7", "lease revoke 7"] {
         let refusal = fleet.run(1, &format!("{line} --user app:a")).unwrap_err();
-        assert!(refusal.contains("no role of this user"), "{refusal}");
+        assert!(refusal.contains("permission denied"), "{refusal}");
     }
     fleet.run_all(&["del z --user root:r", "lease revoke 7 --user app:a"]);
 }

@@ -91,7 +91,7 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     let refused = fleet
         .run(survivor, &format!("drain {}", lost[0]))
         .unwrap_err();
-    assert!(refused.contains(remedy) && !refused.contains("has begun"));
+    assert!(refused.contains(remedy) && !refused.contains("still in progress"));
     crate::rig::until("a removal names the remedy", || {
         let refused = fleet.run(survivor, &format!("member remove {}", lost[0]));
         refused.unwrap_err().contains(remedy).then_some(())
@@ -115,7 +115,7 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     let line = format!("range recover low --save-to {}", folder.path().display());
     assert!(fleet.run(survivor, &line).unwrap_err().contains("--yes"));
     let nowhere = fleet.run(survivor, &format!("{line}/missing --yes --accept-loss"));
-    assert!(nowhere.unwrap_err().contains("with --save-to"));
+    assert!(nowhere.unwrap_err().contains("Use --save-to"));
     fleet.run(survivor, &format!("{line} --yes")).unwrap();
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
     assert_eq!(fleet.run(survivor, "get c").unwrap(), "kept");
@@ -131,7 +131,7 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
         crate::rig::wait_for("the old replica campaigns", campaigns).await;
     }
     let write = fleet.send(lost[0], Method::PUT, "/v1/kv/e", &[], "").await;
-    assert!(problem(&write.unwrap()).detail.contains("low pauses"));
+    assert!(problem(&write.unwrap()).detail.contains("low is paused"));
     others.iter().for_each(|id| fleet.signal(*id, Signal::CONT));
     for node in lost {
         let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
@@ -266,7 +266,7 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
         .recover(node, &format!("low --from {range}"))
         .unwrap_err();
     assert!(
-        refused.contains("may lack keys in") && refused.contains("whole cluster"),
+        refused.contains("may lack keys in") && refused.contains("full cluster backup"),
         "{refused}"
     );
     fleet

@@ -195,10 +195,10 @@ async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request()
     for target in [&format!("{file} --force"), "-"] {
         let line = format!("backup {target} --read stale --range users");
         let said = warning(&fleet, leader, &line);
-        assert!(said.contains("lacks 1 entry") && said.contains("--uncommitted"));
+        assert!(said.contains("omits 1 entry") && said.contains("--uncommitted"));
     }
     let fresh = fleet.run(leader, "backup - --range users --uncommitted");
     assert!(fresh.unwrap_err().contains("read=stale"));
     let new = Fleet::start(1, &[]);
-    assert!(warning(&new, 1, &format!("restore {file}")).contains("lacks 1 entry"));
+    assert!(warning(&new, 1, &format!("restore {file}")).contains("omits 1 entry"));
 }

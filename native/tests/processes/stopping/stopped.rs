@@ -53,7 +53,7 @@ async fn a_stopped_leader_hands_over_and_no_write_ends_unknown() {
         wait_for("writes", async || done.load(SeqCst) > so_far + 20).await;
         fleet.signal(leader, Signal::TERM);
         let last = fleet.last_words(leader).await;
-        assert!(last.ends_with("has stopped"), "{last}");
+        assert!(last.ends_with(": stopped"), "{last}");
         let logs = fleet.ids().into_iter().map(|id| log(&fleet, id));
         let handed = logs.map(|log| log.matches("transferred leadership").count() as u64);
         assert!(handed.sum::<u64>() >= stop, "stop {stop}");
@@ -97,7 +97,7 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
         answer.to_lowercase().contains("connection: close"),
         "{answer}"
     );
-    assert!(fleet.last_words(1).await.ends_with("has stopped"));
+    assert!(fleet.last_words(1).await.ends_with(": stopped"));
 
     fleet.restart(1);
     fleet.leader_of(&[1]).await;
@@ -109,7 +109,7 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     .await;
     fleet.signal(1, Signal::TERM);
     let last = fleet.last_words(1).await;
-    assert!(last.contains("exiting at once"), "{last}");
+    assert!(last.contains("exiting immediately"), "{last}");
 }
 
 /// The first process of a container gets no signal that it does not catch: one that only waits for
@@ -129,5 +129,5 @@ async fn a_node_that_has_not_started_yet_can_be_stopped() {
         .data(joining)
         .with_file_name(format!("node-{joining}.log"));
     let log = std::fs::read_to_string(log).unwrap();
-    assert!(log.contains("before it had started"), "{log}");
+    assert!(log.contains("during startup"), "{log}");
 }

@@ -71,7 +71,11 @@ fn before_the_switch_the_keys_stay_with_the_source() {
 fn after_the_switch_the_source_is_kept_until_the_target_works() {
     let mut view = after(&[SPLIT]);
     switch(&mut view);
-    assert!(advice(&view, "r0").unwrap().ends_with("when top works"));
+    assert!(
+        advice(&view, "r0")
+            .unwrap()
+            .ends_with("once top is available")
+    );
     view.map = view.recover(&range(&view, "top")).unwrap();
     for (revision, is_possible) in [(1, false), (99, true)] {
         view.reports = vec![LeaderReport {

@@ -39,7 +39,7 @@ type End = (CloseCode, &'static str);
 
 const LATE: End = (
     CloseCode::Policy,
-    "the request did not arrive in time. Nothing was done",
+    "timed out reading the request. Nothing was done",
 );
 
 /// If the request opens a WebSocket: its response, and what becomes of its connection (RFC 6455, 4.2).
@@ -181,7 +181,7 @@ async fn converse(
                 Some(Err(Error::Capacity(_))) => {
                     return (
                         CloseCode::Size,
-                        "the message is too long for a WebSocket; send it with POST",
+                        "the message is too large for a WebSocket; send it with POST",
                     );
                 }
                 Some(Err(_)) | None => return (CloseCode::Normal, ""),

@@ -27,7 +27,7 @@ const SECTOR: u64 = 512;
 /// Room in the settings for what they have beside users and roles.
 const OTHER_SETTINGS_BYTES: usize = 64 << 10;
 
-const UNREADABLE: Bad = Bad::Damaged("a record of etcd cannot be read");
+const UNREADABLE: Bad = Bad::Damaged("cannot decode an etcd record");
 
 /// Where the newest version of each key is in the file, and its length.
 type Places = BTreeMap<Box<[u8]>, (u64, usize)>;
@@ -76,7 +76,7 @@ fn check_sum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
         CHECKSUM => snapshot.rewind()?,
         _ => {
             return Err(Bad::Damaged(
-                "no snapshot of etcd has this length; it may be incomplete",
+                "invalid size for an etcd snapshot; the file may be incomplete",
             ));
         }
     }
@@ -113,7 +113,7 @@ fn places(database: &mut Database<impl Read + Seek>) -> Result<(Places, u64), Ba
         Ok(())
     })?;
     if !exists {
-        let why = "it is a database of bbolt, but not one of etcd";
+        let why = "it is a bbolt database, but not an etcd snapshot";
         return Err(Bad::Unfit(why.to_string()));
     }
     Ok((places, number(&last).unwrap_or(0)))
@@ -192,8 +192,8 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
     })?;
     let users = crate::backup::users(access);
     if users.len() > MAX_LONG_VALUE_BYTES - OTHER_SETTINGS_BYTES {
-        let why =
-            "its users and roles exceed the limit of 1.5 MiB: delete some in etcd, and save again";
+        let why = "its users and roles exceed the limit of 1.5 MiB: delete some in etcd and take a new \
+             snapshot";
         return Err(Bad::Unfit(why.to_string()));
     }
     Ok(users)
@@ -213,8 +213,8 @@ fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, Bad> {
     if key > MAX_KEY_BYTES || value > most {
         let start = stored.key[..key.min(200)].escape_ascii();
         return Err(Bad::Unfit(format!(
-            "the key that begins with \"{start}\" has {key} bytes and a value of {value} bytes, but \
-             the limits are {MAX_KEY_BYTES} and {most}: delete it in etcd, and save again"
+            "the key starting with \"{start}\" has {key} bytes and a value of {value} bytes, but \
+             the limits are {MAX_KEY_BYTES} and {most}: delete it in etcd and take a new snapshot"
         )));
     }
     Ok(KeyValue {

@@ -13,7 +13,7 @@ const MAX_DEPTH: usize = 32;
 /// Longest node. bbolt leaves up to four values in one, however long they are.
 const MAX_NODE_BYTES: u64 = 256 << 20;
 
-const BROKEN: Bad = Bad::Damaged("a page of the database is invalid");
+const BROKEN: Bad = Bad::Damaged("a database page is invalid");
 
 /// An open file.
 pub struct Database<R> {
@@ -50,7 +50,7 @@ impl<R: Read + Seek> Database<R> {
     /// What is wrong with the file, as for the other methods.
     pub fn open(mut from: R) -> Result<Database<R>, Bad> {
         let length = from.seek(SeekFrom::End(0))?;
-        let invalid = Bad::Damaged("the header of the database is invalid");
+        let invalid = Bad::Damaged("the database header is invalid");
         let first = meta(&mut from, 0)?.ok_or(invalid)?;
         let second = meta(&mut from, first.page_size)?;
         let meta = second

@@ -20,12 +20,16 @@ fn with(files: &str) -> TempDir {
 fn no_cluster_begins_in_a_directory_that_was_not_meant() {
     let (etcd, node) = ("e/member/snap/db e/member/wal/0.wal", "d/n/identity.json");
     for (files, data, part) in [
-        (etcd, "e", "is a data directory of etcd"),
-        (etcd, "e/member", "is a data directory of etcd"),
-        (etcd, "e/member/wal", "lies inside"),
-        (etcd, "", "holds e, which is a data directory of etcd"),
-        (node, "d", "holds n, which is the data directory of node 2"),
-        (node, "", "holds d, which is not Raftwerk's"),
+        (etcd, "e", "is an etcd data directory"),
+        (etcd, "e/member", "is an etcd data directory"),
+        (etcd, "e/member/wal", "is inside"),
+        (etcd, "", "contains e, which is an etcd data directory"),
+        (
+            node,
+            "d",
+            "contains n, which is the data directory of node 2",
+        ),
+        (node, "", "contains d, which does not belong to Raftwerk"),
         (node, "d/n/log", "of node 2"),
         (node, "d/n/in/ner", "of node 2"),
         (".n/identity.json", "", "of node 2"),
@@ -33,15 +37,15 @@ fn no_cluster_begins_in_a_directory_that_was_not_meant() {
         ("snapshots/9-1.snap", "", "identity.json is missing"),
         ("ranges/log/a.rwl", "", "identity.json is missing"),
         ("members.json", "", "identity.json is missing"),
-        ("PG_VERSION", "", "holds PG_VERSION"),
-        ("raft/raft.db", "", "holds raft,"),
-        ("~/a.toml", "~", "a shell"),
-        ("~/n1/identity.json", "~/n2", "a shell"),
-        ("", "$HOME/raft", "a shell"),
-        ("", "node-${ID}", "a shell"),
-        ("", "node-$(ID)", "a shell"),
-        ("", "%APPDATA%/raft", "a shell"),
-        ("", " ", "a shell"),
+        ("PG_VERSION", "", "contains PG_VERSION"),
+        ("raft/raft.db", "", "contains raft,"),
+        ("~/a.toml", "~", "unexpanded"),
+        ("~/n1/identity.json", "~/n2", "unexpanded"),
+        ("", "$HOME/raft", "unexpanded"),
+        ("", "node-${ID}", "unexpanded"),
+        ("", "node-$(ID)", "unexpanded"),
+        ("", "%APPDATA%/raft", "unexpanded"),
+        ("", " ", "unexpanded"),
     ] {
         for owner in [Owner::Node, Owner::Play] {
             let why = check(&with(files).path().join(data), owner, &[]).expect_err(files);

@@ -38,7 +38,7 @@ async fn a_slow_look_up_goes_on_for_the_next_try() {
     };
     let place = format!("n1:{port}");
     let why = names.connect(&place, hasty).await.unwrap_err();
-    assert!(why.contains("still being looked up"), "{why}");
+    assert!(why.contains("still in progress"), "{why}");
     assert!(names.connect(&place, PATIENCE).await.is_ok());
     // The next look-up is as slow; what is known serves meanwhile.
     assert!(names.connect(&place, hasty).await.is_ok());
@@ -60,7 +60,7 @@ async fn addresses_that_worked_are_used_while_no_name_server_answers() {
     DOWN.store(true, SeqCst);
     assert!(names.connect(&place, PATIENCE).await.is_ok());
     let why = names.connect("n2:1", PATIENCE).await.unwrap_err();
-    assert!(why.contains("n2 has no address: no name server"), "{why}");
+    assert!(why.contains("cannot resolve n2: no name server"), "{why}");
 }
 
 /// The first address takes no connection, and does not refuse one either.

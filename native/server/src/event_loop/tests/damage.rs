@@ -35,7 +35,10 @@ fn a_damaged_entry_in_the_log_ends_the_node() {
     let end = start_with(Some(damaged_command()))
         .end()
         .expect_err("it ends");
-    assert!(end.to_string().contains("damaged in the memory"), "{end}");
+    assert!(
+        end.to_string().contains("damaged in this host's memory"),
+        "{end}"
+    );
 }
 
 #[test]

@@ -14,10 +14,10 @@ pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, Stri
         let (name, url) = member.trim().split_once('=').ok_or(form)?;
         let id = short_hash(format!("{url}{token}").as_bytes());
         if members.insert(name, (id, url)).is_some() {
-            return Err(format!("it names {name:?} twice; a node has one URL"));
+            return Err(format!("{name:?} is listed twice; a node has one URL"));
         }
     }
-    let missing = || format!("it does not name this member, {name:?}: check --name");
+    let missing = || format!("this member, {name:?}, is not listed: check --name");
     let (own, own_url) = members.get(name).ok_or_else(missing)?;
     let mut ids: Vec<_> = members.values().map(|(id, _)| id.to_be_bytes()).collect();
     ids.sort_unstable();

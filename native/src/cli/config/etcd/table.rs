@@ -38,7 +38,7 @@ const TABLE: &[(&str, Meaning)] = &[
     ("max-concurrent-streams", Flag("max-concurrent-streams")),
     ("max-txn-ops", Flag("max-txn-ops")),
     ("max-request-bytes", Flag("max-request-bytes")),
-    ("auto-compaction-retention", Read("`--history-seconds`; as in etcd, a bare number counts hours")),
+    ("auto-compaction-retention", Read("`--history-seconds`; as in etcd, a bare number means hours")),
     ("auth-token-ttl", Flag("token-seconds")),
     ("log-level", Flag("log-level")),
     ("log-format", Flag("log-format")),
@@ -52,31 +52,33 @@ const TABLE: &[(&str, Meaning)] = &[
     ("peer-trusted-ca-file", Read("`--peer-ca` with `--require-peer-cert`")),
     ("peer-client-cert-auth", Read("`--require-peer-cert`")),
     ("auto-tls",
-     Unneeded(&["false"], "a node that is given no certificate makes one, signed by the authority in `--tls-dir`")),
+     Unneeded(&["false"], "a node without a certificate generates one, signed by the CA in \
+                           `--tls-dir`")),
     ("peer-auto-tls self-signed-cert-validity",
-     Unneeded(&["false"], "nodes that are given no certificates need a copy of the same `--tls-dir`, which does not \
-      expire")),
+     Unneeded(&["false"], "nodes with generated certificates must share the CA in `--tls-dir`, \
+                           which does not expire")),
     ("pre-vote strict-reconfig-check enable-grpc-gateway socket-reuse-address",
-     Unneeded(&["true"], "this is always on")),
+     Unneeded(&["true"], "always enabled")),
     ("initial-corrupt-check corrupt-check-time compact-hash-check-enabled compact-hash-check-time",
-     Unneeded(&[], "a node checks the checksums of its files at every start; `etcdctl endpoint hashkv` compares \
-      nodes")),
+     Unneeded(&[], "file checksums are verified at every start; `etcdctl endpoint hashkv` \
+                    compares nodes")),
     ("auto-compaction-mode",
-     Unneeded(&["periodic"], "history is kept by time, so a retention in revisions is not used")),
+     Unneeded(&["periodic"], "history retention is time-based; revision-based retention is not \
+                              supported")),
     ("compaction-batch-limit compaction-sleep-interval",
-     Unneeded(&[], "a compaction always takes short steps")),
+     Unneeded(&[], "compaction is always incremental")),
     ("enable-lease-checkpoint enable-lease-checkpoint-persist",
-     Unneeded(&["true"], "a new leader always goes on counting a lease")),
+     Unneeded(&["true"], "a new leader always continues the remaining TTL")),
     ("watch-progress-notify-interval",
-     Unneeded(&[], "a quiet watch that asks for it gets its progress within 10 seconds")),
+     Unneeded(&[], "idle watches that request progress notifications receive one within 10 seconds")),
     ("max-snapshots max-wals backend-batch-interval backend-batch-limit \
       backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes stop-grpc-service-on-defrag \
       txn-mode-write-with-shared-buffer memory-mlock unsafe-no-fsync",
-     Unneeded(&[], "Raftwerk's storage has no such choice")),
+     Unneeded(&[], "not applicable to Raftwerk's storage engine")),
     ("grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout raft-read-timeout \
       raft-write-timeout socket-reuse-port initial-election-tick-advance max-learners \
       downgrade-check-time feature-gates bcrypt-cost v2-deprecation",
-     Unneeded(&[], "Raftwerk has no such choice")),
+     Unneeded(&[], "not configurable in Raftwerk")),
     ("logger log-outputs log-package-levels debug enable-log-rotation log-rotation-config-json \
       warning-apply-duration warning-unary-request-duration",
      Unneeded(&[], "a node logs to standard error; see `--log-level` and `--log-format`")),
@@ -84,35 +86,37 @@ const TABLE: &[(&str, Meaning)] = &[
       distributed-tracing-service-name distributed-tracing-instance-id \
       distributed-tracing-sampling-rate",
      Unneeded(&["false"], "`/metrics` is always complete, and there is no profiling or tracing")),
-    ("cors", Unneeded(&[], "pages of other origins are always refused")),
+    ("cors", Unneeded(&[], "cross-origin requests are always rejected")),
     ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
       proxy-read-timeout discovery-fallback",
      Unneeded(&[], "there is no proxy mode")),
-    ("wal-dir", Refused(&[], "the log is in `--data`; put that on the fast disk")),
+    ("wal-dir", Refused(&[], "the WAL is stored in `--data`; put that directory on the fast disk")),
     ("listen-client-http-urls", Refused(&[], "every URL of `--etcd-listen` serves both gRPC and HTTP")),
     ("discovery discovery-proxy discovery-srv discovery-srv-name discovery-token \
       discovery-endpoints",
      Refused(&[], "use `--join NAME:PORT` or `--join srv://DOMAIN`, with `--expect`")),
     ("force-new-cluster", Refused(&["false"], "use `raftwerk recover`")),
     ("enable-v2 enable-v2v3 proxy",
-     Refused(&["false", "off"], "there is no v2 API; any node passes requests on")),
+     Refused(&["false", "off"], "there is no v2 API; every node forwards requests")),
     ("auth-token",
-     Refused(&["simple"], "there is no JWT; all nodes accept the tokens that one has signed (`--token-seconds`)")),
-    ("host-whitelist", Refused(&["*"], "only browsers are limited to the names in `--allowed-hosts`")),
+     Refused(&["simple"], "JWT is not supported; signed tokens are valid on all nodes \
+                           (`--token-seconds`)")),
+    ("host-whitelist", Refused(&["*"], "`--allowed-hosts` restricts only browsers")),
     ("cipher-suites",
-     Refused(&[], "only AEAD ciphers with forward secrecy are offered, and they cannot be chosen")),
+     Refused(&[], "cipher suites are fixed to AEAD ciphers with forward secrecy")),
     ("tls-min-version", Refused(&["TLS1.2"], "TLS 1.2 and 1.3 are always offered")),
     ("tls-max-version", Refused(&["TLS1.3"], "TLS 1.2 and 1.3 are always offered")),
     ("peer-crl-file", Refused(&[], "`--client-crl` also applies to nodes")),
     ("client-cert-file client-key-file peer-client-cert-file peer-client-key-file",
-     Refused(&[], "`--peer-cert` must be valid for a server and for a client")),
+     Refused(&[], "`--peer-cert` must be valid for both server and client authentication")),
     ("peer-cert-allowed-cn peer-cert-allowed-hostname",
-     Refused(&[], "every certificate of `--peer-ca` that is valid for a server is a node; give the nodes an \
-      authority of their own")),
+     Refused(&[], "any server certificate signed by `--peer-ca` is accepted as a peer; use a \
+                   dedicated peer CA")),
     ("client-cert-allowed-cn client-cert-allowed-hostname",
-     Refused(&[], "enable users: the common name of a certificate is its user (`raftwerk help access`)")),
+     Refused(&[], "enable authentication: a certificate's common name is its user name (`raftwerk \
+                   help access`)")),
     ("peer-skip-client-san-verification",
-     Unneeded(&["true"], "the names in the certificate of a node that connects are never checked")),
+     Unneeded(&["true"], "names in a connecting peer's certificate are never checked")),
 ];
 
 /// `None`: etcd has no such flag.
@@ -129,8 +133,8 @@ impl Display for Meaning {
             Flag(ours) => write!(f, "`--{ours}`"),
             Read(words) => f.write_str(words),
             Unneeded(_, why) => write!(f, "no effect: {why}"),
-            Refused([], why) => write!(f, "refused: {why}"),
-            Refused(values, why) => write!(f, "refused unless `{}`: {why}", values.join("` or `")),
+            Refused([], why) => write!(f, "rejected: {why}"),
+            Refused(values, why) => write!(f, "rejected unless `{}`: {why}", values.join("` or `")),
         }
     }
 }

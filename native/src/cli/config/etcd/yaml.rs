@@ -52,7 +52,7 @@ pub fn read(text: &str) -> Result<Entries, String> {
             ) => continue,
             _ => {
                 return Err(format!(
-                    "line {}: it must have the form `name: value`",
+                    "line {}: expected `name: value`",
                     span.start.line()
                 ));
             }

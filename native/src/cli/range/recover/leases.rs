@@ -20,8 +20,8 @@ pub async fn copies_for(to: &Endpoints, view: &RangesView, range: &KeyRange) -> 
         match leases_in(to, name).await {
             Ok(leases) => copies.extend(leases),
             Err(Failure { detail, .. }) => complain(&format!(
-                "warning: the leases of {name} cannot be read: {detail}. A lease that has a copy there \
-                 may end early"
+                "warning: cannot read the leases of {name}: {detail}. Leases shared with that \
+                 range may expire early"
             )),
         }
         copies.retain(|lease: &Lease| lease.is_anchored_in(&keys));

@@ -114,7 +114,7 @@ impl<'a> Stores<'a> {
         };
         let name = format!("the keys of range {}", self.range.name);
         let store = BackupFile::of_parts(name, preamble, &parts, copies).map_err(|why| {
-            let why = format!("the keys cannot be put together: {why}. Nothing was changed");
+            let why = format!("cannot combine the keys: {why}. Nothing was changed");
             Failure::new("backup", why)
         })?;
         Ok((store, gathering.missing))

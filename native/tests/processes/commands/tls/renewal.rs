@@ -93,7 +93,7 @@ fn a_node_warns_until_its_certificate_is_renewed_by_one_that_other_nodes_accept(
     authority.sign_with("node", |params| params.subject_alt_names.clear());
     site.logs(
         1,
-        "this node: invalid peer certificate: certificate not valid for name",
+        "certificate: invalid peer certificate: certificate not valid for name",
     );
     authority.sign_with("node", |params| {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

@@ -53,7 +53,7 @@ impl Site {
     /// The same with a whole command line.
     pub fn start(&self, id: u64, line: &str) -> Process {
         let node = self.spawn(id, line);
-        self.logs(id, "listens on");
+        self.logs(id, "listening on");
         node
     }
 

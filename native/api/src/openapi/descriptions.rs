@@ -1,0 +1,172 @@
+//! Long-form Markdown descriptions for the OpenAPI document.
+
+/// Details about a route, if its summary and parameters are not enough.
+pub fn of(method: &str, path: &str) -> Option<&'static str> {
+    Some(match (method, path) {
+        ("get", "/v1/kv") => LIST,
+        ("get", "/v1/kv/{key}") => GET,
+        ("put" | "delete", "/v1/kv/{key}") => WRITE,
+        ("get", "/v1/browse") => BROWSE,
+        ("get", "/v1/versions") => VERSIONS,
+        ("post", "/v1/txn") => TXN,
+        ("post", "/v1/leases/{id}") => RENEW,
+        ("get", "/v1/watch") => WATCH,
+        ("get", "/v1/backup") => BACKUP,
+        ("post", "/v1/restore") => RESTORE,
+        ("post", "/v1/sessions") => SESSIONS,
+        ("post", "/v1/tokens") => TOKENS,
+        ("post", "/v1/access") => ACCESS,
+        ("post", "/v1/cluster/members") => MEMBERS,
+        ("post", "/v1/ranges") => RANGES,
+        ("get", "/v1/past") => PAST,
+        ("get", "/v1/figures") => FIGURES,
+        ("get", "/healthz") => LIVENESS,
+        ("get", "/readyz") => READINESS,
+        _ => return None,
+    })
+}
+
+pub const OVERVIEW: &str = "\
+Any node accepts any request and forwards it to the leader if necessary. Routes, parameters,
+headers, fields and error kinds are stable across releases. New ones may be added, so ignore unknown
+fields.
+
+## Conventions
+
+- **Protocols.** Every route supports HTTP/1.1 and HTTP/2, except that WebSockets require HTTP/1.1.
+  With TLS, HTTP/2 is preferred. Without TLS, it requires prior knowledge.
+- **Authentication.** When it is enabled, send `Authorization: Basic`, or `Bearer` with a token from
+  `POST /v1/tokens`.
+- **Validation.** Routes under `/v1/` return 400 for any unsupported parameter, field, `Raftwerk-`
+  header, condition or body. An empty `{}` counts as no body. Reads may ignore `If-None-Match`,
+  `If-Modified-Since` and `If-Range`. Probes ignore parameters.
+- **Binary data.** If a key or value is not valid text, JSON responses set `lossy` and carry the
+  bytes in `key_base64` or `value_base64`.
+- **Selecting a range.** Cluster-wide routes reject `Raftwerk-Range`, except that routes under
+  `/v1/cluster/` accept `main`. Probes and `GET /v1/cluster` accept any range.
+- **Selecting a node.** `?node=3` directs a request to node 3. Other nodes forward single-key
+  requests and reject the rest with `wrong_node`. `raftwerk play` forwards all of them, but rejects
+  the parameter for `/v1/chaos` and `/v1/past`.
+- **Host names.** Browsers must use an IP address, `localhost`, a member's host name or a name in
+  `--allowed-hosts`. On loopback listeners this applies to all clients. Cross-origin writes are
+  rejected.
+- **Proxies.** A proxy must preserve `Host` (nginx: `proxy_set_header Host $http_host`). Watch
+  responses disable nginx buffering. `raftwerk play` honors `X-Forwarded-Host` from a local proxy.
+- **Event stream.** `GET /v1/observe` is a WebSocket that streams Raft events. `node` and `range`
+  select the source; `boot` and `after` resume it. See docs/internals/protocols.md.
+- **Internal use.** `/v1/peer`, `/v1/propose`, `/v1/cluster/ids`, `/v1/cluster/figures` and the
+  `Raftwerk-Forwarded` header are reserved for nodes and may change.
+
+## Read consistency
+
+| `read` | Served by | Guarantee |
+|---|---|---|
+| `leader` | The leader, after contacting a quorum | Linearizable |
+| `lease` | The leader alone; requires `--lease-reads` | Linearizable if clock drift is bounded |
+| `follower` | The receiving node, after contacting the leader | Linearizable |
+| `quorum` | The receiving node, after contacting a quorum | Linearizable, even without a leader |
+| `stale` | The receiving node, immediately | May be out of date |
+
+## Response headers
+
+| Header | Meaning |
+|---|---|
+| `Raftwerk-Revision` | The key's revision for a single-key read; otherwise the store revision |
+| `ETag` | The key's revision, for use with `If-Match` |
+| `Raftwerk-Node`, `Raftwerk-Term` | The responding node and its term |
+| `Raftwerk-Age-Ms` | Upper bound on the age of a stale read, if known |
+| `Raftwerk-Cluster` | Cluster ID, for watches and leases. Send it back to detect a replaced cluster |
+| `Raftwerk-Omitted-Entries` | Number of possibly committed log entries missing from a backup |
+| `Retry-After` | Seconds to wait before retrying |";
+
+const LIST: &str = "\
+A page is also limited to 4 MiB. While `more` is true, pass `next` unchanged to get the next page.";
+
+const GET: &str = "\
+Returns the raw value, or 304 if `If-None-Match` matches the current ETag.";
+
+const WRITE: &str = "\
+If the condition is not met, nothing changes and the response is 412 with the key's revision.
+Multiple conditions, multiple ETags, `If-Match: *`, `If-Unmodified-Since` and `Content-Range` return
+400.";
+
+const BROWSE: &str = "\
+Reads a snapshot of the store, so it does not block writes. Results span ranges and include only
+keys that the user can read.
+
+- `show=folders` groups keys by the first `/` after the prefix.
+- `show=deleted` lists keys that were deleted since the last compaction and not recreated.
+- A search scans up to 32 MiB per range, so even an empty page can have a `next` cursor.
+- A node runs two scans at a time. A request that is queued for 30 seconds returns 503.
+- Ranges without a local replica are read from their leader. If its version lacks this route, the
+  response is 409 `too_old`.";
+
+const VERSIONS: &str = "\
+Deletions appear as entries with `deleted`. History ends at the `compacted` revision. Concurrency
+limits and forwarding are the same as for `/v1/browse`.";
+
+const TXN: &str = "\
+Runs the `then` operations if all `if` conditions hold, and the `else` operations otherwise.
+Conditions see the state before the transaction.
+
+- A transaction can modify each key only once.
+- The limits are 128 conditions, 128 operations per branch and a 3 MiB body.
+- Reads are truncated, with `more` set, once the response reaches 4 MiB.
+- A base64 field overrides its text counterpart. An empty one alongside non-empty text is rejected.
+- `delete_prefix` blocks other requests to its range until it completes. To delete many keys
+  incrementally, use `raftwerk del --prefix`.";
+
+const RENEW: &str = "\
+Restarts the TTL. A lease can outlive its TTL, but never expires early. During a leader change, the
+request waits or returns 503 or 504. Renewals are always safe to retry.";
+
+const WATCH: &str = "\
+Streams server-sent events, one per revision, in order and without duplicates. To mirror keys, list
+them and then watch from the next revision. Discard an incomplete event when resuming.
+
+- An unnamed event carries a `WatchUpdate`. Its ID is a revision, or one revision per range, such as
+  `main:7,users:3`.
+- A `progress` event advances the ID at the start and after 3 idle seconds.
+- An `end` event carries a `Problem`: the node is stopping, was removed or has no leader (except
+  with `read=stale`), or the next revision was compacted.
+- A client that half-closes its connection receives two empty comments (`:`) and keeps its watch.";
+
+const BACKUP: &str = "\
+Send `Accept: application/vnd.raftwerk.backup.v2` to include leases and users. Such a backup covers
+all ranges, unless `prefix`, `Raftwerk-Range` or `read=stale` is set. Without the header, the backup
+uses format 1, which has only keys. Returns 503 `restoring` during a restore.";
+
+const RESTORE: &str = "\
+`raftwerk restore` uses this route to upload a backup to an empty cluster in chunks. Every step is
+safe to retry. See docs/internals/protocols.md for the steps.";
+
+const SESSIONS: &str = "\
+A session makes key writes and transactions safe to retry after a 504: a repeated sequence number
+returns the original response without executing again. Send one write at a time, because a session
+retains only its latest response.";
+
+const TOKENS: &str = "\
+The token is valid on all nodes and ranges. Returns 409 if authentication is disabled.";
+
+const ACCESS: &str = "\
+To grant a permission on all keys, use an empty `key` and set `prefix`.";
+
+const MEMBERS: &str = "\
+A change that would lose quorum is rejected unless `force` is true.";
+
+const RANGES: &str = "\
+Returns once the change has started. `map.hand_over` reports the progress of a key migration, and
+`map.decisions` gives the reason if it is aborted.";
+
+const PAST: &str = "\
+Contains notable events and node states. Nodes that do not respond within 2 seconds are omitted.";
+
+const FIGURES: &str = "\
+Returns one cluster-wide sample per second, and up to 50 leases, watch targets and users. Works
+without a leader. Nodes that do not respond within a second are omitted.";
+
+const LIVENESS: &str = "\
+Returns 200 while the node is alive, with or without a leader.";
+
+const READINESS: &str = "\
+Returns 200 if the node has a leader and has caught up, and 503 otherwise.";
