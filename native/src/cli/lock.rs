@@ -42,6 +42,7 @@ lease ID in hexadecimal, so do not store other keys or locks under NAME/. Withou
 printed once acquired and held until Ctrl-C or SIGTERM. With COMMAND, its output is passed through,
 and --json applies only to errors from raftwerk.
 
+The key is released once COMMAND and the rest of its process group have exited. Signals are forwarded.
 If the key is deleted or the lease is about to expire, COMMAND receives SIGTERM, then SIGKILL within
 2 seconds. Its children are also signaled, unless standard input is a terminal.
 
@@ -196,7 +197,7 @@ async fn hold(
             // If this process was frozen, the command may have ended without the lock.
             biased;
             failure = &mut loss => break failure,
-            status = job.end() => return status,
+            status = job.end() => return Ok(status),
             signal = signals.next() => job.pass_on(signal),
         }
     };
@@ -204,7 +205,8 @@ async fn hold(
     let grace = keeper.time_until(KILL_AT).unwrap_or_default().min(GRACE);
     let _ = timeout(grace, job.end()).await;
     job.signal(Signal::KILL);
-    job.end().await?;
+    // Descendants that cannot be signaled must not hide the loss.
+    let _ = timeout(GRACE, job.end()).await;
     Err(failure)
 }
 

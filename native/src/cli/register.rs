@@ -144,7 +144,7 @@ async fn run(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Result<
     let mut job = Job::start(program, arguments, Vec::new())?;
     loop {
         tokio::select! {
-            status = job.end() => return status,
+            status = job.end() => return Ok(status),
             signal = signals.next() => job.pass_on(signal),
         }
     }

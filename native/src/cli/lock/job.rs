@@ -1,24 +1,47 @@
-//! The command that runs while a lock is held, or a service is registered.
+//! The command that runs while a lock is held or a service is registered.
 //!
-//! It gets a process group of its own, so that signals also reach what it has started. On a
-//! terminal it stays in this group, because only the foreground group can read from a terminal.
+//! It gets its own process group, so that signals reach its descendants, and it is finished only when
+//! that group is empty. On a terminal it shares this process's group, because only the foreground group
+//! can read from the terminal.
 
 use crate::cli::output::Failure;
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use futures_util::StreamExt;
+use futures_util::stream::{self, BoxStream};
+use rustix::io::Errno;
+use rustix::process::{self, Pid, Signal, WaitOptions};
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
-use std::os::unix::process::ExitStatusExt;
-use tokio::process::{Child, Command};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
+
+/// Group members that are not children of this process exit without a SIGCHLD.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// `SIGRTMAX` on Linux.
+const LAST_SIGNAL: i32 = 64;
+
+/// Signals that the caller handles, that do not terminate a process, or that recur if a handler returns.
+#[rustfmt::skip]
+const NOT_CAUGHT: [Signal; 10] = [
+    Signal::HUP, Signal::INT, Signal::TERM,
+    Signal::CONT, Signal::PIPE, Signal::URG, Signal::WINCH,
+    Signal::BUS, Signal::TTIN, Signal::TTOU,
+];
 
 /// A running command.
 pub struct Job {
-    child: Child,
-    /// Its own process group.
-    group: Option<Pid>,
+    child: Pid,
+    has_own_group: bool,
+    /// The child's exit status, once it has been reaped.
+    status: Option<u8>,
+    signals: BoxStream<'static, Signal>,
 }
 
 impl Job {
-    /// Starts a program, with these further variables in its environment.
+    /// Starts a program with additional environment variables.
     pub fn start(
         program: &OsStr,
         arguments: &[OsString],
@@ -26,52 +49,97 @@ impl Job {
     ) -> Result<Job, Failure> {
         let mut command = Command::new(program);
         command.args(arguments).envs(environment);
-        let apart = !std::io::stdin().is_terminal();
-        if apart {
+        let has_own_group = !std::io::stdin().is_terminal();
+        if has_own_group {
             command.process_group(0);
         }
+        // Adopt orphans: a container's init process may never reap them, and zombies stay in the group.
+        #[cfg(target_os = "linux")]
+        let _ = process::set_child_subreaper(Some(process::getpid()));
+        let signals = catch_signals(has_own_group);
         let child = command.spawn().map_err(|why| {
             Failure::new(
                 "command",
                 format!("cannot run {}: {why}", program.display()),
             )
         })?;
-        let group = pid(&child).filter(|_| apart);
-        Ok(Job { child, group })
+        Ok(Job {
+            child: Pid::from_child(&child),
+            has_own_group,
+            status: None,
+            signals,
+        })
     }
 
-    /// Passes on a signal that this process has received.
+    /// Forwards a signal that the caller has received.
     pub fn pass_on(&self, name: &str) {
         match name {
             // The terminal has sent Ctrl-C to the whole group.
-            "SIGINT" if self.group.is_none() => {}
+            "SIGINT" if !self.has_own_group => {}
             "SIGINT" => self.signal(Signal::INT),
             "SIGHUP" => self.signal(Signal::HUP),
             _ => self.signal(Signal::TERM),
         }
     }
 
-    /// Sends a signal, unless the command has ended.
+    /// Sends a signal, unless the command has exited.
     pub fn signal(&self, signal: Signal) {
-        let _ = match (self.group, pid(&self.child)) {
-            (Some(group), _) => kill_process_group(group, signal),
-            (None, Some(process)) => kill_process(process, signal),
-            (None, None) => Ok(()),
-        };
+        if self.has_own_group {
+            let _ = process::kill_process_group(self.child, signal);
+        } else if self.status.is_none() {
+            let _ = process::kill_process(self.child, signal);
+        }
     }
 
-    /// Waits for its end, and returns its exit status as a shell does.
-    pub async fn end(&mut self) -> Result<u8, Failure> {
-        let status = self.child.wait().await;
-        let status = status
-            .map_err(|why| Failure::unknown(format!("cannot wait for the command: {why}")))?;
-        let code = status.code().or(status.signal().map(|signal| 128 + signal));
-        Ok(code
-            .and_then(|code| code.try_into().ok())
-            .unwrap_or(u8::MAX))
+    /// Waits for the whole process group, and returns the command's exit status as a shell would.
+    pub async fn end(&mut self) -> u8 {
+        loop {
+            self.reap();
+            if let Some(status) = self.status.filter(|_| !self.has_descendants()) {
+                return status;
+            }
+            tokio::select! {
+                Some(signal) = self.signals.next() => {
+                    if ![Signal::CHILD, Signal::TSTP].contains(&signal) {
+                        self.signal(signal);
+                    }
+                }
+                () = sleep(POLL_INTERVAL), if self.status.is_some() => {}
+            }
+        }
+    }
+
+    fn reap(&mut self) {
+        while let Ok(Some((pid, status))) = process::wait(WaitOptions::NOHANG) {
+            if pid == self.child {
+                let signaled = status.terminating_signal().map(|signal| 128 + signal);
+                let code = status.exit_status().or(signaled);
+                self.status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
+            }
+        }
+    }
+
+    fn has_descendants(&self) -> bool {
+        match self.has_own_group {
+            true => process::test_kill_process_group(self.child) != Err(Errno::SRCH),
+            false => process::waitpgid(process::getpgrp(), WaitOptions::NOHANG).is_ok(),
+        }
     }
 }
 
-fn pid(child: &Child) -> Option<Pid> {
-    Pid::from_raw(child.id()?.try_into().ok()?)
+/// Catches SIGCHLD, and every signal that would stop lease renewal while the command keeps running.
+/// Real-time signals are reported as SIGTERM.
+fn catch_signals(has_own_group: bool) -> BoxStream<'static, Signal> {
+    let caught = (1..=LAST_SIGNAL).filter_map(|number| {
+        let reported = match Signal::from_named_raw(number) {
+            Some(named) if NOT_CAUGHT.contains(&named) => return None,
+            // Ctrl-Z suspends the command too, and the shell expects both to stop.
+            Some(Signal::TSTP) if !has_own_group => return None,
+            named => named.unwrap_or(Signal::TERM),
+        };
+        // This fails for signals that do not exist or cannot be caught.
+        let mut listener = signal(SignalKind::from_raw(number)).ok()?;
+        Some(stream::poll_fn(move |context| listener.poll_recv(context)).map(move |()| reported))
+    });
+    stream::select_all(caught).boxed()
 }

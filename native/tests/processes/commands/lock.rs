@@ -3,7 +3,7 @@
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
 use crate::rig::Fleet;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 
 fn started(nodes: usize) -> Fleet {
     let fleet = Fleet::start(nodes, &[]);
@@ -140,4 +140,27 @@ fn the_next_candidate_leads_when_the_leader_dies() {
     drop(ada);
     assert_eq!(eve.line(), said(&fleet, &["list", "--keys"]).trim());
     assert_eq!(listener.line(), "eve");
+}
+
+#[test]
+fn the_lease_is_held_until_the_whole_process_group_has_exited() {
+    let fleet = started(1);
+    // The worker outlives its shell, and reports when the shell has been reaped.
+    let script = "(trap '' TERM USR1 ALRM; sh -c 'echo $PPID'; \
+                   while kill -0 $$ 2>&-; do sleep 0.05; done; echo orphaned; read end); true";
+    for (words, signal) in [
+        ("lock job", Signal::TERM),
+        ("elect job me", Signal::USR1),
+        ("register web --port 80", Signal::ALARM),
+    ] {
+        let job = start(&fleet, words, script);
+        let worker = Pid::from_raw(job.line().parse().unwrap()).unwrap();
+        job.signal(signal);
+        assert_eq!(job.line(), "orphaned");
+        said(&fleet, &["put", "barrier", ""]);
+        assert_eq!(said(&fleet, &["lease", "list"]).lines().count(), 1);
+        kill_process(worker, Signal::KILL).unwrap();
+        assert_eq!(job.end(), Some(128 + signal.as_raw()));
+        assert_eq!(said(&fleet, &["lease", "list"]), "");
+    }
 }
