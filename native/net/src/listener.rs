@@ -20,6 +20,8 @@ use connection::connection;
 use futures_util::future::{BoxFuture, join_all};
 use hyper::upgrade::OnUpgrade;
 use permits::Permits;
+use socket2::{Domain, Socket, Type};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -45,6 +47,21 @@ pub trait Protocols: Send + Sync {
 
     /// Serves a connection over which another node forwards requests.
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()>;
+}
+
+/// Opens a listening socket with the largest backlog that the system allows. `[::]` also accepts IPv4.
+///
+/// # Errors
+/// The address is in use or not allowed.
+pub fn bind(address: SocketAddr) -> std::io::Result<std::net::TcpListener> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
+    socket.bind(&address.into())?;
+    socket.listen(i32::MAX)?;
+    Ok(socket.into())
 }
 
 /// Serves until the node stops, then lets the requests in progress finish. `node` serves what is

@@ -29,6 +29,7 @@ mod replicas;
 mod report;
 pub mod signals;
 pub mod start;
+mod systemd;
 
 pub use join::aside::set_aside_if_removed;
 pub use start::Node;
@@ -74,6 +75,9 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
         }
     };
     let span = logging::node(options.id);
+    if let Err(why) = systemd::notify_ready() {
+        warn!(parent: &span, "cannot notify systemd: {why}");
+    }
     if let Some(warning) = few_files {
         warn!(parent: &span, "{warning}");
     }

@@ -130,7 +130,7 @@ pub struct NodeFlags {
     #[arg(long, value_name = "ADDR")]
     dns: Option<Listen>,
     /// Node name in the etcd member list.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", overrides_with = "name")]
     name: Option<String>,
     /// Version reported to etcd clients [default: 3.5.24].
     #[arg(long, value_name = "VERSION", value_parser = version)]

@@ -55,7 +55,11 @@ impl ListenerPolicy {
         // Frames and answers are flushed whole; waiting for more would only add delay.
         stream.set_nodelay(true).ok()?;
         let mut remote = Remote {
-            address: stream.peer_addr().ok()?,
+            // A dual-stack socket reports IPv4 clients as mapped IPv6 addresses.
+            address: stream
+                .peer_addr()
+                .map(|peer| (peer.ip().to_canonical(), peer.port()).into())
+                .ok()?,
             port: stream.local_addr().ok()?.port(),
             common_name: None,
             is_node: false,

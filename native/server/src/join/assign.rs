@@ -157,7 +157,33 @@ impl Driver<'_> {
         })
     }
 
+    /// Takes the ID that `member add` registered for this node's URL, or reserves a new one.
     async fn ask_for_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
+        // A member that any node has seen may have voted, so its ID cannot go to an empty disk.
+        let added = |status: &Status| {
+            let mut unstarted = status
+                .members
+                .iter()
+                .filter(|member| member.kind == "learner" && member.level == 0);
+            unstarted
+                .find(|member| member.url == self.search.url.trim_end_matches('/'))
+                .map(|member| member.id)
+        };
+        let has_seen = |status: &Status, id| {
+            status
+                .members
+                .iter()
+                .any(|member| member.id == id && member.level > 0)
+        };
+        for (_, status) in &members {
+            // With --expect, nodes add themselves, and reuse the addresses of dead ones.
+            if self.search.expect.is_none()
+                && let Some(id) = added(status)
+                && !members.iter().any(|(_, other)| has_seen(other, id))
+            {
+                return Ok(Assignment::new(id, status));
+            }
+        }
         let mut why = String::new();
         for (seed, status) in members {
             match self.reserve_id(seed).await {

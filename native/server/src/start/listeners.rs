@@ -86,7 +86,7 @@ fn policy(urls: &[ListenUrl], tls: Option<&Arc<Tls>>) -> ListenerPolicy {
 }
 
 fn bind(address: SocketAddr, flag: &str) -> Result<TcpListener, NodeError> {
-    TcpListener::bind(address).map_err(|error| {
+    raftwerk_net::listener::bind(address).map_err(|error| {
         NodeError::Listen(format!(
             "cannot listen on {address}: {error}. Choose another address with {flag}"
         ))

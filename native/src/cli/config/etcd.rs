@@ -5,6 +5,7 @@
 
 mod members;
 mod table;
+mod urls;
 mod yaml;
 
 use super::{Settings, Source, file, is_flag};
@@ -31,22 +32,54 @@ fn plain(name: &str) -> &str {
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
+/// Go accepts `-flag` as well as `--flag`.
+fn with_two_dashes(word: OsString) -> OsString {
+    let flag = word
+        .to_str()
+        .and_then(|word| word.strip_prefix('-'))
+        .unwrap_or_default();
+    let name = flag.split_once('=').map_or(flag, |(name, _)| name);
+    match meaning(plain(name)) {
+        Some(_) => format!("--{flag}").into(),
+        None => word,
+    }
+}
+
+/// Normalizes the spellings that Go accepts for a boolean.
+fn boolean(value: &str) -> &str {
+    match value.to_ascii_lowercase().as_str() {
+        "1" | "t" | "true" => "true",
+        "0" | "f" | "false" => "false",
+        _ => value,
+    }
+}
+
 impl EtcdSettings {
     /// Takes etcd's flags out of the command line of a node. Those that are also ours stay.
     pub fn take_flags(words: &mut Vec<OsString>) -> EtcdSettings {
         let mut taken = EtcdSettings::default();
-        let mut rest = std::mem::take(words).into_iter().peekable();
+        let has_data_dir = words.iter().any(|word| {
+            word.to_string_lossy()
+                .trim_start_matches('-')
+                .starts_with("data-dir")
+        });
+        let mut rest = std::mem::take(words)
+            .into_iter()
+            .map(with_two_dashes)
+            .peekable();
         while let Some(word) = rest.next() {
             let flag = word.to_str().and_then(|word| word.strip_prefix("--"));
             let flag = flag.unwrap_or_default();
             // A node has no arguments besides its flags, so a word that is not a flag is a value.
             let next = rest.peek().and_then(|next| next.to_str());
-            let next = next.filter(|next| !next.starts_with('-') && !flag.contains('='));
+            let is_value = |word: &str| !word.starts_with('-') || word.parse::<i64>().is_ok();
+            let next = next.filter(|next| is_value(next) && !flag.contains('='));
             let (name, value) = flag
                 .split_once('=')
                 .unwrap_or((flag, next.unwrap_or("true")));
             let is_etcds = match name {
                 "initial-cluster" => !value.split(',').any(|one| crate::cli::member(one).is_ok()),
+                "listen-metrics-urls" => value.is_empty() || has_data_dir,
                 _ => meaning(plain(name)).is_some() && !is_flag(name),
             };
             if !is_etcds {
@@ -77,6 +110,11 @@ impl EtcdSettings {
         }
         if self.value("auto-compaction-mode") == Some("revision") {
             self.0.remove("auto-compaction-retention");
+        }
+        if let Some(mut urls) = self.0.remove("listen-client-http-urls") {
+            let grpc = self.value("listen-client-urls").unwrap_or("localhost:2379");
+            urls.value = format!("{grpc},{}", urls.value);
+            self.0.insert("listen-client-urls".to_string(), urls);
         }
         let refused = self.0.iter().filter_map(|(name, given)| {
             let why = given.translate(name, settings).err()?;
@@ -148,7 +186,7 @@ impl EtcdSettings {
         Ok(())
     }
 
-    /// Sets the flags with which a first member begins its cluster.
+    /// Sets the flags that bootstrap or join a cluster.
     fn place(&self, settings: &mut Settings, replaces_etcd: bool) -> Result<(), String> {
         let own = ["id", "join", "initial-cluster"];
         if let Some(own) = own.into_iter().find(|own| settings.is_set(own)) {
@@ -189,18 +227,18 @@ impl EtcdSettings {
                 _ => Ok(()),
             };
         }
-        if self
-            .value("initial-cluster-state")
-            .is_some_and(|state| state != "new")
-        {
-            let why = "--initial-cluster-state must be `new`. To join a running cluster, skip \
-                       `etcdctl member add` and use --join with a member's URL";
-            return Err(why.to_string());
-        }
         let flags = flags.map_err(|why| format!("--initial-cluster: {why}"))?;
-        flags
-            .iter()
-            .try_for_each(|(flag, value)| settings.offer(flag, value))
+        match self.value("initial-cluster-state").unwrap_or("new") {
+            "new" => flags
+                .iter()
+                .try_for_each(|(flag, value)| settings.offer(flag, value)),
+            "existing" => {
+                let [.., (advertise, own_url)] = flags;
+                settings.offer(advertise, &own_url)?;
+                settings.offer("join", &members::other_urls(list, &name)?)
+            }
+            _ => Err("--initial-cluster-state must be `new` or `existing`".to_string()),
+        }
     }
 }
 
@@ -212,13 +250,16 @@ fn has_id(identity: &Path, id: &str) -> bool {
 
 impl Given {
     fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
-        // etcd also takes `True`, which templates in Python write.
-        let mut switch = ["true", "false"].into_iter();
-        let switch = switch.find(|word| word.eq_ignore_ascii_case(&self.value));
-        let (value, written) = (switch.unwrap_or(&self.value), &self.written);
+        let (value, switch, written) = (self.value.as_str(), boolean(&self.value), &self.written);
         match meaning(name).ok_or("this setting is unknown")? {
-            Meaning::Flag(ours) => self.set(settings, ours, &self.value),
-            Meaning::Unneeded(usual, _) | Meaning::Refused(usual, _) if usual.contains(&value) => {
+            // These select etcd's default and no quota, respectively.
+            Meaning::Flag("snapshot-entries") if value == "0" => Ok(()),
+            Meaning::Flag("quota-bytes") if value.parse().is_ok_and(i64::is_negative) => Ok(()),
+            Meaning::Flag(ours @ ("etcd-listen" | "listen-metrics-urls")) => {
+                self.set(settings, ours, &urls::dual_stack(value))
+            }
+            Meaning::Flag(ours) => self.set(settings, ours, value),
+            Meaning::Unneeded(usual, _) | Meaning::Refused(usual, _) if usual.contains(&switch) => {
                 Ok(())
             }
             Meaning::Unneeded(_, why) => {
@@ -229,22 +270,22 @@ impl Given {
             }
             refused @ Meaning::Refused(..) => Err(refused.to_string()),
             Meaning::Read(_) => match name {
-                "listen-peer-urls" => self.set_first(settings, "listen"),
-                "initial-advertise-peer-urls" => self.set_first(settings, "advertise"),
+                "listen-peer-urls" => self.set_one(settings, "listen", &urls::dual_stack(value)),
+                "initial-advertise-peer-urls" => self.set_one(settings, "advertise", value),
                 "auto-compaction-retention" if value.parse::<u64>().is_ok() => {
                     self.set(settings, "history-seconds", &format!("{value}h"))
                 }
                 "auto-compaction-retention" => self.set(settings, "history-seconds", value),
                 // It cannot switch off what the next one switches on.
-                "client-cert-auth" if value != "false" => {
-                    self.set(settings, "require-client-cert", value)
+                "client-cert-auth" if switch != "false" => {
+                    self.set(settings, "require-client-cert", switch)
                 }
                 "trusted-ca-file" => {
                     self.set(settings, "client-ca", value)?;
                     self.set(settings, "require-client-cert", "true")
                 }
-                "peer-client-cert-auth" if value != "false" => {
-                    self.set(settings, "require-peer-cert", value)
+                "peer-client-cert-auth" if switch != "false" => {
+                    self.set(settings, "require-peer-cert", switch)
                 }
                 "peer-trusted-ca-file" => {
                     self.set(settings, "peer-ca", value)?;
@@ -262,8 +303,8 @@ impl Given {
         settings.offer(ours, value)
     }
 
-    fn set_first(&self, settings: &mut Settings, ours: &str) -> Result<(), String> {
-        let (first, others) = self.value.split_once(',').unwrap_or((&self.value, ""));
+    fn set_one(&self, settings: &mut Settings, ours: &str, list: &str) -> Result<(), String> {
+        let (chosen, others) = urls::choose(list, settings.text("advertise").as_deref());
         if !others.is_empty() {
             let warning = format!(
                 "{}: only one URL is supported, so {others} is not used",
@@ -271,7 +312,7 @@ impl Given {
             );
             settings.warnings.push(warning);
         }
-        self.set(settings, ours, first)
+        self.set(settings, ours, chosen)
     }
 
     fn overridden_by(&self, ours: &str) -> String {

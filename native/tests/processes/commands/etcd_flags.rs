@@ -1,8 +1,10 @@
 //! A node with the flags, the variables and the file of etcd.
 
+use super::running::Running;
 use super::tls::authority::Authority;
 use super::tls::site::Site;
 use super::{PROGRAM, code};
+use crate::rig::BOUND;
 use serde_json::Value;
 use std::process::Command;
 
@@ -203,4 +205,79 @@ fn no_setting_of_etcd_is_ignored_in_silence() {
     let (shown, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], "");
     assert_eq!(shown.as_deref(), Some(" data=d"));
     assert!(warning.contains("--require-client-cert"), "{warning}");
+}
+
+#[test]
+fn flag_forms_from_real_deployments_are_translated() {
+    let k3s = "data-dir: d\nsocket-options: {reuse-address: true}\n\
+               listen-client-http-urls: http://127.0.0.1:2382";
+    let any = match std::net::UdpSocket::bind("[::]:0") {
+        Ok(_) => "=http://[::]:1",
+        Err(_) => "=http://0.0.0.0:1",
+    };
+    for (line, expected) in [
+        ("-name a -name=b -snapshot-count 7", " name=b"),
+        ("--client-cert-auth=0 --enable-v2=F", " data=d"),
+        ("--quota-backend-bytes -1 --snapshot-count 0", " data=d"),
+        ("--listen-metrics-urls= --discovery-user u", " data=d"),
+        ("--listen-client-urls http://0.0.0.0:1", any),
+        ("--listen-metrics-urls http://0.0.0.0:1", any),
+        (
+            "--listen-peer-urls http://127.0.0.1:2,http://0.0.0.0:1",
+            any,
+        ),
+        (
+            "--listen-peer-urls http://127.0.0.1:1,http://127.0.0.2:1 \
+             --initial-advertise-peer-urls http://127.0.0.2:1",
+            " listen=http://127.0.0.2:1",
+        ),
+        ("--config-file etcd.yml", ":2379,http://127.0.0.1:2382"),
+    ] {
+        let (shown, why) = config(&format!("-data-dir d {line}"), &[], k3s);
+        let shown = shown.expect(&why);
+        assert!(shown.contains(expected), "{line}: {shown}");
+    }
+}
+
+#[test]
+fn a_member_added_through_the_etcd_api_starts_with_state_existing() {
+    let site = Site::new();
+    let _first = site.node(1, "--listen @1 --initial-cluster 1=@1");
+    site.says("put city Basel --endpoint @1", "status: 0");
+    let add = r#"-d {"peerURLs":["http://@2"]} @1/v3/cluster/member/add"#;
+    site.answers(add, "200 OK");
+    let line = "node --name b --data-dir n2 --listen-peer-urls http://@2 --disk-reserve 0 \
+                --listen-client-urls http://@3 --initial-cluster a=http://@1,b=http://@2 \
+                --initial-cluster-state existing";
+    for _start in 0..2 {
+        let _second = site.start(2, line);
+        site.says("status --endpoint @3", "2     voter");
+        site.says("status --check --endpoint @3", "status: 0");
+        site.says("get city --read follower --endpoint @3", "Basel");
+    }
+}
+
+#[test]
+fn a_node_notifies_systemd() {
+    let site = Site::new();
+    let path = site.path().join("notify");
+    let systemd = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
+    systemd.set_read_timeout(Some(BOUND)).unwrap();
+    let line = "node --data n1 --id 1 --cluster 1 --listen @1 --initial-cluster 1=@1";
+    let mut node = site.command(PROGRAM, line);
+    node.env("NOTIFY_SOCKET", path);
+    let _node = Running::start(node);
+    let mut message = [0; 7];
+    systemd.recv(&mut message).unwrap();
+    assert_eq!(&message, b"READY=1");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_burst_of_connections_is_queued() {
+    let listener = raftwerk_server::start::listen(([127, 0, 0, 1], 0).into()).unwrap();
+    let limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+    for _ in 0..limit.trim().parse::<u32>().unwrap().min(300) {
+        std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), BOUND).unwrap();
+    }
 }

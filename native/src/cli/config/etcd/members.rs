@@ -32,6 +32,22 @@ pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, Stri
     ])
 }
 
+/// The URLs through which the member with this name joins a running cluster.
+pub fn other_urls(list: &str, name: &str) -> Result<String, &'static str> {
+    let members = list
+        .split(',')
+        .filter_map(|member| member.trim().split_once('='));
+    let urls = Vec::from_iter(
+        members
+            .filter(|(other, _)| *other != name)
+            .map(|(_, url)| url),
+    );
+    if urls.is_empty() {
+        return Err("to join an existing cluster, list its members in --initial-cluster or --join");
+    }
+    Ok(urls.join(","))
+}
+
 fn short_hash(bytes: &[u8]) -> u64 {
     let hash = Sha1::digest(bytes);
     hash[..8]

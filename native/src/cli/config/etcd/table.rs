@@ -21,14 +21,15 @@ pub enum Meaning {
 const TABLE: &[(&str, Meaning)] = &[
     ("name", Flag("name")),
     ("data-dir", Flag("data")),
-    ("listen-peer-urls", Read("`--listen`, which takes one URL and also serves clients")),
+    ("listen-peer-urls", Read("`--listen`, which also serves clients; of several URLs, the advertised one is used")),
     ("initial-advertise-peer-urls", Read("`--advertise`, which takes one URL")),
     ("listen-client-urls", Flag("etcd-listen")),
+    ("listen-client-http-urls", Read("added to `--etcd-listen`, whose URLs serve both gRPC and HTTP")),
     ("advertise-client-urls", Flag("etcd-advertise")),
     ("listen-metrics-urls", Flag("listen-metrics-urls")),
     ("initial-cluster initial-cluster-token",
      Read("`--initial-cluster`, `--id` and `--cluster`, with ids derived as in etcd")),
-    ("initial-cluster-state", Read("`new`, or a restart; a new member of a running cluster needs `--join`")),
+    ("initial-cluster-state", Read("`existing` joins through the other members of `--initial-cluster`")),
     ("config-file", Read("`--config`, which takes TOML")),
     ("heartbeat-interval", Flag("heartbeat-ms")),
     ("election-timeout", Flag("election-ms-min")),
@@ -90,8 +91,11 @@ const TABLE: &[(&str, Meaning)] = &[
     ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
       proxy-read-timeout discovery-fallback",
      Unneeded(&[], "there is no proxy mode")),
+    ("discovery-dial-timeout discovery-request-timeout discovery-keepalive-time \
+      discovery-keepalive-timeout discovery-insecure-transport discovery-insecure-skip-tls-verify \
+      discovery-cert discovery-key discovery-cacert discovery-user discovery-password",
+     Unneeded(&[], "there is no discovery service")),
     ("wal-dir", Refused(&[], "the WAL is stored in `--data`; put that directory on the fast disk")),
-    ("listen-client-http-urls", Refused(&[], "every URL of `--etcd-listen` serves both gRPC and HTTP")),
     ("discovery discovery-proxy discovery-srv discovery-srv-name discovery-token \
       discovery-endpoints",
      Refused(&[], "use `--join NAME:PORT` or `--join srv://DOMAIN`, with `--expect`")),

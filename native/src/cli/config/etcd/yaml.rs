@@ -75,6 +75,7 @@ fn flag(keys: &[String]) -> String {
         ("client-transport-security", true) => format!("client-cert-{key}"),
         ("peer-transport-security", false) => format!("peer-{key}"),
         ("peer-transport-security", true) => format!("peer-cert-{key}"),
+        ("socket-options", _) => format!("socket-{key}"),
         _ => keys.join("."),
     }
 }

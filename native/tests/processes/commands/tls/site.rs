@@ -34,7 +34,7 @@ impl Site {
         })
     }
 
-    fn command(&self, program: &str, line: &str) -> Command {
+    pub fn command(&self, program: &str, line: &str) -> Command {
         let mut command = Command::new(program);
         command
             .current_dir(self.path())

@@ -1,0 +1,21 @@
+//! Readiness notification for systemd units with `Type=notify`; see sd_notify(3).
+
+use std::io;
+#[cfg(target_os = "linux")]
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+/// Reports that the node is listening. Waiting for a leader would deadlock tools that start the
+/// members one at a time.
+pub fn notify_ready() -> io::Result<()> {
+    let path = std::env::var_os("NOTIFY_SOCKET").unwrap_or_default();
+    let address = match path.as_encoded_bytes() {
+        [] => return Ok(()),
+        #[cfg(target_os = "linux")]
+        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        _ => SocketAddr::from_pathname(&path)?,
+    };
+    let socket = UnixDatagram::unbound()?;
+    socket.set_write_timeout(Some(std::time::Duration::from_secs(1)))?;
+    socket.send_to_addr(b"READY=1", &address).map(drop)
+}

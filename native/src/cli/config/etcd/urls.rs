@@ -1,0 +1,24 @@
+//! Interprets listen URLs as etcd does.
+
+use std::net::{Ipv6Addr, UdpSocket};
+
+/// In Go, `0.0.0.0` means all IPv4 and IPv6 addresses.
+pub fn dual_stack(urls: &str) -> String {
+    const ANY: &str = "://0.0.0.0:";
+    match urls.contains(ANY) && UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok() {
+        true => urls.replace(ANY, "://[::]:"),
+        false => urls.to_string(),
+    }
+}
+
+/// Splits a list into the URL that peers are most likely to reach, and the rest.
+pub fn choose<'a>(urls: &'a str, advertised: Option<&str>) -> (&'a str, String) {
+    let is_loopback = |url: &str| {
+        ["://127.", "://[::1]", "://localhost:"]
+            .iter()
+            .any(|host| url.contains(host))
+    };
+    let mut urls = Vec::from_iter(urls.split(',').map(str::trim));
+    urls.sort_by_key(|url| (Some(*url) != advertised, is_loopback(url)));
+    (urls[0], urls[1..].join(","))
+}
