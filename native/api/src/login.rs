@@ -13,7 +13,6 @@ mod tests;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use queue::{HASHING, Turn};
-use raftwerk_net::background;
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_wire::access::AccessError;
 use std::collections::{HashMap, HashSet};
@@ -233,8 +232,12 @@ async fn hash<T: Send + 'static>(
     turn: Turn,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<(T, Turn), AccessError> {
-    let done = background::run(move || (work(), turn)).await;
-    done.map_err(|_| AccessError::Busy)
+    // Low-priority threads starve on a busy host, and logins would time out. The caller may be on one, and
+    // new threads inherit its priority, so go through a task.
+    let task = tokio::spawn(async { tokio::task::spawn_blocking(move || (work(), turn)).await });
+    task.await
+        .and_then(|done| done)
+        .map_err(|_| AccessError::Busy)
 }
 
 /// Milliseconds since 1970: the only time that all nodes share.

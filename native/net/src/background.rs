@@ -1,4 +1,4 @@
-//! Threads of a lower priority for the long work of clients: long requests, long answers, passwords.
+//! Threads of a lower priority for the long work of clients: large requests and responses.
 //!
 //! Connections share the threads of the event loop, since handing a short request to another thread
 //! costs more than serving it. But a write passes those threads several times, and each time it would wait

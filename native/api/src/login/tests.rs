@@ -69,3 +69,11 @@ proptest! {
         prop_assert_ne!(secrets::find_session(&access, &bob, number), id);
     }
 }
+
+#[tokio::test]
+async fn passwords_are_not_hashed_on_low_priority_threads() {
+    let name = || std::thread::current().name().map(str::to_string);
+    let turn = HASHING.turn(None, "").await.unwrap();
+    let (hashing, _) = hash(turn, name).await.unwrap();
+    assert_ne!(hashing, raftwerk_net::background::run(name).await.unwrap());
+}

@@ -1,11 +1,13 @@
 //! Turns certificates into the configurations of rustls.
 
 use super::files::{Files, at};
-use super::self_signed::SelfSignedVerifier;
+use super::self_signed::{BothVerifiers, SelfSignedVerifier, is_trusted_ca};
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsOptions, authority, provider};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use tokio_rustls::rustls::client::{
+    WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
+};
 use tokio_rustls::rustls::pki_types::{
     CertificateDer, CertificateRevocationListDer, ServerName, UnixTime,
 };
@@ -38,6 +40,7 @@ pub struct NodeConfigs {
     pub dial: Arc<ClientConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
     roots: Arc<RootCertStore>,
+    trusted: Vec<CertificateDer<'static>>,
     identity: Arc<CertifiedKey>,
     /// Why other nodes would refuse that identity.
     flaw: Option<String>,
@@ -50,7 +53,10 @@ impl NodeConfigs {
         let (own, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
         let (own, now) = (ParsedCertificate::try_from(own)?, UnixTime::now());
         let algorithms = provider().signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&own, &self.roots, rest, now, algorithms)
+        match verify_server_cert_signed_by_trust_anchor(&own, &self.roots, rest, now, algorithms) {
+            Err(why) if is_trusted_ca(&why, &chain[0], &self.trusted) => Ok(()),
+            verdict => verdict,
+        }
     }
 
     /// What another node with the same files checks, on connections in both directions.
@@ -118,14 +124,18 @@ impl Configs {
                 if !given.require_client_cert {
                     verifier = verifier.allow_unauthenticated();
                 }
-                let verifier = verifier.with_crls(revoked.clone()).build();
-                let usual = verifier.map_err(|why| at(path, why))?;
+                let verifier = verifier.with_crls(revoked.clone());
+                // Only a CA may have an unknown status: a root rarely publishes a list for its intermediates.
+                let leaf = verifier.clone().only_check_end_entity_revocation().build();
+                let chain = verifier.allow_unknown_revocation_status().build();
+                let usual = chain.map_err(|why| at(path, why))?;
                 // The exception would skip the lists of revoked certificates.
                 if revoked.is_empty() {
                     let trusted = files.certificates(path)?;
                     Arc::new(SelfSignedVerifier { usual, trusted })
                 } else {
-                    usual
+                    let also = leaf.map_err(|why| at(path, why))?;
+                    Arc::new(BothVerifiers { usual, also }) as Arc<dyn ClientCertVerifier>
                 }
             }
         };
@@ -183,7 +193,7 @@ pub fn client_config(given: &ClientTlsOptions) -> Result<Option<Arc<ClientConfig
         (Some(cert), Some(key)) => Some(files.identity(cert, key)?),
         _ => None,
     };
-    Ok(Some(Arc::new(dialing(identity, files.authorities(ca)?))))
+    Ok(Some(Arc::new(dialing(identity, ca, &mut files)?)))
 }
 
 fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, String> {
@@ -203,7 +213,16 @@ fn between_nodes(
     let ca = sources.given.peer_ca.as_ref().unwrap_or(&own);
     let (identity, roots) = (node_identity(sources, files)?, files.authorities(ca)?);
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-    let alone = verifier.clone().build().map_err(|why| at(ca, why))?;
+    // The exception for self-signed certificates would skip the revocation lists.
+    let trusted = match revoked {
+        [] => files.certificates(ca)?,
+        _ => Vec::new(),
+    };
+    let with_exception = |usual: Arc<dyn ClientCertVerifier>| -> Arc<dyn ClientCertVerifier> {
+        let trusted = trusted.clone();
+        Arc::new(SelfSignedVerifier { usual, trusted })
+    };
+    let alone = with_exception(verifier.clone().build().map_err(|why| at(ca, why))?);
     // Otherwise the mistake would show only when a connection breaks, maybe weeks later.
     verify(&*alone, &identity.cert).map_err(|why| {
         at(
@@ -215,8 +234,8 @@ fn between_nodes(
     let verifier = verifier
         .with_crls(revoked.to_vec())
         .allow_unknown_revocation_status();
-    let verifier = verifier.build().map_err(|why| at(ca, why))?;
-    let mut dial = dialing(Some(Arc::clone(&identity)), Arc::clone(&roots));
+    let verifier = with_exception(verifier.build().map_err(|why| at(ca, why))?);
+    let mut dial = dialing(Some(Arc::clone(&identity)), ca, files)?;
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     let mut nodes = NodeConfigs {
         accept: accepting(
@@ -227,6 +246,7 @@ fn between_nodes(
         dial: Arc::new(dial),
         verifier,
         roots,
+        trusted,
         identity,
         flaw: None,
     };
@@ -249,13 +269,23 @@ fn accepting(
     Arc::new(config)
 }
 
-fn dialing(identity: Option<Arc<CertifiedKey>>, roots: Arc<RootCertStore>) -> ClientConfig {
+fn dialing(
+    identity: Option<Arc<CertifiedKey>>,
+    ca: &Path,
+    files: &mut Files,
+) -> Result<ClientConfig, String> {
+    let usual = WebPkiServerVerifier::builder_with_provider(files.authorities(ca)?, provider());
+    let verifier = SelfSignedVerifier {
+        usual: usual.build().map_err(|why| at(ca, why))?,
+        trusted: files.certificates(ca)?,
+    };
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("ring has ciphers for TLS 1.2 and 1.3")
-        .with_root_certificates(roots);
-    match identity.map(SingleCertAndKey::from) {
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    Ok(match identity.map(SingleCertAndKey::from) {
         Some(identity) => config.with_client_cert_resolver(Arc::new(identity)),
         None => config.with_no_client_auth(),
-    }
+    })
 }

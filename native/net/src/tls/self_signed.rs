@@ -1,11 +1,17 @@
-//! Accepts a client whose certificate is itself in `--client-ca`, as etcd does.
+//! Wrappers around the standard certificate verifiers.
 //!
-//! `openssl req -x509` marks a certificate as that of an authority, which webpki refuses from a
-//! client. The owner of its key could sign any client certificate, so it gains no right here.
+//! [`SelfSignedVerifier`] accepts a certificate that is itself in the trusted CA bundle, as etcd does.
+//!
+//! `openssl req -x509` marks its certificates as CAs, which webpki rejects as end entities. The owner of
+//! such a key could sign any certificate, so this exception grants no additional access.
 
 use std::sync::Arc;
-use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
-use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
@@ -13,12 +19,77 @@ use tokio_rustls::rustls::{
 
 /// The usual verifier, with that one exception.
 #[derive(Debug)]
-pub struct SelfSignedVerifier {
-    pub usual: Arc<dyn ClientCertVerifier>,
+pub struct SelfSignedVerifier<V: ?Sized> {
+    pub usual: Arc<V>,
     pub trusted: Vec<CertificateDer<'static>>,
 }
 
-impl ClientCertVerifier for SelfSignedVerifier {
+/// Whether the exception applies. webpki has checked the dates before it reports this error.
+pub fn is_trusted_ca(
+    error: &Error,
+    certificate: &CertificateDer,
+    trusted: &[CertificateDer],
+) -> bool {
+    let Error::InvalidCertificate(CertificateError::Other(why)) = error else {
+        return false;
+    };
+    why.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) && trusted.contains(certificate)
+}
+
+/// Both verifier traits declare these methods.
+macro_rules! delegate_signatures {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            self.usual
+                .verify_tls12_signature(message, certificate, signature)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            self.usual
+                .verify_tls13_signature(message, certificate, signature)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            self.usual.supported_verify_schemes()
+        }
+    };
+}
+
+impl<V: ServerCertVerifier> ServerCertVerifier for SelfSignedVerifier<V> {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer,
+        chain: &[CertificateDer],
+        name: &ServerName,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        match self
+            .usual
+            .verify_server_cert(certificate, chain, name, ocsp, now)
+        {
+            Err(why) if is_trusted_ca(&why, certificate, &self.trusted) => {
+                verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            verdict => verdict,
+        }
+    }
+
+    delegate_signatures!();
+}
+
+impl ClientCertVerifier for SelfSignedVerifier<dyn ClientCertVerifier> {
     fn verify_client_cert(
         &self,
         certificate: &CertificateDer,
@@ -26,11 +97,7 @@ impl ClientCertVerifier for SelfSignedVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match self.usual.verify_client_cert(certificate, chain, now) {
-            // webpki has checked the dates before it reports this.
-            Err(Error::InvalidCertificate(CertificateError::Other(why)))
-                if why.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
-                    && self.trusted.contains(certificate) =>
-            {
+            Err(why) if is_trusted_ca(&why, certificate, &self.trusted) => {
                 Ok(ClientCertVerified::assertion())
             }
             verdict => verdict,
@@ -45,27 +112,34 @@ impl ClientCertVerifier for SelfSignedVerifier {
         self.usual.root_hint_subjects()
     }
 
-    fn verify_tls12_signature(
+    delegate_signatures!();
+}
+
+/// Accepts a client only if both verifiers do.
+#[derive(Debug)]
+pub struct BothVerifiers {
+    pub usual: Arc<dyn ClientCertVerifier>,
+    pub also: Arc<dyn ClientCertVerifier>,
+}
+
+impl ClientCertVerifier for BothVerifiers {
+    fn verify_client_cert(
         &self,
-        message: &[u8],
         certificate: &CertificateDer,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual
-            .verify_tls12_signature(message, certificate, signature)
+        chain: &[CertificateDer],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.usual.verify_client_cert(certificate, chain, now)?;
+        self.also.verify_client_cert(certificate, chain, now)
     }
 
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.usual
-            .verify_tls13_signature(message, certificate, signature)
+    fn client_auth_mandatory(&self) -> bool {
+        self.usual.client_auth_mandatory()
     }
 
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.usual.root_hint_subjects()
     }
+
+    delegate_signatures!();
 }

@@ -259,3 +259,42 @@ fn a_node_that_is_open_to_other_machines_says_so() {
     site.answers("http://@1/v1/cluster", warning);
     site.answers(&format!("{WEBSOCKET} http://@1/v1/observe"), warning);
 }
+
+#[test]
+fn the_crl_of_an_intermediate_is_enough_for_its_own_clients() {
+    let site = Site::new();
+    let root = Authority::new(site.path(), "ca");
+    let issuer = Authority::issued_by(Some(&root), site.path(), "issuer");
+    issuer.revoke("eve");
+    let flags = "--client-ca ca.pem --require-client-cert --client-crl revoked.pem";
+    let _node = site.node(1, &format!("{ALONE} {flags}"));
+    for (name, signer, expected) in [
+        ("ada", &issuer, DONE),
+        ("eve", &issuer, "is revoked"),
+        ("unlisted", &root, "client certificate is"),
+    ] {
+        signer.sign(name);
+        let read = |name| std::fs::read(site.path().join(format!("{name}.pem"))).unwrap();
+        write(
+            site.path().join("chain"),
+            [name, "issuer"].map(read).concat(),
+        )
+        .unwrap();
+        let tls = format!("--cacert n1/tls/ca.pem --cert chain --key {name}.key");
+        site.says(&format!("put k v {tls} --endpoint https://@1"), expected);
+    }
+}
+
+#[test]
+fn a_self_signed_certificate_is_accepted_if_it_is_trusted_and_names_the_host() {
+    let site = Site::new();
+    Authority::new(site.path(), "own");
+    Authority::new(site.path(), "other");
+    let flags =
+        "--initial-cluster 1=@1,2=@2 --peer-cert own.pem --peer-key own.key --peer-ca own.pem";
+    let _nodes = [1, 2].map(|id| site.node(id, &format!("--listen https://@{id} {flags}")));
+    let put = site.fill("put k v --timeout 2 --cacert own.pem --endpoint https://@1");
+    site.says(&put, DONE);
+    site.says(&put.replace("own", "other"), "certificate");
+    site.says(&put.replace("127.0.0.1", "localhost"), "not valid for name");
+}

@@ -12,16 +12,25 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Writes `NAME.pem`.
+    /// Writes `NAME.pem` and `NAME.key`.
     pub fn new(folder: &Path, name: &str) -> Authority {
-        let mut params = params(name);
+        Authority::issued_by(None, folder, name)
+    }
+
+    /// An intermediate CA, or a root if there is no parent.
+    pub fn issued_by(parent: Option<&Authority>, folder: &Path, name: &str) -> Authority {
+        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let issuer = match parent {
+            Some(parent) => CertifiedIssuer::signed_by(params, key, &parent.issuer).unwrap(),
+            None => CertifiedIssuer::self_signed(params, key).unwrap(),
+        };
         let made = Authority {
             folder: folder.into(),
             issuer,
         };
         made.write(name, "pem", made.issuer.pem());
+        made.write(name, "key", made.issuer.key().serialize_pem());
         made
     }
 
