@@ -38,6 +38,7 @@ pub struct LocalNode {
     /// What it has done since its last sample for a console.
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
+    pub watch_progress_ms: Option<u64>,
     pub quota_bytes: Option<u64>,
     /// The memory that it may use, and whether that is full.
     pub memory_bytes: Option<u64>,
@@ -60,6 +61,7 @@ impl LocalNode {
                 ))
             }),
             pins: Arc::default(),
+            watch_progress_ms: options.watch_progress_ms,
             quota_bytes: options.quota_bytes,
             memory_bytes: options.memory_bytes,
             memory_full: AtomicBool::new(false),

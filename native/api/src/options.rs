@@ -41,6 +41,8 @@ pub struct ApiOptions {
     pub request_limits: raftwerk_kv::Limits,
     /// `--token-seconds`.
     pub token_seconds: Option<u64>,
+    /// `--watch-progress-notify-interval`.
+    pub watch_progress_ms: Option<u64>,
     /// `--name`.
     pub name: Option<String>,
     /// The client URLs in etcd's member list. Empty: `own_url`.

@@ -17,6 +17,7 @@ pub struct Progress {
     term: AtomicU64,
     applied: AtomicU64,
     revision: AtomicU64,
+    oldest_revision: AtomicU64,
     keys: AtomicU64,
     bytes: AtomicU64,
     leads: AtomicBool,
@@ -37,6 +38,7 @@ impl Progress {
         self.term.store(view.term().0, Relaxed);
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
+        self.oldest_revision.store(store.oldest_revision(), Relaxed);
         self.keys.store(store.keys() as u64, Relaxed);
         self.bytes.store(store.bytes(), Relaxed);
         self.leads.store(view.role() == Role::Leader, Relaxed);
@@ -62,6 +64,11 @@ impl Progress {
     /// The revision of the store.
     pub fn revision(&self) -> u64 {
         self.revision.load(Relaxed)
+    }
+
+    /// The oldest revision that has not been compacted.
+    pub fn oldest_revision(&self) -> u64 {
+        self.oldest_revision.load(Relaxed)
     }
 
     /// The number of keys in the store.

@@ -111,6 +111,8 @@ pub struct NodeOptions {
     pub bounds: bounds::BoundOptions,
     /// `--token-seconds`: how long the token of a user is valid.
     pub token_seconds: Option<u64>,
+    /// `--watch-progress-notify-interval`.
+    pub watch_progress_ms: Option<u64>,
     /// The embedded page, served for paths outside `/v1/`; `None`: there is none.
     pub page: Option<PageFn>,
     /// The version reported in the node's status.
@@ -182,6 +184,7 @@ impl NodeOptions {
             max_concurrent_streams: None,
             bounds: bounds::BoundOptions::default(),
             token_seconds: None,
+            watch_progress_ms: None,
             page: None,
             version: env!("CARGO_PKG_VERSION"),
         }

@@ -152,6 +152,10 @@ pub struct NodeFlags {
     /// wait [default: 32768, the maximum].
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
     max_concurrent_streams: Option<u32>,
+    /// Interval between progress notifications for idle etcd watches that request them. Clamped to between
+    /// 100ms and 10s; 0 selects the default [default: 10s].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
+    watch_progress_notify_interval: Option<u64>,
     /// Authentication token TTL [default: 300].
     #[arg(long, value_name = "SECONDS", value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     token_seconds: Option<u64>,
@@ -240,6 +244,7 @@ impl NodeFlags {
             }),
             max_concurrent_streams: self.max_concurrent_streams,
             bounds: self.bounds,
+            watch_progress_ms: self.watch_progress_notify_interval.filter(|ms| *ms > 0),
             token_seconds: self.token_seconds,
             page: Some(ui::page),
             version: super::VERSION,

@@ -15,9 +15,9 @@ use prost::Message;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
 use std::sync::Arc;
 use std::task::{Poll, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// A method of the API.
 pub struct Method {
@@ -113,6 +113,9 @@ const FAILURES: [Code; 5] = [
     Code::ResourceExhausted,
     Code::Unavailable,
 ];
+
+/// On shutdown, a watch stream has this long to send its final progress notifications and end itself.
+const WATCH_DRAIN: Duration = Duration::from_millis(500);
 
 static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
@@ -269,8 +272,14 @@ where
 /// Ends a long call when its client should go to another node.
 pub fn interruptible(call: Call, responses: Responses) -> Responses {
     let end = async move {
+        let closed = async {
+            call.group.closed().await;
+            if call.head.path.ends_with(b".Watch/Watch") && call.group.has_store() {
+                sleep(WATCH_DRAIN).await;
+            }
+        };
         tokio::select! {
-            () = call.group.closed() => STOPPED,
+            () = closed => STOPPED,
             () = leaderless(&call), if call.head.needs_leader => NO_LEADER,
         }
     };

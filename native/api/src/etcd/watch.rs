@@ -5,7 +5,7 @@
 //! memory before it reads them.
 
 use super::encode::{Counted, Shared};
-use super::errors::COMPACTED;
+use super::errors::{COMPACTED, STOPPED};
 use super::memory::KEY_BYTES;
 use super::methods::Requests;
 use super::pb::watch_create_request::FilterType;
@@ -14,7 +14,7 @@ use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
 use super::{Call, requests, responses};
 use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_EVENTS, ETCD_WATCH_PROGRESS};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_channels::watches::Watcher;
@@ -24,6 +24,7 @@ use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -33,6 +34,9 @@ const NO_WATCH: i64 = -1;
 /// How often all watches are read for one request for progress. If the store changes each time
 /// meanwhile, there is no answer, as for a watch that is behind, and the client asks again.
 const PROGRESS_ROUNDS: u8 = 8;
+
+/// etcd's lower bound for `--watch-progress-notify-interval`.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The watches of one stream.
 struct WatchStream {
@@ -54,6 +58,8 @@ struct WatchStream {
     newest: u64,
     progress_rounds: u8,
     timer: Interval,
+    /// Completes when the node or replica shuts down.
+    closed: Fuse<BoxFuture<'static, ()>>,
     /// A new range may take the keys of a watch, which then gets no event that would wake it.
     settings: Receiver<Arc<Settings>>,
 }
@@ -62,6 +68,8 @@ struct OpenWatch {
     watcher: Watcher,
     /// It begins after this revision.
     after: u64,
+    /// The last revision sent to the client, from which it would resume.
+    reported: u64,
     fragments: bool,
     wants_progress: bool,
     /// Ticks of the timer since its last response.
@@ -74,7 +82,12 @@ pub fn watch(
     call: Call,
     requests: Requests<WatchRequest>,
 ) -> impl Stream<Item = Result<Counted<Shared<WatchResponse>>, Status>> {
-    let tick = ETCD_WATCH_PROGRESS / 2;
+    let group = Arc::clone(&call.group);
+    let interval = group
+        .node
+        .watch_progress_ms
+        .map_or(ETCD_WATCH_PROGRESS, Duration::from_millis);
+    let tick = interval.clamp(MIN_PROGRESS_INTERVAL, ETCD_WATCH_PROGRESS) / 2;
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
@@ -91,6 +104,7 @@ pub fn watch(
         newest: 0,
         progress_rounds: 0,
         timer,
+        closed: async move { group.closed().await }.boxed().fuse(),
     });
     stream::unfold(watches, async |mut watches| {
         let response = watches.next().await;
@@ -112,7 +126,16 @@ impl WatchStream {
             if let Some(response) = response {
                 return Ok(response);
             }
+            if self.closed.is_terminated() {
+                let id = self.due.pop_front().ok_or(STOPPED)?;
+                response = self.events(id).await;
+                continue;
+            }
             response = tokio::select! {
+                () = &mut self.closed => {
+                    self.prepare_resumption();
+                    None
+                }
                 // The watches go on when the client has finished sending.
                 Some(request) = self.requests.next() => self.request(request?).await?,
                 Some(id) = self.sleeping.next() => {
@@ -201,6 +224,7 @@ impl WatchStream {
                 let watch = OpenWatch {
                     watcher,
                     after,
+                    reported: if start == 0 { revision } else { after },
                     fragments: request.fragment,
                     wants_progress: request.progress_notify,
                     silence: 0,
@@ -239,6 +263,19 @@ impl WatchStream {
         let taken = self.watches.iter().filter(|(_, watch)| is_taken(watch));
         let taken: Vec<i64> = taken.map(|(id, _)| *id).collect();
         taken.into_iter().for_each(|id| self.make_due(id));
+    }
+
+    /// Queues a final progress notification for each watch whose client would otherwise resume from a
+    /// compacted revision. Other watches get none, because etcd sends none unless asked.
+    fn prepare_resumption(&mut self) {
+        let oldest = self.call.group.local().inbox.progress().oldest_revision();
+        self.due.clear();
+        for (id, watch) in &mut self.watches {
+            if watch.reported < oldest {
+                watch.silence = u8::MAX;
+                self.due.push_back(*id);
+            }
+        }
     }
 
     fn tick(&mut self) {
@@ -323,6 +360,10 @@ impl WatchStream {
             return None;
         }
         watch.silence = 0;
+        let last = events.last().and_then(|event| event.kv.as_ref());
+        watch.reported = last.map_or(watch.watcher.progress(), |last| {
+            last.mod_revision.cast_unsigned()
+        });
         if events.is_empty() {
             let progress = watch.watcher.progress();
             self.newest = self.newest.max(progress);

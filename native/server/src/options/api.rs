@@ -18,6 +18,7 @@ impl NodeOptions {
             guard: self.guard(checked),
             unguarded: [false, true].map(|users| self.unguarded(users)),
             page: self.page,
+            watch_progress_ms: self.watch_progress_ms,
             lease_reads: self.lease_reads,
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,

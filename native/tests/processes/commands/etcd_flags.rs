@@ -3,10 +3,13 @@
 use super::running::Running;
 use super::tls::authority::Authority;
 use super::tls::site::Site;
-use super::{PROGRAM, code};
-use crate::rig::BOUND;
-use serde_json::Value;
+use super::{PROGRAM, code, said};
+use crate::rig::{BOUND, Fleet};
+use hyper::http::Method;
+use rustix::process::Signal;
+use serde_json::{Value, json};
 use std::process::Command;
+use std::time::Instant;
 
 /// The flags that kubeadm gives etcd.
 fn kubeadm(n: u64, members: &str) -> String {
@@ -280,4 +283,44 @@ fn a_burst_of_connections_is_queued() {
     for _ in 0..limit.trim().parse::<u32>().unwrap().min(300) {
         std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), BOUND).unwrap();
     }
+}
+
+fn watch(fleet: &Fleet, progress_notify: bool) -> Running {
+    said(fleet, &["put", "other", "", "--timeout", "60"]);
+    let request = json!({"create_request": {"key": "aw==", "progress_notify": progress_notify}});
+    let mut curl = Command::new("curl");
+    curl.args(["-sN", "--noproxy", "*", "-d", &request.to_string()])
+        .arg(fleet.url(1) + "/v3/watch");
+    let watch = Running::start(curl);
+    assert!(watch.line().contains("created"));
+    watch
+}
+
+#[test]
+fn progress_notifications_follow_the_configured_interval() {
+    let fleet = Fleet::start(1, &["--watch-progress-notify-interval=100ms"]);
+    let (watch, deadline) = (watch(&fleet, true), Instant::now() + BOUND);
+    // At the default interval, these would take 200 seconds.
+    for _ in 0..20 {
+        assert!(watch.line().contains("revision") && Instant::now() < deadline);
+    }
+}
+
+#[tokio::test]
+async fn shutdown_moves_an_idle_watch_past_the_compacted_history() {
+    let fleet = Fleet::start(1, &[]);
+    let idle = watch(&fleet, false);
+    said(&fleet, &["put", "other", ""]);
+    let recent = watch(&fleet, false);
+    let compact = fleet.send(
+        1,
+        Method::POST,
+        "/v3/kv/compaction",
+        &[],
+        r#"{"revision":4}"#,
+    );
+    assert_eq!(compact.await.unwrap().status, 200);
+    fleet.signal(1, Signal::TERM);
+    assert!(idle.line().contains(r#""revision":"4""#));
+    assert!(idle.line().contains("error") && recent.line().contains("error"));
 }

@@ -40,6 +40,7 @@ const TABLE: &[(&str, Meaning)] = &[
     ("max-txn-ops", Flag("max-txn-ops")),
     ("max-request-bytes", Flag("max-request-bytes")),
     ("auto-compaction-retention", Read("`--history-seconds`; as in etcd, a bare number means hours")),
+    ("watch-progress-notify-interval", Flag("watch-progress-notify-interval")),
     ("auth-token-ttl", Flag("token-seconds")),
     ("log-level", Flag("log-level")),
     ("log-format", Flag("log-format")),
@@ -70,8 +71,6 @@ const TABLE: &[(&str, Meaning)] = &[
      Unneeded(&[], "compaction is always incremental")),
     ("enable-lease-checkpoint enable-lease-checkpoint-persist",
      Unneeded(&["true"], "a new leader always continues the remaining TTL")),
-    ("watch-progress-notify-interval",
-     Unneeded(&[], "idle watches that request progress notifications receive one within 10 seconds")),
     ("max-snapshots max-wals backend-batch-interval backend-batch-limit \
       backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes stop-grpc-service-on-defrag \
       txn-mode-write-with-shared-buffer memory-mlock unsafe-no-fsync",
