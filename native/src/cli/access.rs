@@ -11,7 +11,7 @@ use hyper::http::{HeaderMap, HeaderValue, Method, header};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
-use std::io::{BufRead, IsTerminal, Read};
+use std::io::{BufRead, IsTerminal};
 
 pub const HELP: &str = "\
 Without a subcommand, lists users and roles. A password of `-` is read from standard input.
@@ -98,16 +98,20 @@ fn read_password() -> Result<String, Failure> {
     if std::io::stdin().is_terminal() {
         complain("Enter the password (input is visible; pipe it in to avoid this).");
     }
-    let (mut input, mut line) = (
-        std::io::stdin().lock().take(LINE_BYTES as u64),
-        String::new(),
-    );
+    password_from(std::io::stdin().lock())
+}
+
+/// The first line, without a byte order mark or line ending.
+fn password_from(input: impl BufRead) -> Result<String, Failure> {
+    let (mut input, mut line) = (input.take(LINE_BYTES as u64), String::new());
     let length = input.read_line(&mut line);
-    match (length, line.lines().next()) {
+    let mut lines = line.trim_start_matches('\u{feff}').split(['\r', '\n']);
+    match (length, lines.next()) {
         (Ok(..LINE_BYTES), Some(password)) if !password.is_empty() => Ok(password.to_string()),
         _ => {
-            let why =
-                format!("the password must be a line of text, shorter than {LINE_BYTES} bytes");
+            let why = format!(
+                "the password must be a line of UTF-8 text, shorter than {LINE_BYTES} bytes"
+            );
             Err(Failure::new("input", why))
         }
     }
@@ -133,4 +137,20 @@ async fn list(to: &Endpoints) -> Result<Output, Failure> {
         }
     }
     Ok(Output::line(json!(list), lines.join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_file_may_have_a_bom_and_any_line_ending() {
+        for bom in ["", "\u{feff}"] {
+            for ending in ["", "\n", "\r\n", "\r", "\rnext\r"] {
+                let read = |text| password_from(format!("{bom}{text}{ending}").as_bytes());
+                assert_eq!(read(" a b ").unwrap(), " a b ");
+                assert!(read("").is_err());
+            }
+        }
+    }
 }
