@@ -49,6 +49,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// The longest time that the download of a backup may take.
 const LONGEST: Duration = Duration::from_secs(3_600);
 
+/// The longest wait for other backups to finish.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// Pieces that wait for the client, and the length of each.
 const PIECES: usize = 4;
 const PIECE_BYTES: usize = 256 << 10;
@@ -226,13 +229,21 @@ fn accepts_leases_and_users(call: &ApiCall) -> bool {
 }
 
 /// The right to make a backup.
-pub(super) fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
+fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
     PERMITS.try_acquire().map_err(|_| {
         let why = format!(
             "this node is already serving {BACKUPS} backups; try again later or use another node"
         );
         ApiError::new(ErrorKind::Overloaded, why)
     })
+}
+
+/// Waits for a permit, for callers that do not retry. The limit on etcd calls bounds the queue.
+pub(super) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError> {
+    match timeout_at(Instant::now() + QUEUE_TIMEOUT, PERMITS.acquire()).await {
+        Ok(Ok(permit)) => Ok(permit),
+        _ => permit(),
+    }
 }
 
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
@@ -381,7 +392,16 @@ impl Write for Client {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures_util::StreamExt;
+    use futures_util::{FutureExt, StreamExt};
+
+    #[tokio::test]
+    async fn a_snapshot_waits_for_running_backups() {
+        let running = PERMITS.acquire_many(BACKUPS as u32).await.unwrap();
+        let mut queued = Box::pin(queued_permit());
+        assert!(queued.as_mut().now_or_never().is_none());
+        drop(running);
+        assert!(queued.await.is_ok());
+    }
 
     #[tokio::test]
     async fn a_client_that_has_its_whole_backup_finds_the_permit_free() {

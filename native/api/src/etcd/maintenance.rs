@@ -18,7 +18,7 @@ use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
 use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// A hash reads the whole store, so a node makes one at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
@@ -180,8 +180,7 @@ pub fn snapshot(
     call: Call,
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
-    let begun = async move {
-        let permit = backup::permit()?;
+    let begin = move |permit: SemaphorePermit<'static>| async move {
         let fresh = call.has_leader();
         let found = call.read(fresh, backup::Source::query(fresh)).await?;
         let source = backup::Source::of(found.result)?;
@@ -213,7 +212,11 @@ pub fn snapshot(
         ))
     };
     // On a task of its own: if the call is cancelled, the permit stays with the work that goes on.
-    stream::once(async { tokio::spawn(begun).await? }).try_flatten()
+    stream::once(async move {
+        let permit = backup::queued_permit().await?;
+        tokio::spawn(begin(permit)).await?
+    })
+    .try_flatten()
 }
 
 pub async fn move_leader(

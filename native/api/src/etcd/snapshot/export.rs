@@ -131,7 +131,11 @@ fn keys(backup: &Copy) -> Entries {
 
 /// The compaction also tells etcd the revision, if no key has it.
 fn meta(revision: u64) -> Entries {
-    let mut entries = vec![entry(b"consistent_index", vec![0; 8])];
+    let mut entries = vec![
+        // etcd 3.6.0 to 3.6.4 detect the storage version by the presence of this key.
+        entry(b"confState", br#"{"auto_leave":false}"#.to_vec()),
+        entry(b"consistent_index", vec![0; 8]),
+    ];
     if revision > 1 {
         entries.extend(COMPACTIONS.map(|name| entry(name, revision_key(revision, 0))));
     }

@@ -104,8 +104,10 @@ fn places(database: &mut Database<impl Read + Seek>) -> Result<(Places, u64), Ba
             return Err(Bad::Damaged("the revisions are out of order"));
         }
         entry.key.clone_into(&mut last);
-        let key = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
+        let key: Box<[u8]> = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
         match entry.key.get(17..) {
+            // `etcdutl snapshot restore --bump-revision` writes a record without a key.
+            Some([]) if key.is_empty() => None,
             Some([]) => places.insert(key, (entry.offset, entry.value.len())),
             Some([TOMBSTONE]) => places.remove(&key),
             _ => return Err(UNREADABLE),
@@ -183,7 +185,13 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
         let mut permissions = BTreeMap::new();
         for one in stored.permissions {
             let right: Right = auth::right(one.perm_type).ok_or(UNREADABLE)?;
-            permissions.insert((one.key.to_vec(), one.range_end.to_vec()), right);
+            // etcd can hold several grants for one interval, and all of them apply.
+            let granted = permissions
+                .entry((one.key.to_vec(), one.range_end.to_vec()))
+                .or_insert(right);
+            if *granted != right {
+                *granted = Right::ReadWrite;
+            }
         }
         let permissions = permissions.into_iter();
         let permissions = permissions.map(|((key, end), right)| Permission { key, end, right });

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::login::secrets::{matches, random_secret};
-use raftwerk_disk::backup::{Bad, Copy, Head};
+use raftwerk_disk::backup::{Bad, Copy, Head, Reader, bolt::Layout};
 use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 use raftwerk_node::access::{self, Access, Change, Password, ROOT};
 use raftwerk_wire::access::Right;
@@ -76,6 +76,7 @@ fn a_backup_comes_back_from_a_snapshot_unless_that_is_damaged() {
     snapshot.write(&mut bytes).unwrap();
     assert_eq!(bytes.len() as u64, snapshot.length());
     assert!(converted(&bytes).unwrap() == (true, expected.clone()));
+    assert!(bytes.windows(9).any(|name| name == b"confState"));
     let database = bytes.len() - CHECKSUM as usize;
     assert!(converted(&bytes[..database]).unwrap() == (false, expected));
     for length in [100, 4_096, database - 4_096, database + 1] {
@@ -90,4 +91,35 @@ fn a_password_of_etcd_is_checked() {
     let password = Password::Bcrypt(BCRYPT.into());
     assert!(matches(&password, "U*U") && !matches(&password, "U*V"));
     assert!(!matches(&Password::Bcrypt("$2".into()), ""));
+}
+
+#[test]
+fn a_bumped_revision_and_overlapping_grants_are_imported() {
+    let grant = |right| access::Permission {
+        key: b"a".to_vec(),
+        end: b"b".to_vec(),
+        right,
+    };
+    let role = StoredRole {
+        name: "app".into(),
+        permissions: [Right::Read, Right::Write]
+            .map(grant)
+            .map(crate::etcd::auth::message)
+            .into(),
+    };
+    let bump = [&1_000_u64.to_be_bytes()[..], b"_", &[0; 8]].concat();
+    let buckets = vec![
+        (KEYS, vec![(bump, Vec::new())]),
+        (ROLES, vec![(b"app".to_vec(), role.encode_to_vec())]),
+    ];
+    let mut snapshot = Vec::new();
+    Layout::new(Snapshot::PAGE_SIZE, buckets)
+        .write(&mut snapshot)
+        .unwrap();
+    let (_, backup) = converted(&snapshot).unwrap();
+    let reader = Reader::open(&backup[..]).unwrap();
+    let preamble = &reader.preamble;
+    assert_eq!((preamble.head.revision, preamble.head.keys), (1_000, 0));
+    let access = crate::users_of(preamble).unwrap().unwrap();
+    assert!(access.roles["app"] == [grant(Right::ReadWrite)]);
 }
