@@ -58,6 +58,7 @@ impl LocalNode {
                     schedule,
                     &options.cluster.to_string(),
                     options.id,
+                    &options.data,
                 ))
             }),
             pins: Arc::default(),

@@ -229,24 +229,39 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
     ];
     let mut fleet = Fleet::down(1, &flags);
     let file = |rest: &str| place.path().join(format!("{}-node1-{rest}", fleet.cluster));
-    let (old, torn, lost) = (
-        file("1-r1.backup"),
-        file("2-r1.backup.partial"),
+    let kept = [
+        file("1-r2.backup"),
         file("3-r99.backup"),
-    );
-    let foreign = place.path().join("monday.backup");
-    for path in [&old, &torn, &lost, &foreign] {
+        place.path().join("monday.backup"),
+    ];
+    for path in &kept {
         std::fs::write(path, "").unwrap();
     }
+    let written = || {
+        let files = std::fs::read_dir(place.path())
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        Vec::from_iter(files.filter(|path| !kept.contains(path)))
+    };
     fleet.restart(1);
-    until("old files are removed", || {
-        (!old.exists() && !torn.exists()).then_some(())
-    });
+    // Each scheduled attempt reads the store once.
+    wait_for("two attempts", async || {
+        fleet.metric(1, "reads_total").await >= Some(2)
+    })
+    .await;
+    assert!(written().is_empty(), "an unused cluster is not backed up");
+    for revision in [2, 3] {
+        done(&["put", "a", "1", "--endpoint", &fleet.url(1)]);
+        let ending = format!("-r{revision}.backup");
+        until("only the newest backup is kept", || {
+            matches!(&written()[..], [only] if text(only).ends_with(&ending)).then_some(())
+        });
+    }
     assert!(fleet.metric(1, "backup_age_seconds").await.unwrap() < 3_600);
     fleet.kill(1);
-    assert!(lost.exists() && foreign.exists());
-    let files = std::fs::read_dir(place.path()).unwrap();
-    let mut files = files.map(|file| file.unwrap().path());
-    let new = files.find(|path| text(path).ends_with("-r1.backup"));
-    assert_eq!(json(&["inspect", text(&new.unwrap())])["revision"], 1);
+    assert!(kept.iter().all(|path| path.exists()));
+    let new = written()
+        .into_iter()
+        .find(|path| text(path).ends_with(".backup"));
+    assert_eq!(json(&["inspect", text(&new.unwrap())])["revision"], 3);
 }
