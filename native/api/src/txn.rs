@@ -11,13 +11,14 @@ use super::query::bytes;
 use super::sessions::session_of;
 use super::{Answer, ApiCall, body, json_in, room, stamped};
 use crate::decoding;
+use crate::etcd::Etcd;
 use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::{
-    Answer as Stored, Command, Compare, Detail, KeyValue, Keys, Operation, OperationAnswer,
-    Payload, Put, Range, Relation, StoreError, Target, Transaction,
+    Answer as Stored, Command, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES, Operation,
+    OperationAnswer, Payload, Put, Range, Relation, StoreError, Target, Transaction,
 };
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::problem::ApiError;
@@ -27,8 +28,13 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 /// `POST /v1/txn`.
-pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, TXN_BYTES).await?;
+pub async fn txn(
+    State(groups): State<Arc<Groups>>,
+    State(etcd): State<Arc<Etcd>>,
+    request: Request<Body>,
+) -> Answer {
+    let limits = limits(etcd.limits.value_bytes);
+    let call = ApiCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
     let text = call.body.clone();
     let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
     let txn = txn.map_err(|_| ApiError::stopping())?.map_err(|error| {
@@ -40,10 +46,23 @@ pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
         )
     })?;
     let command = Command::Transaction(transaction(txn)?);
-    command.validate().map_err(|error| limit(&error))?;
+    command
+        .validate_within(limits)
+        .map_err(|error| limit(&error))?;
     let route = || groups.route_write(&call, &command);
     let handle = |group| execute(&groups, group, &call, command.clone());
     groups.serve(&call, route, handle).await
+}
+
+/// `restore` must be able to write any value that the etcd API accepts, with its key repeated in a condition.
+fn limits(max_request_bytes: usize) -> Limits {
+    let mut limits = Limits::USUAL;
+    if max_request_bytes > limits.value_bytes {
+        limits.value_bytes = Limits::HIGHEST
+            .value_bytes
+            .min(max_request_bytes + 2 * MAX_KEY_BYTES);
+    }
+    limits
 }
 
 async fn execute(groups: &Groups, group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {

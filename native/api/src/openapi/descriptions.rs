@@ -110,7 +110,8 @@ Runs the `then` operations if all `if` conditions hold, and the `else` operation
 Conditions see the state before the transaction.
 
 - A transaction can modify each key only once.
-- The limits are 128 conditions, 128 operations per branch and a 3 MiB body.
+- The limits are 128 conditions, 128 operations per branch and a 3 MiB body. Raising
+  `--max-request-bytes` raises the body limit to twice that size.
 - Reads are truncated, with `more` set, once the response reaches 4 MiB.
 - A base64 field overrides its text counterpart. An empty one alongside non-empty text is rejected.
 - `delete_prefix` blocks other requests to its range until it completes. To delete many keys

@@ -10,7 +10,7 @@ use super::{look, naming};
 use crate::cli::ClientFlags;
 use crate::cli::backup::{BackupFile, accepting_all, begin, save};
 use crate::cli::endpoints::{Endpoints, read};
-use crate::cli::output::{Failure, Output, complain};
+use crate::cli::output::{Failure, Output, complain, warn};
 use crate::cli::recover::confirm;
 use crate::cli::restore::whole::Restore;
 use bytes::Bytes;
@@ -91,6 +91,16 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         }
     };
     complain(&format!("Range {name} will be recreated with {source}."));
+    let main = status(to).await?;
+    if let Some(file) = &given {
+        let theirs = &file.preamble.head.cluster;
+        if !theirs.is_empty() && *theirs != main.cluster {
+            warn(&format!(
+                "{} is from a different cluster, {theirs}; this cluster is {}",
+                file.name, main.cluster
+            ));
+        }
+    }
     if !flags.yes {
         confirm("Are its failed nodes permanently lost?")?;
     }

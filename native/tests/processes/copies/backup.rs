@@ -1,6 +1,7 @@
 //! `raftwerk backup` and `raftwerk restore`.
 
 use super::{Fleet, content, done, fill, raftwerk, ready, records, said, text};
+use raftwerk_wire::ranges::RangesView;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
@@ -101,4 +102,53 @@ fn restore_is_careful(url: &str, file: &std::path::Path, place: &std::path::Path
     let mut both: Vec<_> = all.iter().cloned().chain(below).collect();
     both.sort();
     assert_eq!(content(url, place), both);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_at_a_raised_request_limit_is_restored() {
+    let fleet = Fleet::start(1, &["--max-request-bytes", "3000020"]);
+    let (place, url) = (tempfile::tempdir().unwrap(), fleet.url(1));
+    ready(&url);
+    let put = format!(r#"{{"key":"Ymln","value":"{}"}}"#, "eHh4".repeat(1_000_000));
+    let put = fleet
+        .send(1, hyper::Method::POST, "/v3/kv/put", &[], &put)
+        .await;
+    assert_eq!(put.unwrap().status, 200);
+    let file = place.path().join("all.backup");
+    for [command, argument] in [
+        ["backup", text(&file)],
+        ["del", "big"],
+        ["restore", text(&file)],
+    ] {
+        done(&[command, argument, "--endpoint", &url]);
+    }
+    assert_eq!(done(&["get", "big", "--endpoint", &url]).len(), 3_000_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn range_recovery_warns_about_a_foreign_backup_before_asking() {
+    let (place, mut fleet) = (tempfile::tempdir().unwrap(), Fleet::start(5, &[]));
+    let (file, mut other) = (place.path().join("foreign"), Fleet::down(1, &[]));
+    other.cluster = "f00".to_string();
+    other.restart(1);
+    ready(&other.url(1));
+    done(&["backup", text(&file), "--endpoint", &other.url(1)]);
+    fleet.leader_of(&fleet.ids()).await;
+    let reach = ["--endpoint", &fleet.url(1), "--timeout", "60", "--json"].map(String::from);
+    let run = |words: &[&str]| said(&[words, &reach.each_ref().map(String::as_str)].concat());
+    assert_eq!(run(&["range", "add", "users", "u..v"]).0, 0);
+    let view: RangesView = serde_json::from_str(&run(&["range", "list"]).1).unwrap();
+    let nodes = view.map.ranges[0]
+        .replicas
+        .iter()
+        .map(|replica| replica.node);
+    nodes
+        .filter(|node| *node != 1)
+        .take(2)
+        .for_each(|node| fleet.kill(node));
+    let output = crate::rig::until("the prompt is reached", || {
+        let (_, output) = run(&["range", "recover", "users", "--from", text(&file)]);
+        output.contains("add --yes").then_some(output)
+    });
+    assert!(output.contains("different cluster"), "{output}");
 }
