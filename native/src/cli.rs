@@ -14,6 +14,7 @@ mod inspect;
 mod kv;
 mod lease;
 mod lock;
+mod maintenance;
 mod member;
 mod node;
 mod older_versions;
@@ -125,11 +126,10 @@ enum Verb {
     /// Register a service in DNS while a command runs.
     #[command(after_help = register::HELP)]
     Register(register::RegisterFlags),
-    /// Show the leader and the status of each member.
+    /// Show the leader, the status of each member and any health problems.
     #[command(after_help = examples(&["status", "status --check --endpoint host1:7001"]))]
     Status {
-        /// Exit with status 1 unless the cluster has a leader and all members and ranges are
-        /// healthy.
+        /// Exit with status 1 if there is any health problem other than a warning.
         #[arg(long)]
         check: bool,
         #[command(flatten)]
@@ -141,6 +141,17 @@ enum Verb {
         #[command(flatten)]
         reach: ClientFlags,
     },
+    /// Discard the history of main, or of --range, to free space.
+    #[command(after_help = maintenance::HELP)]
+    Compact {
+        /// Oldest revision to retain [default: the current revision].
+        revision: Option<u64>,
+        #[command(flatten)]
+        reach: ClientFlags,
+    },
+    /// List or disarm alarms.
+    #[command(subcommand, after_help = maintenance::HELP)]
+    Alarm(maintenance::AlarmCommand),
     /// Manage cluster membership.
     #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4"]))]
     Member {
@@ -338,6 +349,10 @@ pub fn main() -> ExitCode {
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);
             ask(&reach, kind, async |to| member::member(to, order).await)
         }
+        Verb::Compact { revision, reach } => ask(&reach, Kind::Change, async |to| {
+            maintenance::compact(to, revision).await
+        }),
+        Verb::Alarm(command) => maintenance::alarm(command),
         Verb::Range(what) => range::run(what),
         Verb::Drain(flags) => range::drain(&flags),
         Verb::Access(flags) => {

@@ -4,6 +4,8 @@
 //! `status` and in errors. Keys and values are bytes and JSON is text, so bytes that are not the
 //! text itself travel in base64 beside it.
 
+pub mod health;
+
 use raftwerk_core::ReadPath;
 use serde::{Deserialize, Serialize};
 
@@ -272,6 +274,9 @@ pub struct Status {
     /// Cause and remedy for each range that needs operator intervention.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub range_advice: Vec<String>,
+    /// Health problems known to this node, most severe first. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<health::HealthProblem>,
     /// All member IDs ever used, as inclusive intervals. These cannot be reused.
     #[serde(default)]
     pub used_ids: Vec<[u64; 2]>,

@@ -86,6 +86,9 @@ pub struct NodeFigures {
     pub quota: u64,
     /// Open watches.
     pub watches: u64,
+    /// All health problems known to this node, most severe first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<crate::client::health::HealthProblem>,
     /// Current problem, or empty if the node is healthy.
     pub trouble: String,
     /// Suggested remedy.

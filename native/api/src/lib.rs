@@ -15,6 +15,7 @@
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
 //! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
+//! | `/v1/compact`, `/v1/alarms`         | `maintenance` |
 //! | `/v1/ranges`                        | `ranges`   |
 //! | `/v1/tokens`, `/v1/access`          | `users`    |
 //! | `/poll`                             | `poll`     |
@@ -52,6 +53,7 @@ mod forwarded;
 mod forwarding;
 mod group;
 mod groups;
+mod health;
 mod kv;
 mod layer;
 mod lease_copies;
@@ -59,6 +61,7 @@ mod leases;
 pub mod limits;
 mod local_node;
 pub mod login;
+mod maintenance;
 mod members;
 mod memory_alarm;
 mod observe;
@@ -212,6 +215,11 @@ fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
         ("/v1/watch", get(watch::watch)),
         ("/v1/backup", get(backup::backup)),
         ("/v1/restore", post(restore::restore)),
+        ("/v1/compact", post(maintenance::compact)),
+        (
+            "/v1/alarms",
+            get(maintenance::alarms).delete(maintenance::alarms),
+        ),
         ("/v1/sessions", post(sessions::open)),
         ("/v1/sessions/{id}", delete(sessions::close)),
         ("/v1/tokens", post(users::token)),
@@ -293,7 +301,7 @@ impl Api {
             () = self.sampler.keep_figures() => {}
             () = backup::keep_schedule(&self.groups) => {}
             () = memory_alarm::keep(main) => {}
-
+            () = health::monitor(main) => {}
             () = dns::serve(main, dns) => {}
         }
     }

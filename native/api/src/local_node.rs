@@ -15,10 +15,12 @@ use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::MemberStatus;
+use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use tokio::sync::watch;
 
 /// See the module.
 pub struct LocalNode {
@@ -39,6 +41,8 @@ pub struct LocalNode {
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
     pub watch_progress_ms: Option<u64>,
+    /// The result of the last health check.
+    pub problems: watch::Sender<Vec<HealthProblem>>,
     pub quota_bytes: Option<u64>,
     /// The memory that it may use, and whether that is full.
     pub memory_bytes: Option<u64>,
@@ -62,6 +66,7 @@ impl LocalNode {
                 ))
             }),
             pins: Arc::default(),
+            problems: watch::Sender::default(),
             watch_progress_ms: options.watch_progress_ms,
             quota_bytes: options.quota_bytes,
             memory_bytes: options.memory_bytes,

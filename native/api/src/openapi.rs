@@ -20,6 +20,7 @@ use axum::extract::State;
 use axum::http::{Method, Response, StatusCode};
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::access::{AccessChange, AccessList, Login, Token};
+use raftwerk_wire::client::health::{AlarmList, Compaction};
 use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,
@@ -56,7 +57,9 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     AccessChange,
     AccessList,
     BrowsePage,
+    AlarmList,
     Chaos,
+    Compaction,
     Figures,
     LeaseDetails,
     LeaseList,
@@ -215,7 +218,7 @@ const EVERYWHERE: Parameter = (
 
 /// The paths that begin like this are about one store, and take [`RANGE`].
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 10] = ["/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
+const OF_A_STORE: [&str; 11] = ["/v1/kv", "/v1/compact", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
 
 #[rustfmt::skip]
 const GET: &[Parameter] = &[
@@ -314,6 +317,13 @@ const WATCH: &[Parameter] = &[
     ("read", "query", OWN, "Consistency of the start revision. `stale` needs no leader"),
 ];
 
+const COMPACT: &[Parameter] = &[(
+    "revision",
+    "query",
+    Number,
+    "Oldest revision to retain. Defaults to the current revision",
+)];
+
 const LEASES: &[Parameter] = &[("after", "query", Signed, "Start after this lease ID")];
 
 const PAST: &[Parameter] = &[(
@@ -358,6 +368,9 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/watch", "Watch a key or prefix", WATCH, None, 200, Some(Events)),
     ("get", "/v1/backup", "Download a consistent backup", BACKUP, None, 200, Some(Bytes)),
     ("post", "/v1/restore", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
+    ("post", "/v1/compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
+    ("get", "/v1/alarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
+    ("delete", "/v1/alarms", "Disarm all alarms", &[], None, 200, Some(Type("AlarmList"))),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
     ("post", "/v1/tokens", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),

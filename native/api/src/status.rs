@@ -2,8 +2,8 @@
 
 use super::etcd::Etcd;
 use super::group::{Group, silent};
-use super::ranges::{Ranges, leaderless_ranges, range_advice, range_gauges, range_metrics};
-use super::{Answer, ApiCall, json};
+use super::ranges::{Ranges, range_gauges, range_metrics};
+use super::{Answer, ApiCall, health, json};
 use crate::limits::{JSON_BODY_BYTES, READY};
 use axum::body::Body;
 use axum::extract::State;
@@ -13,27 +13,13 @@ use raftwerk_channels::metrics::Scrape;
 use raftwerk_core::ReadPath;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
-use raftwerk_net::tls::Tls;
-use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::time::timeout;
 
 /// `GET /v1/cluster`.
 pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
-    let mut status = main.status().await?;
-    status.outside = main.node.peers.disks.outside().map(|why| why.to_string());
-    status.disk_full = main.local().inbox.progress().is_disk_full();
-    status.memory_full = main.node.is_memory_full();
-    status.unguarded = main.node.unguarded();
-    let tls = main.node.peers.client.certificates();
-    status.expiring = tls.map(Tls::expiring).unwrap_or_default();
-    status.leaderless_ranges = leaderless_ranges(&main.node);
-    status.range_advice = range_advice(&main.node);
-    status.used_ids = main.node.peers.roster.used().0;
-    let levels = status.members.iter().map(|member| member.level);
-    let known = levels.filter(|level| *level > 0);
-    status.level = known.min().unwrap_or(LEVEL);
+    let status = health::status(&main).await?;
     Ok(json(StatusCode::OK, &status))
 }
 
@@ -64,6 +50,7 @@ pub async fn readyz(
     timeout(READY, read)
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
+    health::check_ready(&main.node)?;
     if !ranges.replicas_have_caught_up().await {
         return Err(ApiError::new(ErrorKind::NotReady, why));
     }
@@ -77,11 +64,12 @@ pub async fn metrics(
 ) -> Response<Body> {
     let (mut gauges, alarms) = (range_gauges(&main.node), main.node.settings().alarms.len());
     gauges.push(("alarms", "Number of active cluster alarms", alarms));
+    gauges.extend(health::gauges(&main.node));
     if let Some(limit) = main.node.memory_bytes {
         let help = "Memory limit of this node. Absent if there is no limit";
         gauges.push(("memory_limit_bytes", help, limit as usize));
     }
-    let help = "1 if this node has reached its memory limit, otherwise 0";
+    let help = "1 while this node is near its memory limit and rejects new data";
     gauges.push(("memory_full", help, main.node.is_memory_full().into()));
     gauges.extend(main.node.backups.as_ref().map(|backups| backups.age()));
     if let Some(tls) = main.node.peers.client.certificates() {

@@ -29,6 +29,6 @@ pub mod metrics;
 pub mod node;
 pub mod observe;
 pub mod past;
-mod progress;
+pub mod progress;
 pub mod settings;
 pub mod watches;

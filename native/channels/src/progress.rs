@@ -20,6 +20,7 @@ pub struct Progress {
     oldest_revision: AtomicU64,
     keys: AtomicU64,
     bytes: AtomicU64,
+    restoring: AtomicBool,
     leads: AtomicBool,
     campaigns: AtomicBool,
     learner: AtomicBool,
@@ -39,6 +40,7 @@ impl Progress {
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
         self.oldest_revision.store(store.oldest_revision(), Relaxed);
+        self.restoring.store(store.is_importing(), Relaxed);
         self.keys.store(store.keys() as u64, Relaxed);
         self.bytes.store(store.bytes(), Relaxed);
         self.leads.store(view.role() == Role::Leader, Relaxed);
@@ -79,6 +81,11 @@ impl Progress {
     /// The size of the keys and values, with their past versions.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
+    }
+
+    /// Whether an unfinished restore blocks writes.
+    pub fn is_restoring(&self) -> bool {
+        self.restoring.load(Relaxed)
     }
 
     /// Whether this node is the leader.

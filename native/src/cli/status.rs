@@ -8,6 +8,7 @@ mod table;
 
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
+use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{MemberStatus, Status};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -57,39 +58,23 @@ struct Overview {
     strangers: Vec<(String, String)>,
 }
 
-/// `status`. Also returns whether everything is healthy: a node leads, and every member answers
-/// without trouble.
+/// `status`. Also returns whether the cluster has no problems other than warnings.
 pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
-    let answers = endpoints(to).await?;
-    let lists = answers
-        .values()
-        .flatten()
-        .map(|status| status.leaderless_ranges.clone());
-    let leaderless = lists.min_by_key(Vec::len).unwrap_or_default();
-    let overview = Overview::from(to, answers).await;
-    let advice = &overview.best.range_advice;
+    let overview = Overview::from(to, endpoints(to).await?).await;
     let mut output = Output {
         json: overview.json(),
         plain: overview.words().into_bytes(),
         note: None,
     };
-    if !leaderless.is_empty() {
-        output.plain.extend(
-            format!(
-                "These ranges have no leader: {}. See `raftwerk range list`.\n",
-                leaderless.join(", ")
-            )
-            .bytes(),
-        );
-        output.json["leaderless_ranges"] = json!(leaderless);
+    for (field, list) in [
+        ("leaderless_ranges", &overview.best.leaderless_ranges),
+        ("range_advice", &overview.best.range_advice),
+    ] {
+        if !list.is_empty() {
+            output.json[field] = json!(list);
+        }
     }
-    if !advice.is_empty() {
-        let lines = advice.iter().map(|advice| format!("The {advice}.\n"));
-        output.plain.extend(lines.flat_map(String::into_bytes));
-        output.json["range_advice"] = json!(advice);
-    }
-    let ranges_work = leaderless.is_empty() && advice.is_empty();
-    Ok((output, overview.is_well() && ranges_work))
+    Ok((output, overview.is_healthy()))
 }
 
 /// `health`: one live endpoint is enough, and each is asked once.
@@ -261,9 +246,32 @@ impl Overview {
         }
     }
 
-    fn is_well(&self) -> bool {
-        let fine = |row: &Row| row.report.is_ok() && row.remarks().is_empty();
-        self.best.leader.is_some() && self.strangers.is_empty() && self.rows.iter().all(fine)
+    /// All problems, most severe first. Cluster-wide ones come from the most up-to-date node.
+    fn problems(&self) -> Vec<HealthProblem> {
+        let mut all = self.best.all_problems();
+        all.retain(|problem| problem.node.is_none());
+        all.extend(self.rows.iter().flat_map(Row::problems));
+        for (url, why) in &self.strangers {
+            all.push(Severity::Degraded.problem("wrong_endpoint", &format!("{url}: {why}"), ""));
+        }
+        // An older leader does not report alarms, but upgraded followers do.
+        let reports = self.rows.iter().flat_map(|row| &row.report);
+        let current = reports.filter(|report| report.applied >= self.best.applied);
+        let problems = current.flat_map(|report| &report.problems);
+        all.extend(
+            problems
+                .filter(|one| one.kind.starts_with("alarm_"))
+                .cloned(),
+        );
+        all.sort();
+        all.dedup();
+        all
+    }
+
+    fn is_healthy(&self) -> bool {
+        self.problems()
+            .iter()
+            .all(|problem| problem.severity == Severity::Warning)
     }
 
     fn json(&self) -> Value {
@@ -279,6 +287,8 @@ impl Overview {
             "level": self.best.level,
             "removed": self.best.removed,
             "nodes": nodes,
+            "healthy": self.is_healthy(),
+            "problems": self.problems(),
             "strangers": strangers,
         })
     }

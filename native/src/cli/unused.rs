@@ -13,8 +13,8 @@ use std::path::Path;
 
 /// The commands that work on the store that `--range` names.
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 13] = [
-    "backup", "bench", "del", "elect", "get", "lease", "list", "lock", "put", "restore", "transfer", "txn", "watch",
+const OF_A_STORE: [&str; 14] = [
+    "backup", "bench", "compact", "del", "elect", "get", "lease", "list", "lock", "put", "restore", "transfer", "txn", "watch",
 ];
 
 /// The commands that are about `main`, which may be said.

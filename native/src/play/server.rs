@@ -57,6 +57,8 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/figures", get(signed))
         .route("/readyz", get(forward))
         .route("/v1/restore", any(forward))
+        .route("/v1/compact", any(forward))
+        .route("/v1/alarms", any(forward))
         .route("/v1/backup", get(forward_long));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
         passed_on = passed_on.route(&format!("{path}/{{*rest}}"), any(forward));

@@ -109,6 +109,8 @@ async fn every_route_is_guarded_at_every_node() {
             "POST /v1/leases/7",
             "DELETE /v1/leases/7",
             "GET /v1/backup",
+            "POST /v1/compact",
+            "DELETE /v1/alarms",
             "POST /v1/restore?do=abort",
             "GET /v1/observe",
             "GET /v1/past",

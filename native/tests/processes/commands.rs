@@ -5,6 +5,7 @@ mod between;
 mod config;
 mod etcd_flags;
 mod gateway;
+mod health;
 mod lease;
 mod lock;
 mod manual;

@@ -44,7 +44,7 @@ impl Figures {
                 let (has, limit) = (size(range.bytes), size(limit));
                 (
                     format!("The store of {name} uses {has} of its {limit} limit."),
-                    format!("Delete keys and run etcdctl compaction, or split it: {split}"),
+                    format!("Delete keys and run raftwerk compact, or split it: {split}"),
                 )
             } else if range.writes >= HOT_WRITES && range.writes > share {
                 range.hot = true;
@@ -123,7 +123,7 @@ mod tests {
             (5, 0, 8_000, 1_999, ""),
             (5, 0, 8_001, 9_000, "of its 9.7 KiB limit"),
             (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
-            (3, 1_000, 801, 0, "has 801 B of its limit of 1000 B"),
+            (3, 1_000, 801, 0, "uses 801 B of its 1000 B limit"),
             (5, 0, 0, 2_000, "is hot: it receives 2000 of 3000"),
             (4, 0, 0, 2_000, ""),
             (3, 0, 0, 50_000, ""),

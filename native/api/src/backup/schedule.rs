@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -42,6 +43,8 @@ pub struct Backups {
     created: SystemTime,
     /// When the newest one was made, or else when the node started; in seconds since 1970.
     newest: AtomicU64,
+    /// Why the last attempt failed, if it did.
+    pub failure: watch::Sender<Option<String>>,
 }
 
 /// Writes a backup.
@@ -69,6 +72,7 @@ impl Backups {
             schedule,
             prefix: format!("{}-node{node}-", cluster.trim_start_matches('0')),
             newest: AtomicU64::new(now()),
+            failure: watch::Sender::default(),
         }
     }
 
@@ -170,7 +174,9 @@ pub async fn keep_schedule(groups: &Groups) {
         let mut leader = main.leader.clone();
         drop(leader.wait_for(|known| known.leader.is_some()).await);
         let began = now();
-        wait = match back_up(groups, Arc::clone(backups), began).await {
+        let outcome = back_up(groups, Arc::clone(backups), began).await;
+        backups.failure.send_replace(outcome.clone().err());
+        wait = match outcome {
             Ok(None) => {
                 backups.newest.store(began, Relaxed);
                 interval.min(RETRY)

@@ -5,9 +5,8 @@ use super::errors::{COMPACTED, RequestError, WRONG_ANSWER, refused};
 use super::memory::apart_if_counted;
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
-use raftwerk_kv::{
-    Answer, COMPACTION_STEP, Command, Operation, Put, Store, StoreError, Transaction,
-};
+use crate::maintenance::steps_before;
+use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
 
@@ -92,20 +91,6 @@ pub async fn compact(
     };
     let header = call.header(revision);
     Ok(pb::CompactionResponse { header })
-}
-
-/// The revisions at which to compact before this one, so that no entry holds up the nodes for long.
-fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
-    // A history with fixed limits is short, and a refused compaction must not change anything.
-    if store.compacts_itself() || revision > store.revision() {
-        return Vec::new();
-    }
-    let next = |last: &u64| {
-        // The client waits for a commit after each step, so these are longer than the leader's own.
-        let step = store.compaction_step(*last..revision, u64::MAX, 2 * COMPACTION_STEP);
-        (step > *last && step < revision).then_some(step)
-    };
-    std::iter::successors(next(&store.oldest_revision()), next).collect()
 }
 
 fn alone(operation: Operation) -> Command {

@@ -83,30 +83,16 @@ pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -
 
 /// What the status of a node says about it.
 pub fn described(status: &Status) -> NodeFigures {
-    let name = format!("S{}", status.node);
-    let (error, remedy) = if status.disk_gone {
-        (
-            format!("The data directory of {name} was removed or renamed."),
-            "Put it back before the node restarts, or replace the node.",
-        )
-    } else if status.disk_full {
-        (
-            format!("The disk of {name} is full."),
-            "Free disk space. The node rejects writes while it is the leader.",
-        )
-    } else if status.memory_full {
-        (
-            format!("The memory of {name} is full."),
-            "Delete keys and compact, or add memory. The cluster rejects new data until then.",
-        )
-    } else {
-        Default::default()
-    };
+    let problems = status.all_problems();
+    let worst = problems.iter().find(|problem| problem.node.is_some());
     NodeFigures {
         id: status.node,
         version: status.version.clone(),
-        trouble: error,
-        remedy: remedy.to_string(),
+        trouble: worst.map_or(String::new(), |it| {
+            format!("S{}: {}.", status.node, it.message)
+        }),
+        remedy: worst.map_or(String::new(), |it| it.remedy.clone()),
+        problems,
         ..NodeFigures::default()
     }
 }
@@ -114,10 +100,7 @@ pub fn described(status: &Status) -> NodeFigures {
 impl Sampler {
     /// The part of this node, with the samples of so many seconds.
     pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, ApiError> {
-        let status = Status {
-            disk_full: self.groups.main.local().inbox.progress().is_disk_full(),
-            ..self.groups.main.status().await?
-        };
+        let status = crate::health::status(&self.groups.main).await?;
         let usage = self.usage();
         let mut part = Part {
             node: NodeFigures {

@@ -6,12 +6,12 @@ use raftwerk_node::alarms::{self, Refusal, Space};
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::problem::ErrorKind;
 
-const FULL: &str = "the store has reached --quota-bytes, or a node has reached its memory limit. \
-                    Nothing was done. Delete keys, then run `etcdctl compaction REVISION` and \
-                    `etcdctl alarm disarm`";
+const FULL: &str = "the store has reached --quota-bytes, or a node is near its memory limit. \
+                    Nothing was done. Delete keys, then run `raftwerk compact` and \
+                    `raftwerk alarm disarm`";
 
-const CORRUPT: &str = "the CORRUPT alarm is active. Nothing was done; `etcdctl alarm disarm` \
-                       allows writes again";
+const CORRUPT: &str = "the CORRUPT alarm is active. Nothing was done. Replace any node with \
+                       corrupt data, then run `raftwerk alarm disarm`";
 
 impl Group {
     /// Checks an encoded request, and raises the alarm if it would exceed the quota.

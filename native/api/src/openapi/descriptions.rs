@@ -22,6 +22,7 @@ pub fn of(method: &str, path: &str) -> Option<&'static str> {
         ("get", "/v1/figures") => FIGURES,
         ("get", "/healthz") => LIVENESS,
         ("get", "/readyz") => READINESS,
+        ("post", "/v1/compact") => COMPACT,
         _ => return None,
     })
 }
@@ -170,4 +171,9 @@ const LIVENESS: &str = "\
 Returns 200 while the node is alive, with or without a leader.";
 
 const READINESS: &str = "\
-Returns 200 if the node has a leader and has caught up, and 503 otherwise.";
+Returns 200 if the node has a leader and has caught up. Returns 503 otherwise, and while the CORRUPT
+alarm is active.";
+
+const COMPACT: &str = "\
+Compacts `main`, or the range in `Raftwerk-Range`. Succeeds if the revision is already compacted. A node
+without a replica of the range returns `wrong_node` with the URL to use.";

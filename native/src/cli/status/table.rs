@@ -2,6 +2,7 @@
 
 use super::{Overview, Row};
 use raftwerk_wire::client::MemberStatus;
+use raftwerk_wire::client::health::{HealthProblem, Severity};
 use serde_json::{Value, json};
 
 const HEAD: [&str; 11] = [
@@ -17,10 +18,19 @@ impl Overview {
         };
         let mut text = format!("cluster {}: {leads}\n", self.best.cluster);
         text.push_str(&table(&self.rows));
-        for row in &self.rows {
-            if let Some(why) = row.outside() {
-                text.push_str(&format!("node {}: {why}\n", row.member.id));
-            }
+        for problem in self.problems() {
+            let severity = match problem.kind.as_str() {
+                // The heading and the table already show these.
+                "no_leader" | "replication" | "unreachable" => continue,
+                // Scripts match these lines from their start.
+                "not_participating" | "range_no_leader" | "range_unavailable"
+                | "wrong_endpoint" => String::new(),
+                _ => format!("{:?}: ", problem.severity).to_uppercase(),
+            };
+            let node = problem
+                .node
+                .map_or(String::new(), |id| format!("node {id}: "));
+            text.push_str(&format!("{severity}{node}{problem}\n"));
         }
         for report in self.rows.iter().flat_map(|row| &row.report) {
             text.extend(
@@ -29,15 +39,9 @@ impl Overview {
                     .iter()
                     .map(|why| format!("WARNING: {why}\n")),
             );
-            for why in &report.expiring {
-                text.push_str(&format!("WARNING: node {}: {why}\n", report.node));
-            }
         }
         text.extend(self.mixed());
         text.extend(self.runs_full());
-        for (url, why) in &self.strangers {
-            text.push_str(&format!("{url}: {why}\n"));
-        }
         text
     }
 
@@ -96,42 +100,35 @@ impl Row {
         }
     }
 
-    /// What is wrong with a member that answers.
-    pub(super) fn remarks(&self) -> Vec<String> {
-        let Ok(report) = &self.report else {
-            return Vec::new();
+    /// The problems of this member, as it and the most up-to-date node see them.
+    pub(super) fn problems(&self) -> Vec<HealthProblem> {
+        let degraded = |kind, message: &str, remedy| {
+            Severity::Degraded
+                .problem(kind, message, remedy)
+                .on(self.member.id)
         };
-        let mut remarks = Vec::new();
-        if report.removed && report.outside.is_none() {
-            remarks.push("it was removed; stop it".to_string());
-        }
-        if report.disk_full {
-            remarks
-                .push("its disk is full, so it rejects writes as leader: free disk space".into());
-        }
-        if report.memory_full {
-            remarks.push(
-                "its memory is full, so the cluster rejects new data: delete keys and compact"
-                    .into(),
-            );
-        }
-        if report.disk_gone {
-            remarks.push(
-                "its data directory was deleted or renamed: writes that it acknowledges will be \
-                 lost when it stops"
-                    .into(),
-            );
-        }
-        if let Some(lost) = &report.suspect {
-            remarks.push(format!("suspect: {lost}"));
-        }
-        remarks.extend(self.member.trouble.clone());
-        remarks
+        let Ok(report) = &self.report else {
+            let remedy = "Start it, check the network, or replace it.";
+            return vec![degraded("unreachable", "it is unreachable", remedy)];
+        };
+        let mut all = report.all_problems();
+        all.retain(|problem| problem.node.is_some());
+        all.extend(
+            self.member
+                .trouble
+                .iter()
+                .map(|why| degraded("replication", why, "Check its log.")),
+        );
+        all
     }
 
-    /// Why it takes no part in the cluster.
-    fn outside(&self) -> Option<&String> {
-        self.report.as_ref().ok()?.outside.as_ref()
+    /// Notes for the member's table row. The role column already shows a node that does not participate.
+    fn remarks(&self) -> Vec<String> {
+        let problems = self.problems().into_iter();
+        problems
+            .filter(|one| one.severity != Severity::Warning && one.kind != "not_participating")
+            .map(|one| one.message)
+            .collect()
     }
 
     fn cells(&self) -> Vec<String> {

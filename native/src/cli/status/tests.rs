@@ -149,7 +149,7 @@ async fn the_node_that_knows_most_is_believed() {
     let words = overview.words();
     assert!(words.contains("node 3 was removed"), "{words}");
     assert!(words.contains("node 1 belongs to cluster d"), "{words}");
-    assert!(!overview.is_well());
+    assert!(!overview.is_healthy());
 }
 
 /// As after `raftwerk recover`: its id and its address are those of a member.

@@ -1,0 +1,102 @@
+//! Health problems appear in every report, and the remedies that they suggest work.
+
+use super::tls::site::Site;
+
+const ALONE: &str = "--listen @1 --initial-cluster 1=@1";
+const CHECK: &str = "status --check --endpoint @1";
+const DONE: &str = "status: 0";
+
+fn assert_reported(site: &Site, kind: &str, severity: &str, text: &str) {
+    site.says(CHECK, text);
+    site.says(
+        CHECK,
+        if severity == "warning" {
+            DONE
+        } else {
+            "status: 1"
+        },
+    );
+    site.says("status --json --endpoint @1", kind);
+    site.answers("@1/v1/figures", kind);
+    site.answers(
+        "@1/metrics",
+        &format!("problems_{severity}{{node=\"1\"}} 1"),
+    );
+    site.logs(1, text);
+}
+
+fn raise(site: &Site, alarm: &str, node: u64) {
+    let body = format!(r#"{{"action":"ACTIVATE","alarm":"{alarm}","memberID":{node}}}"#);
+    site.answers(&format!("-d {body} @1/v3/maintenance/alarm"), "200 OK");
+}
+
+#[test]
+fn a_full_store_is_reported_and_recovers_without_etcdctl() {
+    for range in ["main", "zoo"] {
+        let site = Site::new();
+        let _node = site.node(1, &format!("{ALONE} --quota-bytes 100000"));
+        let run = |line: &str, expected| site.says(&format!("{line} --endpoint @1"), expected);
+        if range != "main" {
+            run("range add zoo z..", DONE);
+        }
+        let put = |key| format!("put {key} {} --timeout 1", "x".repeat(60_000));
+        run(&put("z1"), DONE);
+        run(&put("z2"), "raftwerk compact");
+        assert_reported(&site, "alarm_nospace", "critical", "NOSPACE");
+        site.answers("@1/readyz", "200 OK");
+        run("alarm list", "1\tNOSPACE");
+        run("del z1", DONE);
+        run("compact 999999", "status: 1");
+        for _repeated in 0..2 {
+            run(&format!("compact --range {range}"), "compacted to");
+        }
+        run("alarm disarm", DONE);
+        run(&put("z2"), DONE);
+        site.says(CHECK, DONE);
+        site.logs(1, "resolved: ");
+    }
+}
+
+#[test]
+fn corruption_and_unfinished_restores_are_critical() {
+    let site = Site::new();
+    let _node = site.node(1, ALONE);
+    raise(&site, "CORRUPT", 1);
+    assert_reported(&site, "alarm_corrupt", "critical", "CORRUPT");
+    site.answers("@1/readyz", "503 Service");
+    site.says("alarm disarm --endpoint @1", DONE);
+    site.answers("-X POST @1/v1/restore?do=begin&id=1", "204 No");
+    assert_reported(
+        &site,
+        "restore_unfinished",
+        "critical",
+        "unfinished restore",
+    );
+    site.says("restore --abort --endpoint @1", DONE);
+    site.says(CHECK, DONE);
+}
+
+#[test]
+fn a_failing_backup_is_a_warning_until_one_succeeds() {
+    let site = Site::new();
+    let _node = site.node(
+        1,
+        &format!("{ALONE} --backup-dir saved --backup-interval 1"),
+    );
+    std::fs::write(site.path().join("saved"), "").unwrap();
+    site.says("put a 1 --endpoint @1", DONE);
+    assert_reported(&site, "backup_failing", "warning", "File exists");
+    std::fs::remove_file(site.path().join("saved")).unwrap();
+    site.says("status --json --endpoint @1", r#""problems": []"#);
+}
+
+#[test]
+fn a_nospace_alarm_leaves_with_its_member() {
+    let site = Site::new();
+    let _node = site.node(1, ALONE);
+    raise(&site, "NOSPACE", 2);
+    site.says("member add 2 @2 --endpoint @1", DONE);
+    site.says("alarm list --endpoint @1", "2\tNOSPACE");
+    site.says("member remove 2 --endpoint @1", DONE);
+    site.says("put a 1 --endpoint @1", DONE);
+}

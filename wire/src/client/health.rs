@@ -1,0 +1,170 @@
+//! The health model: one list of problems for `raftwerk status`, the console, the log and metrics.
+
+use super::Status;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The impact of a problem. `critical`: client requests fail. `degraded`: fault tolerance is reduced.
+/// `warning`: action is needed soon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Client requests fail.
+    Critical,
+    /// Fault tolerance is reduced.
+    Degraded,
+    /// Does not fail `raftwerk status --check`.
+    Warning,
+}
+
+/// A condition that needs an operator's attention.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct HealthProblem {
+    /// Impact on the cluster.
+    pub severity: Severity,
+    /// Stable identifier, such as `alarm_nospace` or `backup_failing`.
+    pub kind: String,
+    /// The affected node. Absent for a cluster-wide problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<u64>,
+    /// What is wrong.
+    pub message: String,
+    /// What to do. Empty if the message already says so.
+    pub remedy: String,
+}
+
+/// An active alarm.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ActiveAlarm {
+    /// The node that raised it.
+    pub node: u64,
+    /// `NOSPACE` or `CORRUPT`.
+    pub alarm: String,
+}
+
+/// Response to `GET` and `DELETE /v1/alarms`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AlarmList {
+    /// The alarms that were active when the request arrived.
+    pub alarms: Vec<ActiveAlarm>,
+}
+
+/// Response to `POST /v1/compact`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Compaction {
+    /// The history before this revision has been discarded.
+    pub compacted: u64,
+}
+
+impl Severity {
+    /// A cluster-wide problem with this severity.
+    #[must_use]
+    pub fn problem(self, kind: &str, message: &str, remedy: &str) -> HealthProblem {
+        HealthProblem {
+            severity: self,
+            kind: kind.to_string(),
+            node: None,
+            message: message.to_string(),
+            remedy: remedy.to_string(),
+        }
+    }
+}
+
+impl HealthProblem {
+    /// Attributes the problem to one node.
+    #[must_use]
+    pub fn on(mut self, node: u64) -> HealthProblem {
+        self.node = Some(node);
+        self
+    }
+}
+
+impl fmt::Display for HealthProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.remedy.as_str() {
+            "" => f.write_str(&self.message),
+            remedy => write!(f, "{}. {remedy}", self.message),
+        }
+    }
+}
+
+impl Status {
+    /// `problems` and those that the other fields imply, most severe first. Older nodes send only
+    /// those fields.
+    #[must_use]
+    pub fn all_problems(&self) -> Vec<HealthProblem> {
+        let local = self
+            .node_problems()
+            .into_iter()
+            .map(|problem| problem.on(self.node));
+        let mut all = Vec::from_iter(local.chain(self.cluster_problems()));
+        all.retain(|implied| self.problems.iter().all(|sent| sent.kind != implied.kind));
+        all.extend_from_slice(&self.problems);
+        all.sort();
+        all
+    }
+
+    fn node_problems(&self) -> Vec<HealthProblem> {
+        use Severity::{Critical, Degraded, Warning};
+        let mut all = Vec::new();
+        if let Some(why) = &self.outside {
+            all.push(Degraded.problem("not_participating", why, ""));
+        } else if self.removed {
+            all.push(Degraded.problem("not_participating", "it was removed", "Stop it."));
+        }
+        if self.disk_full {
+            let severity = if self.leader == Some(self.node) {
+                Critical
+            } else {
+                Degraded
+            };
+            let message = "its disk is full, so it rejects writes as leader";
+            all.push(severity.problem("disk_full", message, "Free disk space."));
+        }
+        if self.memory_full {
+            let message = "its memory is full, so the cluster rejects new data";
+            let remedy = "Delete keys and run `raftwerk compact`, or add memory.";
+            all.push(Critical.problem("memory_full", message, remedy));
+        }
+        if self.disk_gone {
+            let message = "its data directory was deleted or renamed";
+            let remedy = "Put it back before the node stops, or replace the node.";
+            all.push(Degraded.problem("data_directory_missing", message, remedy));
+        }
+        if let Some(lost) = &self.suspect {
+            let remedy = "Check its disk. It recovers the entries from the leader.";
+            all.push(Degraded.problem("log_damaged", &format!("suspect: {lost}"), remedy));
+        }
+        all.extend(
+            self.expiring
+                .iter()
+                .map(|why| Warning.problem("certificate_expiring", why, "")),
+        );
+        all
+    }
+
+    fn cluster_problems(&self) -> Vec<HealthProblem> {
+        use Severity::Critical;
+        let mut all = Vec::new();
+        if self.leader.is_none() {
+            let remedy = "Check that a majority of the voters is running and connected.";
+            all.push(Critical.problem("no_leader", "The cluster has no leader", remedy));
+        }
+        if !self.leaderless_ranges.is_empty() {
+            let message = format!(
+                "These ranges have no leader: {}",
+                self.leaderless_ranges.join(", ")
+            );
+            all.push(Critical.problem("range_no_leader", &message, "See `raftwerk range list`."));
+        }
+        for advice in &self.range_advice {
+            all.push(Critical.problem("range_unavailable", &format!("The {advice}."), ""));
+        }
+        all
+    }
+}
