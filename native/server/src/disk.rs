@@ -22,7 +22,7 @@ use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, 
 use raftwerk_node::admission::Start;
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::record::{FORMAT, Opening};
+use raftwerk_wire::record::{FORMAT, Opening, SHARED_FORMAT};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -73,7 +73,7 @@ impl Disk {
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
         // Also if the start ends here, since a repair may have raised the format. It only decides how
         // the first release words its refusal, so a full disk must not keep the node from starting.
-        if wal.format() == FORMAT
+        if wal.format() >= SHARED_FORMAT
             && let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT)
         {
             warn!("cannot record the log format in identity.json: {error}");

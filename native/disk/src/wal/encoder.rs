@@ -4,7 +4,7 @@ use super::MAIN;
 use super::content::Content;
 use crate::older_versions;
 use raftwerk_core::Entry;
-use raftwerk_wire::record::{self, Change, FORMAT, Head, Kind, Opening, Record, Start};
+use raftwerk_wire::record::{self, Change, Head, Kind, Opening, Record, Start};
 use serde::Serialize;
 
 /// Limit for the entries of one record, by [`Entry::size`]. A larger single entry still gets its
@@ -49,7 +49,7 @@ impl Encoder {
 
     /// Whether the current file has groups and seals.
     pub fn is_sealed_format(&self) -> bool {
-        self.format == FORMAT
+        self.format >= record::SHARED_FORMAT
     }
 
     /// Adds the first record of a file.

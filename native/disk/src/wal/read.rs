@@ -75,7 +75,7 @@ pub(super) fn read<F: Files>(
 
 fn replaces<F>(segment: &Segment<F>) -> bool {
     let start = first_record(&segment.bytes).and_then(record::read_body::<Start>);
-    start.is_some_and(|start| start.opening.format == FORMAT && start.replaces)
+    start.is_some_and(|start| start.opening.format >= record::SHARED_FORMAT && start.replaces)
 }
 
 impl<F> Reading<F> {

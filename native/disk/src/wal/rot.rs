@@ -205,7 +205,7 @@ impl Behind<'_> {
         places.find_map(|at| {
             let Header { kind, number, .. } = Header::read(&bytes[at..])?;
             // The watermark names the record before the last seal.
-            let has_seals = kind == Kind::Record && self.format == FORMAT;
+            let has_seals = kind == Kind::Record && self.format >= record::SHARED_FORMAT;
             let last = self.before.marked.saturating_add(has_seals.into());
             let known = number > self.next && number <= last;
             (known && runs_to_the_end(bytes, at)).then_some((at, number))

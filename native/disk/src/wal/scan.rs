@@ -189,8 +189,8 @@ impl Scan {
                 let start = start.ok_or_else(|| segment.newer(0, "an unknown first record"))?;
                 return self.begin(&segment.name, &start);
             }
-            (Kind::Record, 1.., FORMAT) => record::read_body(body),
-            (Kind::Change, 1.., ..FORMAT) => {
+            (Kind::Record, 1.., record::SHARED_FORMAT..) => record::read_body(body),
+            (Kind::Change, 1.., ..record::SHARED_FORMAT) => {
                 let change = older_versions::records::read_change(self.format, body);
                 change.map(|change| Record::Change {
                     group: MAIN,
@@ -244,7 +244,7 @@ pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
 /// Reads that body, in any format. `number` is that of the record.
 pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
     match record::read_opening(body)?.format {
-        FORMAT => record::read_body(body),
+        record::SHARED_FORMAT..=FORMAT => record::read_body(body),
         _ => older_versions::records::read_start(number, body),
     }
 }
