@@ -21,6 +21,7 @@ pub struct Progress {
     keys: AtomicU64,
     bytes: AtomicU64,
     restoring: AtomicBool,
+    has_seen_leader: AtomicBool,
     leads: AtomicBool,
     campaigns: AtomicBool,
     learner: AtomicBool,
@@ -41,6 +42,9 @@ impl Progress {
         self.revision.store(store.revision(), Relaxed);
         self.oldest_revision.store(store.oldest_revision(), Relaxed);
         self.restoring.store(store.is_importing(), Relaxed);
+        if view.leader().is_some() {
+            self.has_seen_leader.store(true, Relaxed);
+        }
         self.keys.store(store.keys() as u64, Relaxed);
         self.bytes.store(store.bytes(), Relaxed);
         self.leads.store(view.role() == Role::Leader, Relaxed);
@@ -86,6 +90,11 @@ impl Progress {
     /// Whether an unfinished restore blocks writes.
     pub fn is_restoring(&self) -> bool {
         self.restoring.load(Relaxed)
+    }
+
+    /// Whether a leader has been known at any time since startup.
+    pub fn has_seen_leader(&self) -> bool {
+        self.has_seen_leader.load(Relaxed)
     }
 
     /// Whether this node is the leader.

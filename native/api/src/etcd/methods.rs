@@ -144,6 +144,21 @@ impl Drop for RunningCall {
 
 /// The responses of a call.
 pub fn run(call: Call, requests: Messages) -> Responses {
+    let main = &call.etcd.groups.main;
+    if !call.head.needs_leader || main.local().inbox.progress().has_seen_leader() {
+        return dispatch(call, requests);
+    }
+    // etcd serves nothing before its first election, so clients treat "no leader" as final.
+    let mut leaders = main.leader.clone();
+    let delayed = async move {
+        let elected = raftwerk_channels::leadership::any(&mut leaders);
+        let _ = timeout(ETCD_LEADERLESS, elected).await;
+        dispatch(call, requests)
+    };
+    stream::once(delayed).flatten().boxed()
+}
+
+fn dispatch(call: Call, requests: Messages) -> Responses {
     let refuse = |status| stream::iter([Err(status)]).boxed();
     let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
         let path = call.head.path.escape_ascii();

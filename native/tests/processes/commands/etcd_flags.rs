@@ -324,3 +324,12 @@ async fn shutdown_moves_an_idle_watch_past_the_compacted_history() {
     assert!(idle.line().contains(r#""revision":"4""#));
     assert!(idle.line().contains("error") && recent.line().contains("error"));
 }
+
+#[test]
+fn a_call_that_requires_a_leader_waits_for_the_first_election() {
+    let site = Site::new();
+    let _node = site.node(1, "--listen @1 --initial-cluster 1=@1");
+    let response =
+        site.curl("-m 60 -H grpc-metadata-hasleader:true -d {} @1/v3/maintenance/status");
+    assert!(response.contains("200 OK"), "{response}");
+}
