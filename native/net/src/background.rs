@@ -10,14 +10,16 @@
 //! loop only for moments, since a busy core may keep them waiting inside.
 
 use crate::limits::{BACKGROUND_BYTES, BACKGROUND_TIME};
+use std::any::Any;
 use std::cell::Cell;
 use std::future::poll_fn;
+use std::marker::PhantomData;
 use std::panic::resume_unwind;
 use std::pin::{Pin, pin};
 use std::sync::LazyLock;
 use std::task::{Context, Poll};
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
@@ -38,7 +40,29 @@ thread_local! {
 type Connection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Does work that takes long without a pause.
-pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Task<T> {
+    Task(
+        spawn(Box::new(move || -> Erased { Box::new(work()) })),
+        PhantomData,
+    )
+}
+
+type Erased = Box<dyn Any + Send>;
+
+/// The result of [`run`]. Dropping it does not cancel the work.
+pub struct Task<T>(JoinHandle<Erased>, PhantomData<fn() -> T>);
+
+impl<T: 'static> Future for Task<T> {
+    type Output = Result<T, JoinError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let polled = Pin::new(&mut self.0).poll(context);
+        polled.map_ok(|result| *result.downcast::<T>().expect("the work returns a T"))
+    }
+}
+
+/// Not generic, so that tokio's task machinery is compiled once instead of once per caller.
+fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
     // These threads have no timers, so the work uses those of the node, and starts its tasks there.
     let home = Handle::try_current();
     THREADS.spawn_blocking(move || {
