@@ -242,7 +242,7 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
     browser.wait_for(raise).await?;
     browser.find("#health[data-state='grave']").await?;
     browser
-        .wait_for_text("#health", "etcdctl alarm disarm")
+        .wait_for_text("#health", "raftwerk alarm disarm")
         .await?;
     nodes.kill(3);
     browser

@@ -6,6 +6,7 @@ use crate::ranges::with_names;
 use crate::units::{counted, grouped, nodes, size};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Intervention;
+use raftwerk_wire::client::health::Severity;
 use raftwerk_wire::figures::{Figures, RangeFigures};
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
@@ -260,7 +261,7 @@ fn whose_voters(figures: Option<&Figures>) -> &'static str {
 
 /// What the measurements of the nodes show.
 fn of_figures(figures: &Figures) -> Vec<Finding> {
-    const MAKE_ROOM: &str = "Delete keys, then run etcdctl compaction and etcdctl alarm disarm.";
+    const MAKE_ROOM: &str = "Delete keys, then run raftwerk compact and raftwerk alarm disarm.";
     let mut all = Vec::new();
     for alarm in &figures.alarms {
         let (effect, remedy) = match alarm.as_str() {
@@ -270,7 +271,7 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
             ),
             _ => (
                 "writes are refused",
-                "Compare the nodes with etcdctl endpoint hashkv, then run etcdctl alarm disarm.",
+                "Compare the nodes with etcdctl endpoint hashkv, then run raftwerk alarm disarm.",
             ),
         };
         all.push(finding(
@@ -291,7 +292,10 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
     for node in &figures.nodes {
         if !node.trouble.is_empty() {
             let leads = figures.ranges.iter().any(|range| range.leader == node.id);
-            all.push(finding(leads, node.trouble.clone(), &node.remedy));
+            // Problems are sorted by severity. Older nodes report none.
+            let worst = node.problems.iter().find(|problem| problem.node.is_some());
+            let grave = worst.map_or(leads, |problem| problem.severity == Severity::Critical);
+            all.push(finding(grave, node.trouble.clone(), &node.remedy));
         } else if node.disk_used > 0 && node.disk_free < LITTLE_ROOM {
             let what = format!(
                 "The disk of S{} has only {} left.",
