@@ -64,10 +64,11 @@ fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
     let network = format!("127.{}.{low}.", high | 128);
     let pasted = blocks(PAGE).collect::<String>();
     let pasted = pasted.replace("10.0.0.", &network);
+    // An empty cluster skips its first backup. Host A is restarted after the writes, and makes one then.
     let afterwards = r"
         RAFTWERK_USER=shop:$(cat shop.password) raftwerk get hello 2>&1 || true
         env -u RAFTWERK_USER raftwerk get hello 2>&1 || true
-        until ls $B/var/backups/raftwerk/*.backup; do sleep 1; done
+        until ls $A/var/backups/raftwerk/*.backup; do sleep 1; done
         grep RaftwerkNodeDown alerts.yml";
     let script = format!(
         "set -e -o pipefail; export NO_PROXY='*' no_proxy='*' DOCS='{}'\n{MACHINES}{pasted}{afterwards}",
