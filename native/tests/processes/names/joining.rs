@@ -37,7 +37,7 @@ fn nodes_may_die_and_move_at_every_stage_of_founding() {
     };
     net.list(1..=5);
     (1..=4).for_each(|n| net.start(n, n, SAME));
-    logged("answer: http://10.9.0.5:7878", 4);
+    logged("respond: http://10.9.0.5:7878", 4);
     sh("raftwerk health");
     assert!(status(1).is_none());
     net.start(5, 5, SAME);
