@@ -80,7 +80,7 @@ async fn offers_live(browser: &Browser) -> Result<bool> {
 async fn pictures(browser: &Browser, name: &str) -> Result<()> {
     for (viewport, size, room) in [
         (Viewport::PHONE, "phone", ".narrow"),
-        (Viewport::DESK, "desk", ".wide"),
+        (Viewport::DESK, "desk", ".app:not(.narrow)"),
     ] {
         browser.resize(viewport).await?;
         browser.find(room).await?;
