@@ -31,7 +31,7 @@ pub struct Course {
 pub static COURSES: [Course; 20] = [
     Course {
         name: "storm",
-        about: "A random world with random faults, then healing and proof of life.",
+        about: "A random cluster under random faults, followed by healing and a liveness check.",
         setup: Setup::storm,
         play: |world, steps| {
             rage(world, steps, &mut ());
@@ -40,8 +40,8 @@ pub static COURSES: [Course; 20] = [
     },
     Course {
         name: "reads",
-        about: "Clients read and write constantly while leaders freeze, are cut off with some of \
-                the others, and are asked to change the members.",
+        about: "Clients read and write while leaders are paused, partitioned and asked to change \
+                the membership.",
         setup: reads,
         play: |world, steps| {
             rage(world, steps, &mut ());
@@ -50,7 +50,7 @@ pub static COURSES: [Course; 20] = [
     },
     Course {
         name: "leases",
-        about: "The same with leaders that serve reads from their leases, and nodes that restart.",
+        about: "Like `reads`, with lease reads and restarts.",
         setup: leases,
         play: |world, steps| {
             rage(world, steps, &mut ());
@@ -59,116 +59,116 @@ pub static COURSES: [Course; 20] = [
     },
     Course {
         name: "return",
-        about: "In a calm world a follower is cut off for a while and comes back: the leader stays.",
+        about: "An isolated follower reconnects. The leader must not change.",
         setup: calm::setup,
         play: calm::comes_back,
     },
     Course {
         name: "deaf",
-        about: "In an idle world a follower stops hearing the leader: the leader stays.",
+        about: "A follower in an idle cluster stops receiving messages. The leader must not \
+                change.",
         setup: calm::idle,
         play: calm::is_deaf,
     },
     Course {
         name: "aside",
-        about: "In a calm world the leader is cut off with less than half of the nodes: it soon \
-                steps down, and another node is elected.",
+        about: "The leader is partitioned with a minority. It must step down, and another node \
+                must be elected.",
         setup: calm::setup,
         play: calm::is_aside,
     },
     Course {
         name: "told",
-        about: "In a calm world the notice that an entry is committed overtakes the entry: it is \
-                applied when it arrives.",
+        about: "A commit notification arrives before its entry. The entry must be applied on \
+                arrival.",
         setup: commit_notice::setup,
         play: commit_notice::play,
     },
     Course {
         name: "late-answer",
-        about: "In a calm world an answer arrives after its sender's log has rotted and the \
-                leader knows it: the answer has no effect.",
+        about: "A response arrives after the leader learns that the sender's log is corrupted. \
+                It must be ignored.",
         setup: late::setup,
         play: late::answer,
     },
     Course {
         name: "late-word",
-        about: "In a calm world the request to campaign arrives after its transfer was given up: \
-                the leader stays.",
+        about: "TimeoutNow arrives after its leadership transfer was abandoned. The leader must \
+                not change.",
         setup: late::setup,
         play: late::word,
     },
     Course {
         name: "hole",
-        about: "In a calm world an append with a hole arrives: it is rejected, and the entries \
-                arrive later.",
+        about: "AppendEntries arrives with a gap. It must be rejected, and the entries sent \
+                again.",
         setup: late::setup,
         play: late::hole,
     },
     Course {
         name: "handed-over",
-        about: "In a calm world leadership is handed over: the named node leads at once.",
+        about: "Leadership is transferred. The target must take over immediately.",
         setup: late::setup,
         play: hard::handed_over,
     },
     Course {
         name: "lied",
-        about: "In a calm world a disk has lied about a sync, and entries that its node had \
-                acknowledged are lost: the leader no longer counts that node.",
+        about: "A disk loses acknowledged entries despite an fsync. The leader must stop \
+                counting that node.",
         setup: hard::three,
         play: hard::lied,
     },
     Course {
         name: "half",
-        about: "In a calm world a leader in a joint membership hears only the new half, and the \
-                old half has another leader: the first one does not report its state as fresh.",
+        about: "During joint consensus, a leader reaches only the new voters while the old \
+                voters have another leader. It must not report its state as fresh.",
         setup: ages::setup,
         play: ages::half,
     },
     Course {
         name: "absurd-term",
-        about: "In a calm world an answer names a term that no node can have reached: the leader \
-                stays.",
+        about: "A response carries an impossibly high term. The leader must not change.",
         setup: late::setup,
         play: late::term,
     },
     Course {
         name: "last-copy",
-        about: "In a calm world only the removed node has the entry that removes it, and the \
-                leader stops: another leader is elected.",
+        about: "The leader stops when only a removed node has the entry that removes it. A new \
+                leader must be elected.",
         setup: hard::four,
         play: hard::last_copy,
     },
     Course {
         name: "unheard",
-        about: "In a calm world the leader is cut off, and all clients write through it.",
+        about: "All clients write to an isolated leader.",
         setup: hard::many_clients,
         play: hard::unheard,
     },
     Course {
         name: "forgotten",
-        about: "In a calm world a follower loses received entries in a crash, and nothing new is \
-                written: it gets them again.",
+        about: "A follower loses entries in a crash. They must be sent again, even without new \
+                writes.",
         setup: late::setup,
         play: hard::forgotten,
     },
     Course {
         name: "overtaken",
-        about: "In a calm world each snapshot for a node that was away arrives after the next one \
-                was taken: the first to arrive is enough.",
+        about: "Each snapshot reaches a lagging node after a newer one was taken. The node must \
+                still catch up.",
         setup: hard::often,
         play: hard::overtaken_snapshots,
     },
     Course {
         name: "service",
-        about: "A storm in which nodes run with the server's options, and clients use leases, a \
-                lock, lists, watches, transactions, compaction and rights.",
+        about: "Random faults with server options. Clients use leases, locks, lists, watches, \
+                transactions, compaction and permissions.",
         setup: service::setup,
         play: service::play,
     },
     Course {
         name: "real-log",
-        about: "A storm in which three groups share the server's log on each node, on a file system \
-                in memory that fails, fills up, and loses what was not synced.",
+        about: "Three groups share the real WAL, on an in-memory file system that fails, fills \
+                up and loses unsynced data.",
         setup: real_log::setup,
         play: real_log::play,
     },

@@ -70,87 +70,74 @@ impl fmt::Display for ExplorerResult {
 }
 
 const HEAD: &str = "\
-# What each rule is for, and which check notices when it is missing
+# Mutation testing results
 
-A simulator that never fails proves nothing. So every rule of the core can be switched off in a
-special build (feature `sabotage`, never a server), and some check must notice. The files in
-`core/sabotage` contain the lines of the core that implement a rule, and what replaces them. This
-page is written by
+Mutation testing shows that the simulator's checks can fail. Each mutant breaks one rule, and at least one check must catch it.
+The core's mutants are patches in `core/sabotage`, applied by the `sabotage` feature. The server cannot be built with that feature.
+
+This command generates the page. For each mutant, it tries seeds from 0 until a check fails:
 
     cargo run --release -p raftwerk-lab --features sabotage --bin sabotage -- --write
 
-which plays seed after seed, from 0, until a check fails. With `--check` it repeats only what this
-page names, and `cargo xtask test sabotage` does that. Both seeds of a rule and its search must end in the
-same checks, the search after the same number of steps, and the result must give the same page. Two
-things are not verified again: that a seed is the first one, and that an empty cell is really empty.
+To replay one mutant, replace `--write` with `--only NAME`. `cargo xtask test sabotage` replays the listed seeds and searches, and
+requires identical results. It does not verify that a seed is the lowest one that fails, or search again where a cell is empty.
 
-- *in*: one node, picked by the seed, breaks the rule; or every node does, where a single one would
-  be outvoted or do no harm.
-- *course*: the kind of run; see below.
-- *noticed by*: the check that fails first, with the first seed that makes it fail.
-- *comes to*: the guarantee of Raft, or to clients, that is finally violated if the run continues and
-  every node breaks the rule; with the first seed that shows it. Empty if the first 200 seeds show
-  none, or if the rule is about progress.
-- *explored*: a scope of `explore` whose search ends in a violation: the first, or the one that is
-  about the rule; with the check of the explorer that fails (`lab/src/explore`), and the length of
-  the shortest path to it. A scope whose opening fails was not searched and does not count. A core
-  that stops itself counts only if nothing else notices; then the check is `NoPanic`.
-- *core's own test*: a test of the core alone that fails without the rule; `cargo xtask test sabotage` runs
-  each without its rule.
+| Column | Meaning |
+|---|---|
+| section | The rule's source in the paper (P) or the thesis (T). |
+| applied to | One node chosen by the seed, or every node if a single mutated node would be outvoted. |
+| profile | The [simulation profile](#profiles). |
+| caught by | The first [check](#checks) to fail. |
+| consequence | The guarantee that is violated if every node is mutated and the run continues, with the seed. Empty for liveness rules, or if 200 seeds show no violation. |
+| model checker | The `explore` scope and check that find a violation, with the length of the shortest path. Scopes that fail during setup do not count. `NoPanic` means that only an assertion in the core failed. |
+| unit test | A test of the core that fails with the mutant. |
+
+## Core mutants
 ";
 
 /// Rules of the hosts have tests elsewhere, because they are not part of the core.
 const OF_HOSTS: &str = "
-## Rules of the host around a core
+## Node and storage mutants
 
-Their tests are not part of the core: they show what the rule is for. The faults of the course
-`service` lie in the crate `node` (`node/src/replica/sabotage.rs`), and those of `real-log` in the
-crate `disk` (`native/disk/src/sabotage.rs`); the server runs both. To replay one, pass `--only` and
-its name to the command above in place of `--write`.
+The `service` profile's mutants are defined in `node/src/replica/sabotage.rs`, and the `real-log` profile's in `native/disk/src/sabotage.rs`.
+The last column names a test that demonstrates the rule.
 
 ";
 
 /// These are not counted with the others, since the command does not play them.
 const OF_ADMISSION: &str = "
-## Rules of admission
+## Bootstrap and joining mutants
 
-These faults lie in `node` too. The storm of joining and leaving (`lab/src/joining.rs`) has a world and checks of its
-own, so the command above does not play it. The test `the_storm_of_joining_notices_every_planted_fault` replays the
-seeds.
+These mutants of `node` run in a separate simulation, `lab/src/joining.rs`. The test
+`the_storm_of_joining_notices_every_planted_fault` replays their seeds.
 
-| rule | without it | noticed by | seed |
+| mutant | behavior | caught by | seed |
 |---|---|---|---|
 ";
 
 const LESSONS: &str = "
-## Rules that a learner can switch off
+## Mutants in the playground
 
-The rules that can be switched off in the playground. Each has a scripted scenario in which the
-check in bold fails, which is the subject of the lesson. Other checks necessarily fail as well:
+Each *Break a rule* lesson is a scenario in `static/rules` that applies one mutant to every node. The lesson is about the check in
+bold. *Earlier checks* detect the broken rule before it does damage, or at the same event. *Related checks* detect the same damage in another form.
 
-- *on the way*: checks of how the promise is kept. They detect the broken rule or its consequences,
-  and so fail before the harm is done, or at the same event.
-- *the same harm*: checks that see the same harm in another form.
+Numbers in parentheses are the events at which the checks fail. No other check fails, and all checks pass without the mutant.
 
-The number in brackets is the event at which a check fails. No other check fails, and with the rule
-kept none does. The scenarios are in `static/rules`; in each of them every node breaks the rule.
-
-| number | rule | without it | what it comes to | on the way | the same harm | why those fail too |
+| number | mutant | behavior | consequence | earlier checks | related checks | explanation |
 |---|---|---|---|---|---|---|
 ";
 
-const NOBODY: &str = "no course";
+const NOBODY: &str = "no profile";
 const NO_SEED: &str = "-";
 
 /// The columns, except for the last.
-const COLUMNS: &str =
-    "rule | without it | section | in | course | noticed by | seed | comes to | explored";
+const COLUMNS: &str = "mutant | behavior | section | applied to | profile | caught by | seed | consequence | model checker";
 
 /// The whole page.
 #[must_use]
 pub fn write(found: &[RuleReport], lessons: &[Lesson]) -> String {
     let mut page = format!("{HEAD}\n{}\n\n", total(found));
-    table(&mut page, found, true, "core's own test");
+    table(&mut page, found, true, "unit test");
     page += OF_HOSTS;
     table(&mut page, found, false, "test");
     page += &super::ranges::section();
@@ -163,7 +150,7 @@ pub fn write(found: &[RuleReport], lessons: &[Lesson]) -> String {
     for lesson in lessons {
         page += &lesson_row(lesson);
     }
-    page += "\n## Courses\n\n";
+    page += "\n## Profiles\n\n";
     for course in &COURSES {
         let _ = writeln!(page, "- *{}*: {}", course.name, course.about);
     }
@@ -182,8 +169,7 @@ fn total(found: &[RuleReport]) -> String {
     let caught = found.iter().filter_map(|found| found.caught.as_ref());
     let most = caught.map(|caught| caught.seed + 1).max().unwrap_or(0);
     format!(
-        "{} rules; {} are noticed: {} by a course, the last of them after {most} seeds, {} by the \
-         explorer alone.",
+        "{} mutants, {} caught: {} by simulation within {most} seeds, and {} only by the model checker.",
         found.len(),
         count(&RuleReport::is_noticed),
         count(&|found| found.caught.is_some()),
@@ -403,18 +389,21 @@ mod tests {
             )]
         };
         let check = all(&|one| one.caught.as_mut().unwrap().by = "Commit rule".to_string());
-        assert_eq!(check, mismatch("noticed by", "Log matching", "Commit rule"));
+        assert_eq!(check, mismatch("caught by", "Log matching", "Commit rule"));
         let harm = all(&|one| one.harm = Some(("Log matching", 9)));
         let (said, is) = ("Election safety (9)", "Log matching (9)");
-        assert_eq!(harm, mismatch("comes to", said, is));
+        assert_eq!(harm, mismatch("consequence", said, is));
         let steps = all(&|one| one.explored.as_mut().unwrap().steps = 5);
         let (said, is) = ("votes: ElectionSafety (4)", "votes: ElectionSafety (5)");
-        assert_eq!(steps, mismatch("explored", said, is));
+        assert_eq!(steps, mismatch("model checker", said, is));
         let test = all(&|one| one.plan.test = "none");
         assert_eq!(test, mismatch("test", found[6].plan.test, "none"));
         let less = wrong_line(&page, &found[1..], &lessons()).unwrap();
         let all = found.len();
-        assert!(less.contains(&format!("it says \"{all} rules; ")), "{less}");
+        assert!(
+            less.contains(&format!("it says \"{all} mutants, ")),
+            "{less}"
+        );
         assert!(wrong_line(&format!("{page}\nmore"), &found, &lessons()).is_some());
         let none = wrong_in_row("nothing", &found[0]);
         assert!(none[0].ends_with("has no row in lab/SABOTAGE.md"));

@@ -280,31 +280,27 @@ const IN_RESCUES: [Planted; 13] = [
 ];
 
 const HEAD: &str = "
-## Rules of ranges
+## Sharding mutants
 
-These faults lie in the parts of a node that keep its replicas and carry out placement (`node/src/placement.rs`, `node/src/node/tasks.rs`), in the rule by which `main` refuses entries (`node/src/settings.rs`), and in the
-replica. Each is planted in every node of a storm of ranges (`lab/src/ranges.rs`), in which replicas
-move while nodes join, leave and fail.
-The test `the_storms_of_ranges_notice_every_planted_fault` replays the seeds.
+These mutants break replica placement. Each is applied to every node of `lab/src/ranges.rs`, a simulation in which replicas move
+while nodes join, leave and fail. The tests in `lab/src/sabotage/ranges.rs` replay the seeds.
 ";
 
 const HEAD_OF_HAND_OVERS: &str = "
-These break the hand-over of keys (`node/src/placement/hand_over.rs`). Their seeds are those of the storm of
-hand-overs (`lab/src/ranges/hand_overs.rs`), in which ranges are also split, merged and removed. The fault
-of a revocation is planted in the storm's client, who stands in for the server's handler.
+The next mutants break key migration. They run in `lab/src/ranges/hand_overs.rs`, which also splits, merges and removes ranges.
+The lease revocation mutant is in the simulated client, which stands in for the server's handler.
 ";
 
 const HEAD_OF_RESCUES: &str = "
-A retired range must not keep log files alive either. This storm has no such files, so the course `real-log`
-shows that, with the faults `log-destroyed-keeps-files` and `log-trims-mark` above.
+That simulation has no WAL files. The `real-log` mutants `log-destroyed-keeps-files` and `log-trims-mark` cover their cleanup
+after a range is removed.
 
-The same storm takes backups (`node/src/backup.rs`), and recovers ranges that have lost their majority
-(`wire/src/ranges/recovery.rs`, `node/src/replica/range.rs`). The stale reads and the first five faults of a recovery
-are planted in the storm's operator, who stands in for the server's handlers and the command line.
+The last group breaks backups, and the recovery of a range that has lost its quorum. The stale-read mutants and the first five
+recovery mutants are in the simulated operator, which stands in for the server's handlers and the CLI.
 ";
 
 const COLUMNS: &str = "
-| rule | without it | the violation says | seed |
+| mutant | behavior | violation | seed |
 |---|---|---|---|
 ";
 
