@@ -106,7 +106,8 @@ pub const GO: Need = program("go", &["golang-go"]);
 /// `ip` and `ss`.
 pub const IPROUTE: Need = program("ip", &["iproute2"]);
 pub const MUSL: Need = program("musl-gcc", &["musl-tools"]);
-pub const PROTOC: Need = program("protoc", &["protobuf-compiler"]);
+/// Debian ships the standard imports, such as `descriptor.proto`, separately from the compiler.
+pub const PROTOC: Need = program("protoc", &["protobuf-compiler", "libprotobuf-dev"]);
 /// `unshare` and `nsenter`.
 pub const UNSHARE: Need = program("unshare", &["util-linux"]);
 const PYTHON: Need = Need::Debian(Sign::Module("ensurepip"), &["python3", "python3-venv"]);
