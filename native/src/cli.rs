@@ -7,6 +7,7 @@
 mod access;
 mod backup;
 mod bench;
+mod check;
 mod config;
 mod elect;
 mod endpoints;
@@ -90,6 +91,9 @@ enum Verb {
     /// Start a local cluster with a web UI for observing it and injecting faults.
     #[command(after_help = examples(&["play", "play --nodes 3 --data /tmp/demo --no-open"]))]
     Play(PlayFlags),
+    /// Test your own Raft implementation, written in any language.
+    #[command(after_help = check::HELP)]
+    Check(check::CheckFlags),
     /// Run a cluster node.
     #[command(after_help = config::HELP)]
     Node(Box<node::NodeFlags>),
@@ -314,6 +318,7 @@ pub fn main() -> ExitCode {
     }
     match verb {
         Verb::Play(flags) => serve("play", play::run(flags)),
+        Verb::Check(flags) => check::run(flags),
         Verb::Node(flags) => serve("node", node::run(*flags)),
         Verb::Config(flags) => output::print(settings.show(), flags.json, Kind::Question),
         Verb::Put(flags) => ask(&flags.reach, Kind::Change, async |to| {
@@ -409,8 +414,8 @@ fn refused(error: &clap::Error) -> ExitCode {
     }
     let mut words = std::env::args_os().skip(1);
     let kind = match words.find(|word| !word.as_encoded_bytes().starts_with(b"-")) {
-        // A script that runs `get` must not take a misspelt flag for a missing key.
-        Some(verb) if verb == "get" => Kind::Lookup,
+        // A script must not take a misspelt flag for a missing key or a broken rule.
+        Some(verb) if verb == "get" || verb == "check" => Kind::Lookup,
         _ => Kind::Question,
     };
     let failure = Failure::new("usage", error.render().to_string().trim());

@@ -24,6 +24,7 @@ mod process;
 mod proxy;
 mod relay;
 mod server;
+pub(crate) mod viewer;
 mod watch;
 
 // The functions that read bytes from outside are public for `tests/decoders`.

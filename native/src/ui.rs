@@ -36,20 +36,22 @@ const PACKED: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
 
 /// What a node and `play` call themselves in that tag; `web/src/host.rs` reads it.
 const NODE: &str = "live";
-const PLAY: &str = "play";
+pub(crate) const PLAY: &str = "play";
+/// The tag of a server without a cluster.
+pub(crate) const STANDALONE: &str = "playground";
 
 const MISSING: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
 <title>Raftwerk</title><p>This build has no web UI. For a debug build, run \
 <code>cargo xtask ui --dev</code> and reload. For a release build, run <code>cargo xtask ui</code> and \
 rebuild the server. The API under <code>/v1/</code> works without it.</p></html>\n";
 
-/// Routes of the page at `play`: every path that no other route matches.
-pub fn routes() -> Router {
-    Router::new().fallback_service(get(serve))
+/// Serves the web UI on every path that no other route matches. `host` is the value of the tag.
+pub fn routes(host: &'static str) -> Router {
+    Router::new().fallback_service(get(move |uri, headers| serve(uri, headers, host)))
 }
 
-async fn serve(uri: Uri, headers: HeaderMap) -> Response {
-    file(uri.path(), &headers, PLAY).unwrap_or_else(|| {
+async fn serve(uri: Uri, headers: HeaderMap, host: &str) -> Response {
+    file(uri.path(), &headers, host).unwrap_or_else(|| {
         let detail = format!("no route for {}", uri.path());
         ApiError::new(ErrorKind::NoSuchPath, detail).into_response()
     })

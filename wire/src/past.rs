@@ -28,6 +28,40 @@ pub struct ClusterPast {
     /// Events, oldest first.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
     pub items: Vec<PastItem>,
+    /// Present only in recordings written by `raftwerk check`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(ignore, value_type = Option<Object>))]
+    pub check: Option<FailedCheck>,
+}
+
+/// The failure that `raftwerk check` found, and the steps that led to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedCheck {
+    /// The violated rule, such as `AppendEntries 3`. Empty for a program error.
+    pub rule: String,
+    /// What the rule demands.
+    pub headline: String,
+    /// What the program did instead.
+    pub detail: String,
+    /// The URL query of the matching lesson, such as `lesson=figure-8`.
+    pub lesson: Option<String>,
+    /// One caption per step, oldest first.
+    pub captions: Vec<Caption>,
+}
+
+/// One step of a checked program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caption {
+    /// When the step is complete, in microseconds before the end of the recording.
+    pub age: u64,
+    /// What happened.
+    pub text: String,
+    /// The line that the program received.
+    pub input: String,
+    /// The lines that it sent.
+    pub output: String,
+    /// Its debug output.
+    pub stderr: String,
 }
 
 /// Something that happened, or the state of a node at a moment.

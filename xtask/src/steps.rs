@@ -108,7 +108,7 @@ pub const STEPS: &[Step] = &[
     step("tidy", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
     step("unit", When::Fast, "the tests that start no server", rust::unit).low_priority(),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
-    step("processes", When::Default, "the CLI, real nodes, and compatibility with released versions", rust::processes).needing(&[&[setup::LINUX]]),
+    step("processes", When::Default, "the CLI, real nodes, and compatibility with released versions", rust::processes).needing(&[&[setup::LINUX, setup::PYTHON3]]),
     step("lint", When::Fast, "Clippy", |workspace| lint(workspace, CRATES)).needing(&[&[setup::CLIPPY]]).low_priority(),
     step("cluster", When::Default, "in-process clusters", rust::cluster).needing(&[&[setup::UNIX]]),
     step("browser", When::Default, "each view of the web UI, in Chromium", browser::views).needing(&[browser::NEEDS]),
@@ -117,8 +117,12 @@ pub const STEPS: &[Step] = &[
     step("network", When::Default, "DNS and discovery, in network namespaces", rust::network)
         .needing(&[&[setup::LINUX, setup::UNSHARE, setup::NAMESPACES, setup::CURL, setup::DIG, setup::ETCDCTL, setup::IPROUTE]]),
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[])).needing(&[etcd::NEEDS]),
+    step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs", |workspace| rust::except(workspace, "checker", &[]))
+        .needing(&[&[setup::UNIX, setup::PYTHON3]]),
     step("storm-small", When::Default, "20 simulation runs", |workspace| storm(workspace, "--seeds 20")).needing(&[&[setup::UNIX]]).low_priority(),
     step("chaos", When::All, "real nodes under random faults and load", rust::chaos).needing(&[&[setup::LINUX]]),
+    step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
+        |workspace| passed(must(rust::tests(workspace, "checker").arg("--ignored")))).needing(&[&[setup::UNIX, setup::PYTHON3, setup::NODEJS]]),
     step("fuzz", When::All, "every decoder with mutated input", rust::fuzz).needing(&[&[setup::UNIX]]).low_priority(),
     step("playground", When::All, "the remaining browser tests: every panel and lesson", browser::details).needing(&[browser::NEEDS]),
     step("page", When::All, "the release web UI builds and starts", browser::release).needing(&[browser::NEEDS]),

@@ -71,6 +71,7 @@ pub fn encode(cluster: String, end: End, mut items: Vec<PastItem>) -> Vec<u8> {
         cluster,
         taken: end.date,
         items,
+        check: None,
     };
     // Its keys are texts, so this does not fail.
     serde_json::to_vec(&past).unwrap_or_default()

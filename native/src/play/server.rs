@@ -74,7 +74,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
                 .route("/metrics", get(metrics))
                 .with_state(Arc::clone(board)),
         )
-        .merge(ui::routes());
+        .merge(ui::routes(ui::PLAY));
     guarded(routes, Ipv4Addr::LOCALHOST.into())
 }
 
@@ -100,7 +100,8 @@ fn for_poll() -> Router<Forwarder> {
         })
 }
 
-fn guarded(routes: Router, address: IpAddr) -> Router {
+/// Rejects cross-origin requests and limits concurrency.
+pub fn guarded(routes: Router, address: IpAddr) -> Router {
     let entrance = Entrance {
         guard: Guard::new(address, []),
         places: Semaphore::new(REQUESTS),

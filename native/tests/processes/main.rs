@@ -7,6 +7,7 @@
 // A test that cannot go on says so best by a panic at the place.
 #![allow(clippy::unwrap_used)]
 
+mod check;
 mod commands;
 mod contract;
 mod copies;

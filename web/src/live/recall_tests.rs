@@ -18,6 +18,7 @@ fn past(items: Vec<PastItem>) -> ClusterPast {
         cluster: "c".into(),
         taken: 0,
         items,
+        check: None,
     }
 }
 

@@ -9,8 +9,8 @@ use super::{CRATES, Outcome, cargo, passed};
 use crate::bench::list;
 use crate::workspace::{Workspace, metadata, must};
 
-/// The test targets that start servers or browsers.
-const SERVER_TARGETS: [&str; 3] = ["browser", "cluster", "processes"];
+/// The test targets that start servers, browsers or interpreters.
+const SERVER_TARGETS: [&str; 4] = ["browser", "checker", "cluster", "processes"];
 
 /// The process tests that run curl, etcdctl or ss.
 const CLIENTS: &[&str] = &[

@@ -1,0 +1,236 @@
+//! Describes steps and states in words, using the program's own indexes.
+
+use crate::cluster::{Sent, Step, Trigger};
+use crate::codec;
+use crate::protocol::{Body, Entry, Request, Response, Role, State, common_prefix};
+use raftwerk_wire::past::Caption;
+use std::fmt::Display;
+
+/// Limits for quoting a program's output.
+const MAX_CHARS: usize = 600;
+const MAX_LINES: usize = 30;
+
+/// A step in words, with its input and the end of its output.
+pub fn caption(step: &Step) -> Caption {
+    Caption {
+        age: 0,
+        text: describe(step),
+        input: excerpt(&codec::encode(step.action.node, &step.input)),
+        output: tail(&step.output.lines.join("\n")),
+        stderr: tail(&step.output.stderr),
+    }
+}
+
+/// One sentence: what the node received, and what it did.
+pub fn describe(step: &Step) -> String {
+    let (node, before, after) = step.parts();
+    let mut parts = vec![match &step.action.trigger {
+        Trigger::Start => return format!("{node} starts"),
+        Trigger::Restart => "restarts".into(),
+        Trigger::ElectionTimeout => "times out".into(),
+        Trigger::HeartbeatTimeout if step.sent.is_empty() => "gets a heartbeat timeout".into(),
+        Trigger::HeartbeatTimeout => "sends heartbeats".into(),
+        Trigger::Deliver(sent) => delivery(step, sent) + &origin(step, sent),
+        Trigger::Request(Request { id, key, value }) => match value {
+            Some(value) => format!("receives request {id} (write {value} to key {key})"),
+            None => format!("receives request {id} (read key {key})"),
+        },
+    }];
+    if before.role != after.role || before.term != after.term && step.accepted() != Some(true) {
+        let article = if after.is_leader() { "the" } else { "a" };
+        parts.push(format!("is {article} {}", standing(after)));
+    }
+    if after.log.len() > before.log.len() && step.accepted().is_none() {
+        parts.push(format!(
+            "appends {}",
+            span(after, before.log.len(), after.log.len())
+        ));
+    }
+    if after.commit > before.commit {
+        parts.push(format!(
+            "commits {}",
+            span(after, before.commit, after.commit)
+        ));
+    }
+    parts.extend(
+        step.output
+            .responses
+            .iter()
+            .map(|(id, response)| match response {
+                Response::Written => format!("acknowledges request {id}"),
+                Response::Read(value) => format!("returns {} for request {id}", or_null(*value)),
+            }),
+    );
+    if !step.completed {
+        parts.push("fails".into());
+    }
+    excerpt(&match &parts[..] {
+        [first @ .., last] if !first.is_empty() => {
+            format!("{node} {} and {last}", first.join(", "))
+        }
+        _ => format!("{node} {}", parts.concat()),
+    })
+}
+
+/// Says where a message comes from, unless that is the previous step.
+fn origin(step: &Step, sent: &Sent) -> String {
+    match (sent.first_delivery.get(), &sent.message.body) {
+        (Some(first), _) if *first < step.number => format!(" (duplicate of step {first})"),
+        _ if sent.step + 1 == step.number => String::new(),
+        (_, Body::RequestVote { .. }) => format!(" (requested in step {})", sent.step),
+        _ => format!(" (sent in step {})", sent.step),
+    }
+}
+
+fn delivery(step: &Step, sent: &Sent) -> String {
+    let (src, body) = (sent.message.src, &sent.message.body);
+    let verb = match step.accepted() {
+        Some(true) => "accepts",
+        Some(false) => "rejects",
+        None => "receives",
+    };
+    let what = match body {
+        Body::RequestVote { term, .. } if step.accepted() == Some(true) => {
+            return format!("votes for {src} in term {term}");
+        }
+        Body::RequestVote { .. } => "vote request".into(),
+        Body::RequestVoteRes {
+            vote_granted: true, ..
+        } => "vote".into(),
+        Body::RequestVoteRes { .. } => "refusal to vote".into(),
+        Body::AppendEntries(request) if request.entries == 0 => "heartbeat".into(),
+        Body::AppendEntries(request) => {
+            let prev = sent.state.position(request.prev_log_index);
+            span(&sent.state, prev, prev + request.entries)
+        }
+        Body::AppendEntriesRes { success: true, .. } => "acknowledgment".into(),
+        Body::AppendEntriesRes { .. } => "rejection".into(),
+        Body::Custom(name) => format!("`{name}`"),
+    };
+    match body.term().filter(|term| *term != step.after.term) {
+        Some(term) => format!("{verb} {src}'s {what} from term {term}"),
+        None => format!("{verb} {src}'s {what}"),
+    }
+}
+
+/// The entries after position `prev`, up to position `last`.
+fn span(state: &State, prev: usize, last: usize) -> String {
+    match (state.index(prev + 1), state.index(last)) {
+        (first, last) if first == last => format!("entry {first}"),
+        (first, last) => format!("entries {first}-{last}"),
+    }
+}
+
+/// The role and term.
+pub fn standing(state: &State) -> String {
+    let role = match state.role {
+        Role::Follower | Role::PreCandidate => "follower",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+    };
+    format!("{role} in term {}", state.term)
+}
+
+pub fn summary(state: &State) -> String {
+    format!(
+        "{}, voted_for {}, commit_index {}, log terms {}",
+        standing(state),
+        or_null(state.voted_for),
+        state.index(state.commit),
+        terms(&state.log)
+    )
+}
+
+pub fn terms(log: &[Entry]) -> String {
+    format!(
+        "[{}]",
+        excerpt(&join(log.iter().map(|entry| entry.term), " "))
+    )
+}
+
+pub fn entry(Entry { term, write }: Entry) -> String {
+    match write {
+        Some((key, value)) => format!("a write of {value} to key {key} from term {term}"),
+        None => format!("a no-op from term {term}"),
+    }
+}
+
+/// Compares the log after a step with the expected log.
+pub fn log_change(step: &Step, expected: &[Entry]) -> String {
+    let (node, before, after) = step.parts();
+    let mut text = format!(
+        "Terms in {node}'s log: before {}, expected {}, yours {}.",
+        terms(&before.log),
+        terms(expected),
+        terms(&after.log)
+    );
+    let same = common_prefix(expected, &after.log);
+    if let (Some(&wanted), Some(&actual)) = (expected.get(same), after.log.get(same))
+        && wanted.term == actual.term
+    {
+        text += &format!(
+            "\nEntry {}: expected {}, yours {}.",
+            after.index(same + 1),
+            entry(wanted),
+            entry(actual)
+        );
+    }
+    text
+}
+
+/// Compares the commit index after a step with the expected position.
+pub fn commit_change(step: &Step, expected: usize) -> String {
+    let (node, before, after) = step.parts();
+    let [before, expected, actual] =
+        [before.commit, expected, after.commit].map(|at| after.index(at));
+    format!("{node}'s commit_index: before {before}, expected {expected}, yours {actual}.")
+}
+
+/// Compares the response to a request with the expected one.
+pub fn response(step: &Step, name: &str, field: &str, expected: bool) -> String {
+    let node = step.action.node;
+    match step.accepted() {
+        Some(actual) => {
+            format!("`{field}` in {node}'s response: expected {expected}, yours {actual}.")
+        }
+        None => format!(
+            "{node} did not respond; expected `{name}` with `{field}` {expected} in the same step."
+        ),
+    }
+}
+
+pub fn or_null(value: Option<impl Display>) -> String {
+    value.map_or("null".into(), |value| value.to_string())
+}
+
+pub fn join(items: impl IntoIterator<Item = impl Display>, separator: &str) -> String {
+    Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(separator)
+}
+
+/// Shortens a line of program output, and escapes the characters that a terminal would interpret.
+pub fn excerpt(line: &str) -> String {
+    let omitted = MAX_CHARS / 2..line.chars().count().saturating_sub(MAX_CHARS / 2);
+    let mut text = String::new();
+    for (at, c) in line.chars().enumerate() {
+        let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if omitted.contains(&at) {
+            text += if at == omitted.start { " [...] " } else { "" };
+        } else if reorders || c.is_control() && c != '\t' {
+            text.extend(c.escape_default());
+        } else {
+            text.push(c);
+        }
+    }
+    text
+}
+
+fn tail(text: &str) -> String {
+    let omitted = text.lines().count().saturating_sub(MAX_LINES);
+    let notice = (omitted > 0).then(|| "[earlier lines omitted]".to_string());
+    join(
+        notice
+            .into_iter()
+            .chain(text.lines().skip(omitted).map(excerpt)),
+        "\n",
+    )
+}

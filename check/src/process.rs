@@ -1,0 +1,307 @@
+//! Runs each node as a child process, and diagnoses programs that do not complete a step.
+
+mod child;
+
+use crate::codec::{self, Line};
+use crate::narrate::excerpt;
+use crate::protocol::{Input, MAX_NODES, Node, Output, Program, State};
+use crate::{ErrorKind, ProgramError};
+use child::{Child, Read};
+use std::ffi::OsString;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+const DEFAULT_STEP_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_STEP_BYTES: usize = 1 << 20;
+const MAX_STEP_MESSAGES: usize = 1_000;
+/// How long a process gets to exit after a pipe has been closed.
+const EXIT_GRACE: Duration = Duration::from_secs(2);
+/// How long to wait for output that wrongly follows `state`.
+const LATE_OUTPUT: Duration = Duration::from_millis(100);
+
+const MAELSTROM: &str = "It sent `init_ok`, like a Maelstrom node. To port it, end every step with \
+    `state`, and replace threads and timers with `election_timeout` and `heartbeat_timeout`. \
+    `raftwerk check --starter` shows the loop.";
+
+/// A program that is started once per node. Dropping this kills all of its processes.
+pub struct Processes<'a> {
+    pub(crate) command: &'a [OsString],
+    pub(crate) step_timeout: Option<Duration>,
+    interrupted: &'a AtomicBool,
+    nodes: [Option<Process<'a>>; MAX_NODES],
+    respawn: bool,
+    /// An example of standard output that was not a JSON object.
+    pub(crate) stray_line: Option<Rc<str>>,
+}
+
+impl<'a> Processes<'a> {
+    /// Processes start on first use. Setting `interrupted` fails the current and all later steps.
+    /// `step_timeout` defaults to ten seconds, and zero disables it.
+    #[must_use]
+    pub fn new(
+        command: &'a [OsString],
+        step_timeout: Option<Duration>,
+        interrupted: &'a AtomicBool,
+    ) -> Self {
+        Processes {
+            command,
+            step_timeout,
+            interrupted,
+            nodes: Default::default(),
+            respawn: false,
+            stray_line: None,
+        }
+    }
+
+    fn spawn(&self, node: Node) -> Result<Process<'a>, ProgramError> {
+        let child = Child::spawn(self.command).map_err(|error| {
+            ErrorKind::Start.error(format!(
+                "Cannot start `{}`: {error}.\nGive the command as separate words, such as \
+                 `-- python3 my_raft.py` or `-- ./my_raft`.",
+                self.command.join(" ".as_ref()).display()
+            ))
+        })?;
+        Ok(Process {
+            child,
+            node,
+            size: 0,
+            interrupted: self.interrupted,
+            last_state: None,
+            stray_line: None,
+            sent_init_ok: false,
+        })
+    }
+}
+
+impl Program for Processes<'_> {
+    fn step(
+        &mut self,
+        node: Node,
+        input: &Input,
+        output: &mut Output,
+    ) -> Result<Rc<State>, ProgramError> {
+        let respawn = self.respawn && matches!(input, Input::Init { .. });
+        let mut process = match self.nodes[node.0].take().filter(|_| !respawn) {
+            Some(process) => process,
+            None => self.spawn(node)?,
+        };
+        let timeout = self.step_timeout.unwrap_or(DEFAULT_STEP_TIMEOUT);
+        let result = process.step(input, output, (!timeout.is_zero()).then_some(timeout));
+        output.stderr = process.child.take_debug_output();
+        if let Some(line) = process.stray_line.take() {
+            keep_example(&mut self.stray_line, line);
+        }
+        self.nodes[node.0] = result.is_ok().then_some(process);
+        result
+    }
+
+    fn respawn_on_init(&mut self, enabled: bool) {
+        self.respawn = enabled;
+    }
+
+    fn expect_silence(&mut self) -> Result<(), ProgramError> {
+        std::thread::sleep(LATE_OUTPUT);
+        self.nodes
+            .iter_mut()
+            .flatten()
+            .try_for_each(Process::expect_silence)
+    }
+}
+
+/// Keeps the first stray line, unless a later one looks like a damaged message.
+fn keep_example(example: &mut Option<Rc<str>>, line: Rc<str>) {
+    if example.is_none() || codec::syntax_error(&line).is_some() {
+        *example = Some(line);
+    }
+}
+
+struct Process<'a> {
+    child: Child,
+    node: Node,
+    size: usize,
+    interrupted: &'a AtomicBool,
+    /// Most steps repeat the previous `state` line, which is expensive to parse.
+    last_state: Option<(Rc<str>, Rc<State>)>,
+    stray_line: Option<Rc<str>>,
+    sent_init_ok: bool,
+}
+
+/// Why reading stopped.
+enum End {
+    State(Rc<State>),
+    Timeout,
+    Closed,
+}
+
+impl Process<'_> {
+    fn step(
+        &mut self,
+        input: &Input,
+        output: &mut Output,
+        timeout: Option<Duration>,
+    ) -> Result<Rc<State>, ProgramError> {
+        if self.last_state.is_some() {
+            self.expect_silence()?;
+        }
+        if let Input::Init { size, .. } = input {
+            self.size = *size;
+        }
+        self.child.send(&codec::encode(self.node, input));
+        self.child.wait();
+        let mut error = match self.read_step(output, timeout)? {
+            End::State(state) => return Ok(state),
+            End::Timeout if self.child.exit_status().is_none() => {
+                self.diagnose_timeout(output, timeout.unwrap_or_default())?
+            }
+            End::Timeout | End::Closed => self.diagnose_exit(),
+        };
+        if self.sent_init_ok && self.last_state.is_none() {
+            error.detail = format!("{}\n{MAELSTROM}", error.detail);
+        }
+        Err(error)
+    }
+
+    fn expect_silence(&mut self) -> Result<(), ProgramError> {
+        let mut late = Output::default();
+        self.read_step(&mut late, Some(Duration::ZERO))?;
+        match late.lines.first() {
+            Some(line) => Err(self.invalid(
+                line,
+                "it follows `state`, which must be the last line of a step",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    fn read_step(
+        &mut self,
+        output: &mut Output,
+        timeout: Option<Duration>,
+    ) -> Result<End, ProgramError> {
+        let started = Instant::now();
+        loop {
+            if self.interrupted.load(Ordering::Relaxed) {
+                return Err(ErrorKind::Interrupted.error("The check was interrupted."));
+            }
+            let read = self.child.read();
+            if self.child.received > MAX_STEP_BYTES {
+                return Err(self.flood("1 MiB"));
+            }
+            if output.lines.len() > MAX_STEP_MESSAGES {
+                return Err(self.flood("1,000 messages"));
+            }
+            match read {
+                Read::Line(line) => {
+                    if let Some(state) = self.accept(&line, output)? {
+                        return Ok(End::State(state));
+                    }
+                }
+                Read::Partial => {}
+                Read::Closed => return Ok(End::Closed),
+                Read::Empty if timeout.is_some_and(|limit| started.elapsed() >= limit) => {
+                    return Ok(End::Timeout);
+                }
+                Read::Empty => self.child.wait(),
+            }
+        }
+    }
+
+    /// Adds a line to the output, and returns the state if the line ends the step.
+    fn accept(
+        &mut self,
+        raw: &str,
+        output: &mut Output,
+    ) -> Result<Option<Rc<State>>, ProgramError> {
+        let text = raw.trim_start_matches('\u{feff}').trim();
+        if let Some((line, state)) = &self.last_state
+            && **line == *text
+        {
+            output.lines.push(line.clone());
+            return Ok(Some(state.clone()));
+        }
+        let line = Rc::from(text);
+        let decoded = codec::decode(&line, self.node, self.size);
+        if !matches!(decoded, Ok(Line::Text)) {
+            output.lines.push(line.clone());
+        }
+        match decoded.map_err(|expected| self.invalid(text, &expected))? {
+            Line::State(state) => {
+                self.last_state = Some((line, state.clone()));
+                return Ok(Some(state));
+            }
+            Line::Text if text.is_empty() => {}
+            Line::Text => {
+                self.child.add_debug_output(raw.as_bytes());
+                keep_example(&mut self.stray_line, line);
+            }
+            Line::ResetTimer => output.reset_timer = true,
+            Line::Save => output.save = Some(line),
+            Line::InitOk => self.sent_init_ok = true,
+            Line::Message(message) => output.messages.push(Rc::new(message)),
+            Line::Response(id, response) => output.responses.push((id, response)),
+            Line::ClientError => {}
+        }
+        Ok(None)
+    }
+
+    /// Closes the input. A program that is merely waiting for it then exits and flushes its buffers.
+    fn diagnose_timeout(
+        &mut self,
+        output: &mut Output,
+        timeout: Duration,
+    ) -> Result<ProgramError, ProgramError> {
+        self.child.close_input();
+        let end = self.read_step(output, Some(EXIT_GRACE))?;
+        let unterminated = self.child.take_partial_line();
+        self.child.add_debug_output(unterminated.as_bytes());
+        let (kind, advice) = match end {
+            End::State(_) => (
+                ErrorKind::Unflushed,
+                "It arrived once the input was closed: flush your output after every step, and read \
+                 the input line by line. If the program is only slow, raise --step-timeout.",
+            ),
+            _ if unterminated.contains("\"state\"") => {
+                (ErrorKind::Protocol, "End every message with a newline.")
+            }
+            End::Closed => (
+                ErrorKind::Hang,
+                "The step hangs because the program is waiting for more input. End every step with \
+                 `state`, as one line of JSON, even if nothing changed.",
+            ),
+            End::Timeout => (
+                ErrorKind::Hang,
+                "The program hangs. Look for an endless loop or a blocking call. If it is only slow, \
+                 raise --step-timeout.",
+            ),
+        };
+        Ok(kind.error(format!(
+            "{} sent no `state` within {timeout:?}.\n{advice}",
+            self.node
+        )))
+    }
+
+    fn diagnose_exit(&mut self) -> ProgramError {
+        let started = Instant::now();
+        while self.child.exit_status().is_none() && started.elapsed() < EXIT_GRACE {
+            self.child.wait();
+        }
+        let what = match self.child.exit_status() {
+            Some(status) => format!("exited ({status})"),
+            None => "closed its standard output".into(),
+        };
+        ErrorKind::Exit.error(format!("{} {what} before it finished the step.", self.node))
+    }
+
+    fn invalid(&self, line: &str, why: &str) -> ProgramError {
+        let (node, line) = (self.node, excerpt(line));
+        ErrorKind::Protocol.error(format!("{node} sent an invalid line: {why}.\n  {line}"))
+    }
+
+    fn flood(&self, limit: &str) -> ProgramError {
+        ErrorKind::Flood.error(format!(
+            "{} flooded its output with more than {limit} in one step. Look for a loop that sends or prints.",
+            self.node
+        ))
+    }
+}

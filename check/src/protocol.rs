@@ -1,0 +1,270 @@
+//! The inputs and outputs of a step, independent of their encoding.
+//!
+//! Programs choose the index of their first entry. The checker works with *positions*, which count
+//! from 1 with 0 for "none", so a position is also the length of the log prefix that ends there.
+
+use crate::ProgramError;
+pub use raftwerk_core::trace::Role;
+use std::fmt;
+use std::rc::Rc;
+
+/// The largest cluster.
+pub const MAX_NODES: usize = 5;
+
+/// The implementation under test, with all of its nodes.
+pub trait Program {
+    /// Runs one step and returns the node's new state. After an error, `output` holds the output so
+    /// far.
+    fn step(
+        &mut self,
+        node: Node,
+        input: &Input,
+        output: &mut Output,
+    ) -> Result<Rc<State>, ProgramError>;
+
+    /// Chooses whether each `init` gets a new process.
+    fn respawn_on_init(&mut self, _enabled: bool) {}
+
+    /// Fails if a node is still sending although its step has ended.
+    fn expect_silence(&mut self) -> Result<(), ProgramError> {
+        Ok(())
+    }
+}
+
+/// A node, counted from 0 and displayed as `S1` to `S5`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Node(pub usize);
+
+impl Node {
+    /// The nodes of a cluster.
+    pub fn all(size: usize) -> impl Iterator<Item = Node> {
+        (0..size).map(Node)
+    }
+
+    /// The other nodes of the cluster.
+    pub fn peers(self, size: usize) -> impl Iterator<Item = Node> {
+        Node::all(size).filter(move |peer| *peer != self)
+    }
+}
+
+impl fmt::Display for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "S{}", self.0 + 1)
+    }
+}
+
+/// The input that starts a step.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// Start or restart.
+    Init {
+        /// The number of nodes.
+        size: usize,
+        /// The node's last [`Output::save`].
+        saved: Option<Rc<str>>,
+    },
+    /// The election timer fires.
+    ElectionTimeout,
+    /// The heartbeat timer fires.
+    HeartbeatTimeout,
+    /// A message from another node.
+    Message(Rc<Message>),
+    /// A client request.
+    Request(Request),
+}
+
+/// Everything that a node emits in a step, apart from its state.
+#[derive(Debug, Default)]
+pub struct Output {
+    /// Messages to nodes.
+    pub messages: Vec<Rc<Message>>,
+    /// Successful client responses, by request ID.
+    pub responses: Vec<(i64, Response)>,
+    /// Whether the node reset its election timer.
+    pub reset_timer: bool,
+    /// The last `save` line.
+    pub save: Option<Rc<str>>,
+    /// All protocol lines, for the report.
+    pub lines: Vec<Rc<str>>,
+    /// The end of the step's debug output.
+    pub stderr: String,
+}
+
+/// A message between nodes.
+#[derive(Debug)]
+pub struct Message {
+    /// The sender.
+    pub src: Node,
+    /// The recipient.
+    pub dest: Node,
+    /// The fields that the checker reads.
+    pub body: Body,
+    /// The original line, which is delivered unchanged.
+    pub line: Rc<str>,
+}
+
+/// The required fields of a message. Indexes are the program's, and `entries` is a count.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of Figure 2")]
+pub enum Body {
+    RequestVote {
+        term: i64,
+        last_log_index: i64,
+        last_log_term: i64,
+    },
+    RequestVoteRes {
+        term: i64,
+        vote_granted: bool,
+    },
+    AppendEntries(AppendEntries),
+    AppendEntriesRes {
+        term: i64,
+        success: bool,
+    },
+    /// A type that the program has defined, for example for pre-vote.
+    Custom(Rc<str>),
+}
+
+/// The arguments of AppendEntries.
+#[derive(Clone, Copy, Debug)]
+#[expect(missing_docs, reason = "the names are those of Figure 2")]
+pub struct AppendEntries {
+    pub term: i64,
+    pub prev_log_index: i64,
+    pub prev_log_term: i64,
+    pub entries: usize,
+    pub leader_commit: i64,
+}
+
+impl Body {
+    /// The value of the `type` field.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Body::RequestVote { .. } => "request_vote",
+            Body::RequestVoteRes { .. } => "request_vote_res",
+            Body::AppendEntries(_) => "append_entries",
+            Body::AppendEntriesRes { .. } => "append_entries_res",
+            Body::Custom(name) => name,
+        }
+    }
+
+    /// The term of a standard message.
+    #[must_use]
+    pub fn term(&self) -> Option<i64> {
+        match *self {
+            Body::RequestVote { term, .. }
+            | Body::RequestVoteRes { term, .. }
+            | Body::AppendEntries(AppendEntries { term, .. })
+            | Body::AppendEntriesRes { term, .. } => Some(term),
+            Body::Custom(_) => None,
+        }
+    }
+
+    /// For a response, whether it is positive.
+    #[must_use]
+    pub fn accepted(&self) -> Option<bool> {
+        match *self {
+            Body::RequestVoteRes { vote_granted, .. } => Some(vote_granted),
+            Body::AppendEntriesRes { success, .. } => Some(success),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_custom(&self) -> bool {
+        matches!(self, Body::Custom(_))
+    }
+}
+
+/// A client request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// The `msg_id`.
+    pub id: i64,
+    /// The key.
+    pub key: i64,
+    /// The value to write, or `None` for a read.
+    pub value: Option<i64>,
+}
+
+/// A successful response to the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Response {
+    /// `write_ok`.
+    Written,
+    /// `read_ok`, with the value.
+    Read(Option<i64>),
+}
+
+/// A log entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The term in which it was created.
+    pub term: i64,
+    /// The key and value, or `None` for any other command.
+    pub write: Option<(i64, i64)>,
+}
+
+/// The state that a node reports at the end of each step.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    /// Follower, candidate or leader.
+    pub role: Role,
+    /// currentTerm.
+    pub term: i64,
+    /// votedFor.
+    pub voted_for: Option<Node>,
+    /// The whole log.
+    pub log: Vec<Entry>,
+    /// commitIndex, as a position.
+    pub commit: usize,
+    /// The program's index for the first entry.
+    pub first_index: i64,
+}
+
+impl State {
+    /// Converts one of the program's indexes to a position.
+    #[must_use]
+    pub fn position(&self, index: i64) -> usize {
+        usize::try_from(index - self.first_index + 1).unwrap_or(0)
+    }
+
+    /// Converts a position to the program's index.
+    #[must_use]
+    pub fn index(&self, position: usize) -> i64 {
+        position as i64 + self.first_index - 1
+    }
+
+    /// The term of the entry at a position.
+    #[must_use]
+    pub fn term_at(&self, position: usize) -> Option<i64> {
+        Some(self.log.get(position.checked_sub(1)?)?.term)
+    }
+
+    /// Whether the node considers itself the leader.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.role == Role::Leader
+    }
+
+    /// Whether the log has this entry. Position 0 matches any term.
+    pub(crate) fn contains(&self, position: usize, term: i64) -> bool {
+        position == 0 || self.term_at(position) == Some(term)
+    }
+
+    pub(crate) fn persistent(&self) -> (i64, Option<Node>, &[Entry]) {
+        (self.term, self.voted_for, &self.log)
+    }
+}
+
+impl Request {
+    /// The position of this write in a log.
+    pub(crate) fn position_in(self, log: &[Entry]) -> Option<usize> {
+        let write = Some((self.key, self.value?));
+        Some(log.iter().position(|entry| entry.write == write)? + 1)
+    }
+}
+
+pub(crate) fn common_prefix(a: &[Entry], b: &[Entry]) -> usize {
+    a.iter().zip(b).take_while(|(a, b)| a == b).count()
+}

@@ -1,0 +1,203 @@
+//! Converts the end of a failed run into a recording for the web UI.
+//!
+//! The player is made for live clusters: it thins out messages and assumes that they arrive in order.
+//! Steps are therefore spaced evenly, and a message is drawn only when it is delivered.
+
+use crate::cluster::{DETAILED_STEPS, Step, Trace};
+use crate::protocol::{Body, Entry, Message, Node, State};
+use crate::{FailedRun, Rule, narrate};
+use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
+use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
+use raftwerk_wire::view::{
+    DiskView, EntryView, LogView, MessageView, NodeCondition, NodeView, SHOWN_ENTRIES,
+};
+use std::rc::Rc;
+use std::time::UNIX_EPOCH;
+
+/// The time between steps. All times are in microseconds.
+const INTERVAL: u64 = 3_000_000;
+/// How long the player shows a message. It delays responses by the same time.
+const FLIGHT: u64 = 360_000;
+/// The player spreads out simultaneous items, so states precede their caption by this margin.
+const MARGIN: u64 = 1_000;
+/// The nodes' clock at the end of the recording.
+const END: u64 = (DETAILED_STEPS as u64 + 1) * INTERVAL;
+
+pub fn record(run: &FailedRun) -> ClusterPast {
+    let trace = &run.trace;
+    let shown = trace.steps().len().min(DETAILED_STEPS);
+    let (earlier, steps) = trace.all.split_at(trace.all.len() - shown);
+    let mut states = vec![Rc::<State>::default(); trace.size];
+    for step in earlier {
+        states[step.action.node.0] = step.after.clone();
+    }
+    let mut age = shown as u64 * INTERVAL;
+    let skipped = trace.steps().len() - shown;
+    let mut items = snapshot(trace, &states, skipped, age);
+    let text = match skipped {
+        0 => format!("{} nodes start", trace.size),
+        _ => format!("The cluster after step {skipped}"),
+    };
+    let first = earlier.last().map(narrate::caption).unwrap_or_default();
+    let mut captions = vec![Caption { age, text, ..first }];
+    for step in steps {
+        age -= INTERVAL;
+        states[step.action.node.0] = step.after.clone();
+        if let Some(sent) = step.received() {
+            items.extend(flight(step, &sent.message, age));
+        }
+        items.extend(snapshot(trace, &states, step.number, age));
+        let caption = narrate::caption(step);
+        let text = format!("Step {} of {}: {}", step.number, run.steps(), caption.text);
+        captions.push(Caption {
+            age,
+            text,
+            ..caption
+        });
+    }
+    let rule = run.failure.rule();
+    ClusterPast {
+        past: VERSION,
+        cluster: "0".into(),
+        taken: UNIX_EPOCH
+            .elapsed()
+            .map_or(0, |time| time.as_millis() as u64),
+        items,
+        check: Some(FailedCheck {
+            rule: rule.map_or("", Rule::name).into(),
+            headline: rule.map_or("Program error.", Rule::headline).into(),
+            detail: run.failure.detail().into(),
+            lesson: run.lesson().map(String::from),
+            captions,
+        }),
+    }
+}
+
+/// All nodes after the step with this number.
+fn snapshot(trace: &Trace, states: &[Rc<State>], number: usize, age: u64) -> Vec<PastItem> {
+    let age = age + MARGIN;
+    let process = |node: Node| ProcessView {
+        node: id(node),
+        condition: match trace.stopped[node.0] {
+            Some(last) if last < number => NodeCondition::Crashed,
+            _ => NodeCondition::Up,
+        },
+        pid: None,
+        url: String::new(),
+    };
+    let nodes = Node::all(trace.size).map(process).collect();
+    let item = FromSupervisor::Processes {
+        nodes,
+        chaos: false,
+    };
+    let mut items = vec![PastItem { age, item }];
+    for node in Node::all(trace.size) {
+        let view = view(node, &states[node.0], trace.size);
+        items.push(report(node, age, ReportKind::View(Box::new(view))));
+    }
+    items
+}
+
+fn flight(step: &Step, message: &Message, age: u64) -> [PastItem; 2] {
+    let (kind, entries) = match message.body {
+        Body::RequestVote { .. } => ("Vote", 0),
+        Body::RequestVoteRes { .. } => ("VoteReply", 0),
+        Body::AppendEntries(request) => ("Append", request.entries),
+        Body::AppendEntriesRes { .. } => ("AppendReply", 0),
+        Body::Custom(_) => ("Custom", 0),
+    };
+    let accepted = message.body.accepted();
+    let content = MessageView {
+        kind: kind.into(),
+        term: message.body.term().map_or(0, unsigned),
+        reply: accepted.is_some(),
+        accepted,
+        entries,
+        fields: Vec::new(),
+    };
+    let arrival = age + 2 * MARGIN;
+    let departure = arrival + FLIGHT * (1 + u64::from(content.reply));
+    let (serial, from, to) = (step.number as u64, id(message.src), id(message.dest));
+    [
+        report(
+            message.src,
+            departure,
+            ReportKind::Sent {
+                serial,
+                to,
+                content,
+            },
+        ),
+        report(
+            message.dest,
+            arrival,
+            ReportKind::Received {
+                serial,
+                from,
+                boot: 0,
+            },
+        ),
+    ]
+}
+
+fn view(node: Node, state: &State, size: usize) -> NodeView {
+    let (term, vote) = (unsigned(state.term), state.voted_for.map(id));
+    let last = state.log.len() as u64;
+    let hidden = state.log.len().saturating_sub(SHOWN_ENTRIES);
+    NodeView {
+        id: id(node),
+        role: state.role,
+        term,
+        vote,
+        voters: Node::all(size).map(id).collect(),
+        log: LogView {
+            last,
+            last_term: state.log.last().map_or(0, |entry| unsigned(entry.term)),
+            first_shown: hidden as u64 + 1,
+            entries: (1..).zip(&state.log).skip(hidden).map(entry_view).collect(),
+        },
+        first: 1,
+        commit: last.min(state.commit as u64),
+        // Saved data is opaque, so no entry is marked as missing from the disk.
+        disk: DiskView {
+            term,
+            vote,
+            durable: last,
+            writing: 0,
+        },
+        ..NodeView::default()
+    }
+}
+
+fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
+    let (kind, text) = match entry.write {
+        Some((key, value)) => ("command", format!("put {key}={value}")),
+        None => ("noop", "no-op".into()),
+    };
+    EntryView {
+        index,
+        term: unsigned(entry.term),
+        kind: kind.into(),
+        text,
+    }
+}
+
+fn report(node: Node, age: u64, kind: ReportKind) -> PastItem {
+    let report = Report {
+        node: id(node),
+        boot: 0,
+        number: 0,
+        clock: END - age,
+        kind,
+    };
+    let item = FromSupervisor::Node(Box::new(report));
+    PastItem { age, item }
+}
+
+fn id(node: Node) -> u64 {
+    node.0 as u64 + 1
+}
+
+fn unsigned(term: i64) -> u64 {
+    term.try_into().unwrap_or(0)
+}

@@ -1,0 +1,131 @@
+//! The name, statement and lesson of each rule. Numbers count the items in each box of Figure 2.
+
+macro_rules! rules {
+    ($($source:literal { $($rule:ident $name:literal $lesson:literal $statement:literal,)* })*) => {
+        /// A rule that the checker enforces.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Rule {
+            $($(#[doc = $statement] $rule,)*)*
+        }
+
+        impl Rule {
+            /// All rules.
+            pub const ALL: &[Rule] = &[$($(Rule::$rule,)*)*];
+
+            /// The name in reports and for `--allow`.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self { $($(Rule::$rule => $name,)*)* }
+            }
+
+            /// Where the paper states the rule.
+            #[must_use]
+            pub fn source(self) -> &'static str {
+                match self { $($(Rule::$rule => $source,)*)* }
+            }
+
+            /// The URL query of the matching lesson in the web UI.
+            #[must_use]
+            pub fn lesson(self) -> &'static str {
+                match self { $($(Rule::$rule => $lesson,)*)* }
+            }
+
+            /// The source, name and statement as one sentence.
+            #[must_use]
+            pub fn headline(self) -> &'static str {
+                match self { $($(Rule::$rule => concat!($source, ", ", $name, ": ", $statement),)*)* }
+            }
+        }
+    };
+}
+
+rules! {
+    "Figure 2" {
+        AllServers2 "All Servers 2" "lesson=two-leaders"
+            "on a higher term in any request or response, adopt it and become a follower.",
+        RequestVote1 "RequestVote 1" "lesson=cold-start"
+            "refuse a candidate from an earlier term.",
+        RequestVote2 "RequestVote 2" "lesson=vote-once"
+            "vote for one candidate per term, if its log is at least as up-to-date.",
+        AppendEntries1 "AppendEntries 1" "lesson=two-leaders"
+            "reject a leader from an earlier term.",
+        AppendEntries2 "AppendEntries 2" "lesson=figure-7"
+            "reply false if the log lacks the previous entry, and true otherwise.",
+        AppendEntries3 "AppendEntries 3" "break=r1-cut-all"
+            "delete entries only if they conflict.",
+        AppendEntries4 "AppendEntries 4" "lesson=old-letter"
+            "append the entries that are not already in the log.",
+        AppendEntries5 "AppendEntries 5" "lesson=lagging-commit"
+            "advance commitIndex to min(leaderCommit, index of the last new entry).",
+        Followers2 "Followers 2" "lesson=leader-crash"
+            "start an election after a timeout without hearing the current leader or granting a vote.",
+        Candidates1 "Candidates 1" "lesson=cold-start"
+            "increment the term, vote for yourself and send RequestVote to all other nodes.",
+        Candidates2 "Candidates 2" "lesson=cold-start"
+            "become leader when a majority has voted for you in this term.",
+        Candidates3 "Candidates 3" "lesson=split-vote"
+            "become a follower on AppendEntries from the new leader.",
+        Candidates4 "Candidates 4" "lesson=split-vote"
+            "start a new election when the timer fires again.",
+        Leaders1 "Leaders 1" "lesson=leader-crash"
+            "send heartbeats to every other node.",
+        Leaders2 "Leaders 2" "lesson=one-write"
+            "append a client's command, and respond once it is committed and applied.",
+        Leaders3 "Leaders 3" "lesson=probe-and-replicate"
+            "send entries from nextIndex on; after a rejection, lower nextIndex and retry.",
+        Leaders4 "Leaders 4" "break=r13-old-term"
+            "commit an entry when a majority has it and it is from the current term.",
+        Arguments "Arguments" "lesson=one-write"
+            "the fields of a message describe the sender's state.",
+        State "State" "lesson=vote-once"
+            "currentTerm, votedFor, the log and commitIndex change only as the rules say.",
+        PersistentState "Persistent state" "lesson=crash-forgets"
+            "save currentTerm, votedFor and the log before sending a message.",
+    }
+    "Section 8" {
+        FreshReads "Fresh reads" "break=l4-no-round"
+            "a read returns committed data that is no older than any earlier response.",
+    }
+    "Figure 3" {
+        ElectionSafety "Election Safety" "lesson=vote-once"
+            "at most one leader is elected in a term.",
+        LeaderAppendOnly "Leader Append-Only" "lesson=figure-7"
+            "a leader never overwrites or deletes its own entries.",
+        LogMatching "Log Matching" "lesson=figure-7"
+            "logs that share an entry's index and term are identical up to that entry.",
+        LeaderCompleteness "Leader Completeness" "break=e5-no-check"
+            "a leader has every entry that was committed in an earlier term.",
+        StateMachineSafety "State Machine Safety" "lesson=figure-8"
+            "nodes never commit different entries at the same index.",
+    }
+    "Section 5.2" {
+        Progress "Progress" "lesson=split-vote"
+            "a connected majority elects a leader and keeps it.",
+    }
+}
+
+impl Rule {
+    /// Finds a rule, a box such as `AppendEntries`, or a figure. Case and punctuation do not matter.
+    ///
+    /// # Errors
+    /// Lists the valid names.
+    pub fn matching(name: &str) -> Result<Vec<Rule>, String> {
+        let simplify = |text: &str| {
+            text.to_lowercase()
+                .replace(|c: char| !c.is_alphanumeric(), "")
+        };
+        let mut rules = Rule::ALL.to_vec();
+        rules.retain(|rule| {
+            let group = rule.name().trim_end_matches(char::is_numeric);
+            let full = [rule.source(), rule.name()].concat();
+            [rule.name(), group, rule.source(), &full]
+                .map(simplify)
+                .contains(&simplify(name))
+        });
+        if rules.is_empty() {
+            let names = Vec::from_iter(Rule::ALL.iter().map(|rule| rule.name()));
+            return Err(format!("expected one of: {}", names.join(", ")));
+        }
+        Ok(rules)
+    }
+}

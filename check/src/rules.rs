@@ -1,0 +1,152 @@
+//! Checks each step against the rules.
+//!
+//! Rules about a single step come first because they name the cause. The properties of Figure 3 only
+//! show the damage. With `--allow`, any earlier check may have failed, so none relies on another.
+
+/// Returns a violation unless the condition holds or the rule is allowed.
+macro_rules! require {
+    ($checker:expr, $rule:expr, $holds:expr, $($detail:tt)+) => {
+        let holds: bool = $holds;
+        if !holds {
+            $checker.violated($rule, format!($($detail)+), false)?;
+        }
+    };
+}
+
+mod clients;
+mod election;
+mod replication;
+mod safety;
+mod state;
+
+use crate::cluster::{Step, Trigger};
+use crate::protocol::{Body, Entry, MAX_NODES, Node, State};
+use crate::{Failure, Rule, Violation};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+pub const COMMAND_FORMAT: &str =
+    "Its `command` must contain the request's `type`, `key` and `value`.";
+
+type Verdict = Result<(), Failure>;
+
+/// The history of a run, as far as the rules need it.
+#[derive(Default)]
+pub struct Checker {
+    size: usize,
+    allowed: Vec<Rule>,
+    nodes: [NodeHistory; MAX_NODES],
+    leaders: BTreeMap<i64, Node>,
+    /// The longest log prefix that any node has reported as committed.
+    committed: Vec<Entry>,
+    /// The term in which each of those entries was first reported.
+    commit_terms: Vec<i64>,
+    announced_commit: usize,
+    clients: clients::History,
+}
+
+#[derive(Default)]
+struct NodeHistory {
+    /// Whether the node has been or heard a leader since its last election timeout.
+    knows_leader: bool,
+    /// The states that a restart may restore: the one at the last sent message, and all later ones.
+    restorable: Vec<Rc<State>>,
+    term: TermHistory,
+}
+
+/// What has happened to a node in its current term.
+#[derive(Default)]
+struct TermHistory {
+    votes: BTreeSet<Node>,
+    /// For each peer, how much of this node's log it held when it last responded.
+    replicated: [usize; MAX_NODES],
+    missed_heartbeats: [u32; MAX_NODES],
+    /// Rejections by `prev_log_index`, since the last accepted AppendEntries.
+    rejections: BTreeMap<i64, usize>,
+}
+
+impl Checker {
+    pub fn new(size: usize, allowed: &[Rule]) -> Checker {
+        Checker {
+            size,
+            allowed: allowed.to_vec(),
+            ..Checker::default()
+        }
+    }
+
+    /// `states` holds every node's state after the step.
+    pub fn check(&mut self, step: &Step, states: &[Rc<State>]) -> Verdict {
+        let (node, before, after) = step.parts();
+        if before.term != after.term {
+            self.nodes[node.0].term = TermHistory::default();
+        }
+        match step.action.trigger {
+            Trigger::Start => self.check_start(step)?,
+            Trigger::Restart => self.check_restart(step)?,
+            _ => self.check_transition(step)?,
+        }
+        for sent in &step.sent {
+            self.check_arguments(step, sent)?;
+        }
+        self.track_restorable(step);
+        self.check_safety(step, states)?;
+        self.check_responses(step)
+    }
+
+    fn check_transition(&mut self, step: &Step) -> Verdict {
+        if let Some(sent) = step.received() {
+            self.check_higher_term(step, sent)?;
+            match sent.message.body {
+                Body::RequestVote {
+                    term,
+                    last_log_index,
+                    last_log_term,
+                } => {
+                    self.check_vote(
+                        step,
+                        sent.message.src,
+                        term,
+                        (last_log_term, last_log_index),
+                    )?;
+                }
+                Body::AppendEntries(request) => self.check_append(step, sent, request)?,
+                _ => {}
+            }
+        }
+        self.check_timeout(step)?;
+        self.check_candidacy(step)?;
+        self.check_vote_count(step)?;
+        self.check_vote_cleared(step)?;
+        self.check_heartbeats(step)?;
+        self.check_leader_log(step)?;
+        self.check_state(step)
+    }
+
+    /// The highest `leader_commit` that has been sent, as a position.
+    pub fn announced_commit(&self) -> usize {
+        self.announced_commit
+    }
+
+    /// Reports a liveness failure, unless the rule or `Progress` as a whole is allowed.
+    pub fn stalled(&self, rule: Rule, detail: String) -> Verdict {
+        if self.allowed.contains(&Rule::Progress) {
+            return Ok(());
+        }
+        self.violated(rule, detail, true)
+    }
+
+    fn violated(&self, rule: Rule, detail: String, liveness: bool) -> Verdict {
+        if self.allowed.contains(&rule) {
+            return Ok(());
+        }
+        Err(Failure::Rule(Violation {
+            rule,
+            detail,
+            liveness,
+        }))
+    }
+
+    fn majority(&self) -> usize {
+        self.size / 2 + 1
+    }
+}

@@ -1,0 +1,255 @@
+//! The rules for terms, votes, election timeouts and candidates.
+
+use super::{Checker, Verdict};
+use crate::Rule;
+use crate::cluster::{Sent, Step, Trigger};
+use crate::narrate::{join, or_null, response, standing};
+use crate::protocol::{Body, Node, Role};
+
+impl Checker {
+    pub(super) fn check_higher_term(&self, step: &Step, sent: &Sent) -> Verdict {
+        let (node, before, after) = step.parts();
+        let body = &sent.message.body;
+        let Some(term) = body.term().filter(|term| *term > before.term) else {
+            return Ok(());
+        };
+        // Section 6 lets a node disregard candidates while it believes that a leader exists.
+        let disregarded = matches!(body, Body::RequestVote { .. })
+            && self.nodes[node.0].knows_leader
+            && after.term == before.term
+            && step.accepted() != Some(true);
+        require!(
+            self,
+            Rule::AllServers2,
+            disregarded || (after.term, after.role) == (term, Role::Follower),
+            "{node} received `{}` with term {term}.\n\
+             {node}'s state: before {}, expected follower in term {term}, yours {}.",
+            body.name(),
+            standing(before),
+            standing(after)
+        );
+        Ok(())
+    }
+
+    pub(super) fn check_vote(
+        &self,
+        step: &Step,
+        candidate: Node,
+        term: i64,
+        (last_term, last_index): (i64, i64),
+    ) -> Verdict {
+        let (node, before, after) = step.parts();
+        let granted = step.accepted() == Some(true);
+        let earlier_vote = before.voted_for.filter(|_| term == before.term);
+        let (length, own_length) = (before.position(last_index), before.log.len());
+        let theirs = ((length > 0).then_some(last_term), length);
+        let own = (before.term_at(own_length), own_length);
+        let describe = |(term, position): (Option<i64>, usize)| match term {
+            Some(term) => format!("ends with term {term} at index {}", before.index(position)),
+            None => "is empty".into(),
+        };
+        let expected = |grant| response(step, "request_vote_res", "vote_granted", grant);
+        if term < before.term {
+            require!(
+                self,
+                Rule::RequestVote1,
+                !granted,
+                "{}\nThe request is from term {term}, and {node} is in term {}.",
+                expected(false),
+                before.term
+            );
+        } else if let Some(other) = earlier_vote.filter(|vote| *vote != candidate) {
+            require!(
+                self,
+                Rule::RequestVote2,
+                !granted,
+                "{}\n{node} had already voted for {other} in term {term}.",
+                expected(false)
+            );
+        } else if theirs < own {
+            require!(
+                self,
+                Rule::RequestVote2,
+                !granted,
+                "{}\n{candidate}'s log {}, and {node}'s log {}.\n\
+                 Compare the last terms first, and the lengths only if those are equal.",
+                expected(false),
+                describe(theirs),
+                describe(own)
+            );
+        } else {
+            require!(
+                self,
+                Rule::RequestVote2,
+                granted || self.nodes[node.0].knows_leader,
+                "{}\n{node} has not voted for another node in term {term}, and votes from earlier \
+                 terms do not count.\n{candidate}'s log {}, and {node}'s log {}.",
+                expected(true),
+                describe(theirs),
+                describe(own)
+            );
+        }
+        require!(
+            self,
+            Rule::RequestVote2,
+            !granted || term < before.term || after.voted_for == Some(candidate),
+            "{node}'s voted_for: expected {candidate}, yours {}.\n{node} granted a vote without recording it.",
+            or_null(after.voted_for)
+        );
+        // A leader has no election timer, and gets a new one when it steps down.
+        if before.is_leader() {
+            return Ok(());
+        }
+        let reset = step.output.reset_timer;
+        require!(
+            self,
+            Rule::Followers2,
+            reset || !granted || earlier_vote.is_some(),
+            "{node} granted its vote to {candidate}, but did not send `reset_timer`."
+        );
+        require!(
+            self,
+            Rule::Followers2,
+            !reset || granted || after.term > before.term,
+            "{node} refused to vote for {candidate}, but sent `reset_timer`.\n\
+             A candidate that cannot win could then keep the others from starting an election."
+        );
+        Ok(())
+    }
+
+    pub(super) fn check_vote_cleared(&self, step: &Step) -> Verdict {
+        let (node, before, after) = step.parts();
+        let Some(vote) = after.voted_for.filter(|_| after.term > before.term) else {
+            return Ok(());
+        };
+        // Recording the term's leader as the vote is harmless.
+        let for_sender = step.received().is_some_and(|sent| {
+            sent.message.src == vote && (step.accepted() == Some(true) || sent.state.is_leader())
+        });
+        require!(
+            self,
+            Rule::RequestVote2,
+            for_sender || after.role != Role::Follower,
+            "{node}'s voted_for: before {}, expected null, yours {vote}.\n\
+             {node} moved from term {} to term {}, and a new term clears the vote.",
+            or_null(before.voted_for),
+            before.term,
+            after.term
+        );
+        Ok(())
+    }
+
+    pub(super) fn check_timeout(&mut self, step: &Step) -> Verdict {
+        let (node, before, after) = step.parts();
+        if !matches!(step.action.trigger, Trigger::ElectionTimeout) {
+            return Ok(());
+        }
+        self.nodes[node.0].knows_leader = false;
+        let pre_vote = step
+            .output
+            .messages
+            .iter()
+            .any(|message| message.body.is_custom());
+        let (rule, started) = match before.role {
+            Role::Follower => (Rule::Followers2, after.role != Role::Follower),
+            _ => (
+                Rule::Candidates4,
+                after.role != Role::Follower && after.term > before.term,
+            ),
+        };
+        require!(
+            self,
+            rule,
+            started || pre_vote,
+            "{node}'s state: before {}, expected candidate in term {}, yours {}.\n\
+             Implement `election_timeout` first: become a candidate, increment the term, vote for \
+             yourself and send `request_vote` to every other node.",
+            standing(before),
+            before.term + 1,
+            standing(after)
+        );
+        Ok(())
+    }
+
+    pub(super) fn check_candidacy(&self, step: &Step) -> Verdict {
+        let (node, before, after) = step.parts();
+        if after.role != Role::Candidate || (before.role, before.term) == (after.role, after.term) {
+            return Ok(());
+        }
+        require!(
+            self,
+            Rule::Candidates1,
+            after.term > before.term,
+            "{node}'s term as a new candidate: before {}, expected {}, yours {}.",
+            before.term,
+            before.term + 1,
+            after.term
+        );
+        require!(
+            self,
+            Rule::Candidates1,
+            after.voted_for == Some(node),
+            "{node}'s voted_for as a new candidate: expected {node}, yours {}.",
+            or_null(after.voted_for)
+        );
+        for peer in node.peers(self.size) {
+            let mut messages = step
+                .output
+                .messages
+                .iter()
+                .filter(|message| message.dest == peer);
+            let asked = messages.any(|message| matches!(message.body, Body::RequestVote { .. }));
+            require!(
+                self,
+                Rule::Candidates1,
+                asked,
+                "{node} became a candidate, but sent no `request_vote` to {peer}."
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_vote_count(&mut self, step: &Step) -> Verdict {
+        let (node, before, after) = step.parts();
+        let history = &mut self.nodes[node.0];
+        history.knows_leader |= after.is_leader();
+        history.term.votes.insert(node);
+        let mut counted = false;
+        if let Some(sent) = step.received()
+            && let Body::RequestVoteRes { term, vote_granted } = sent.message.body
+            && vote_granted
+            && term == after.term
+        {
+            history.term.votes.insert(sent.message.src);
+            counted = (before.role, before.term) == (Role::Candidate, term);
+        }
+        let votes = &self.nodes[node.0].term.votes;
+        let won = votes.len() >= self.majority();
+        let tally = || {
+            format!(
+                "In term {}, {node} has {} of {} votes ({}); a majority is {}.",
+                after.term,
+                votes.len(),
+                self.size,
+                join(votes, ", "),
+                self.majority()
+            )
+        };
+        require!(
+            self,
+            Rule::Candidates2,
+            won || !step.became_leader(),
+            "{node} became leader too early. {}\nCount each voter once, and only votes granted in this term.",
+            tally()
+        );
+        require!(
+            self,
+            Rule::Candidates2,
+            !(won && counted) || after.is_leader(),
+            "{node}'s state: expected leader, yours {}.\n{}",
+            standing(after),
+            tally()
+        );
+        Ok(())
+    }
+}

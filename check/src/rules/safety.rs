@@ -1,0 +1,83 @@
+//! The five safety properties of Figure 3, which compare nodes with each other.
+
+use super::{Checker, Verdict};
+use crate::Rule;
+use crate::cluster::Step;
+use crate::narrate::{entry, log_change, terms};
+use crate::protocol::{Node, State, common_prefix};
+use std::rc::Rc;
+
+impl Checker {
+    pub(super) fn check_safety(&mut self, step: &Step, states: &[Rc<State>]) -> Verdict {
+        let (node, before, after) = step.parts();
+        if before == after {
+            return Ok(());
+        }
+        let (term, shared) = (after.term, common_prefix(&after.log, &self.committed));
+        let index = after.index(shared + 1);
+        if after.is_leader() {
+            let first = *self.leaders.entry(term).or_insert(node);
+            require!(
+                self,
+                Rule::ElectionSafety,
+                first == node,
+                "{first} and {node} both became leader in term {term}."
+            );
+            require!(
+                self,
+                Rule::LeaderAppendOnly,
+                after.log.starts_with(&before.log),
+                "{}",
+                log_change(step, &before.log)
+            );
+            if let Some(&committed_in) = self.commit_terms.get(shared) {
+                require!(
+                    self,
+                    Rule::LeaderCompleteness,
+                    committed_in >= term,
+                    "{node} is the leader in term {term} without entry {index}, which was committed in term {committed_in}.\n\
+                     Terms in the committed log: {}. In {node}'s log: {}.",
+                    terms(&self.committed),
+                    terms(&after.log)
+                );
+            }
+        }
+        for peer in node.peers(self.size) {
+            let other = &states[peer.0].log;
+            let same = common_prefix(&after.log, other);
+            let mut rest = after.log.iter().zip(other).skip(same);
+            require!(
+                self,
+                Rule::LogMatching,
+                rest.all(|(own, theirs)| own.term != theirs.term),
+                "Terms in {node}'s log: {}. In {peer}'s log: {}.\nAt index {}, {node} has {}, and {peer} has {}.",
+                terms(&after.log),
+                terms(other),
+                after.index(same + 1),
+                entry(after.log[same]),
+                entry(other[same])
+            );
+        }
+        self.check_committed(node, after, shared)
+    }
+
+    /// `shared` is the length of the prefix that the node shares with the committed log.
+    fn check_committed(&mut self, node: Node, state: &State, shared: usize) -> Verdict {
+        let commit = state.commit.min(state.log.len());
+        if commit <= shared {
+            return Ok(());
+        }
+        if let Some(&earlier) = self.committed.get(shared) {
+            let detail = format!(
+                "{node} has committed {} at index {}, where {} was committed before.",
+                entry(state.log[shared]),
+                state.index(shared + 1),
+                entry(earlier)
+            );
+            return self.violated(Rule::StateMachineSafety, detail, false);
+        }
+        self.committed.extend(&state.log[shared..commit]);
+        self.commit_terms.resize(commit, state.term);
+        Ok(())
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests of the checker: its verdicts on an in-process Raft, and its handling of real programs.
+
+#![allow(clippy::unwrap_used)]
+
+mod model;
+mod programs;
+mod quirks;
+mod verdicts;

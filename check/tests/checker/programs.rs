@@ -1,0 +1,242 @@
+//! Real child processes: the Python reference, the starters and programs that misbehave.
+
+use raftwerk_check::{Options, Processes, Report, STARTERS, Stage, check};
+use std::ffi::OsString;
+use std::process::Command;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+const REFERENCE: &str = include_str!("../raft.py");
+const STATE: &str = r#"{"src":"S1","dest":"check","body":{"type":"state","role":"follower","term":0,"voted_for":null,"log":[],"commit_index":0}}"#;
+/// Step timeouts for programs that respond, and for those that are expected not to.
+const LONG: Duration = Duration::from_secs(60);
+const SHORT: Duration = Duration::from_millis(500);
+
+fn run(command: &[&str], options: &Options, timeout: Duration) -> Report {
+    let command = Vec::from_iter(command.iter().map(OsString::from));
+    let interrupted = AtomicBool::new(false);
+    let mut processes = Processes::new(&command, Some(timeout), &interrupted);
+    let outcome = check(&mut processes, options, &mut |_, _| {});
+    Report::new(outcome, options, processes)
+}
+
+fn shell(script: &str, timeout: Duration) -> Report {
+    run(&["sh", "-c", script], &Options::default(), timeout)
+}
+
+/// Checks the reference implementation after replacing parts of its source.
+fn python(edits: &[(&str, &str)], stage: Option<Stage>, runs: Option<u64>) -> Report {
+    let source = edits
+        .iter()
+        .fold(REFERENCE.to_string(), |source, (old, new)| {
+            assert!(source.contains(old), "{old}");
+            source.replace(old, new)
+        });
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, source).unwrap();
+    let options = Options {
+        stage,
+        runs,
+        ..Options::default()
+    };
+    run(&["python3", file.path().to_str().unwrap()], &options, LONG)
+}
+
+#[track_caller]
+fn assert_error(report: &Report, kind: &str, words: &str) {
+    let failure = &report.json()["failure"];
+    assert_eq!(report.exit_code(), 2, "{report}");
+    assert_eq!(failure["error"], kind, "{report}");
+    assert!(
+        failure["detail"].as_str().unwrap().contains(words),
+        "{report}"
+    );
+}
+
+#[test]
+#[ignore = "run by `cargo xtask test checker-all`"]
+fn the_reference_passes_the_full_check() {
+    let report = python(&[], None, None);
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+#[test]
+fn the_reference_passes_with_any_first_index() {
+    for first in ["FIRST_INDEX = 0", "FIRST_INDEX = 1", "FIRST_INDEX = 2"] {
+        let report = python(&[("FIRST_INDEX = 1", first)], None, Some(2));
+        assert_eq!(report.exit_code(), 0, "{report}");
+        assert!(!report.to_string().contains("Note"), "{report}");
+    }
+}
+
+#[test]
+fn other_json_styles_and_stray_prints_pass() {
+    let edits = [
+        ("log=node.log,", "log=node.log or None, extra=[{}],"),
+        ("term=node.term,", "term=float(node.term),"),
+        ("=node.voted_for,", "=node.voted_for or '',"),
+        ("**fields}}))", r"**fields}}), end='\r\n\r\n')"),
+        (
+            "json.loads(line)",
+            r"json.loads(line); print('\x1b[2Jdebug')",
+        ),
+    ];
+    let report = python(&edits, None, Some(1));
+    assert_eq!(report.exit_code(), 0, "{report}");
+    assert_eq!(report.to_string().matches(r"\u{1b}[2Jdebug").count(), 1);
+}
+
+#[test]
+fn a_forwarded_request_may_keep_the_client_as_its_source() {
+    let reject = r#"self.send(src, "error", in_reply_to=body["msg_id"])"#;
+    let forward = "self.id == 'S1' or print(json.dumps({**message, 'dest': 'S1'}))";
+    let report = python(&[(reject, forward)], Some(Stage::Faults), Some(2));
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+#[test]
+fn a_damaged_message_is_quoted_rather_than_a_banner() {
+    let script = format!("echo banner; echo '{}'", STATE.replace("}}", ",}}"));
+    assert!(
+        shell(&script, LONG)
+            .to_string()
+            .contains("damaged message (trailing comma")
+    );
+}
+
+#[test]
+fn saved_data_returns_unchanged_even_if_it_exceeds_a_pipe() {
+    let edits = [
+        (
+            "FIRST_INDEX = 1",
+            "FIRST_INDEX = 1; EXTRA = {'z': 10**30 + 1, 'data': 'x' * 70000}",
+        ),
+        ("data=[self.term,", "n=1, data=[EXTRA, self.term,"),
+        (
+            "self.id = node_id",
+            "self.id = node_id; assert not saved or str(saved.pop(0)) == str(EXTRA)",
+        ),
+    ];
+    let report = python(&edits, Some(Stage::Restarts), Some(1));
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+#[test]
+fn state_that_survives_init_is_pointed_out() {
+    let edits = [
+        ("FIRST_INDEX = 1", "FIRST_INDEX = 1; LOG = []"),
+        ("(0, None, [])", "(0, None, LOG)"),
+    ];
+    let report = python(&edits, Some(Stage::Replication), None);
+    assert_eq!(report.json()["failure"]["flaky"], true, "{report}");
+    assert!(report.to_string().contains("state that survives `init`"));
+}
+
+#[test]
+fn endless_messages_end_the_run() {
+    let old = "self.next_index[src] = self.match_index[src] + 1";
+    let new = "self.replicate(src); self.replicate(src)";
+    assert_error(&python(&[(old, new)], None, None), "flood", "20,000 steps");
+}
+
+#[test]
+#[ignore = "needs Node.js; run by `cargo xtask test checker-all`"]
+fn every_starter_says_what_to_implement_first() {
+    let directory = tempfile::tempdir().unwrap();
+    for (language, source) in STARTERS {
+        let path = format!("{}/{language}", directory.path().display());
+        let binary = format!("{path}.out");
+        std::fs::write(&path, source).unwrap();
+        let command = match language {
+            "python" => vec!["python3", &path],
+            "javascript" => vec!["node", &path],
+            _ => {
+                let rustc = Command::new("rustc")
+                    .args(["-Dwarnings", &path, "-o", &binary])
+                    .status();
+                assert!(rustc.unwrap().success());
+                vec![binary.as_str()]
+            }
+        };
+        let report = run(&command, &Options::default(), LONG).to_string();
+        assert!(
+            report.contains("Implement `election_timeout` first"),
+            "{report}"
+        );
+    }
+}
+
+#[test]
+fn a_crash_shows_status_input_and_the_end_of_stderr() {
+    let report = shell("read line; seq 100000 >&2; exit 3", LONG);
+    assert_error(&report, "exit", "exit status: 3");
+    let text = report.to_string();
+    assert!(
+        text.contains("  99999\n") && text.contains(r#""type":"init""#),
+        "{text}"
+    );
+    assert!(text.len() < 2_000);
+    assert_error(
+        &run(&["./missing"], &Options::default(), LONG),
+        "start",
+        "./missing",
+    );
+}
+
+#[test]
+fn a_missing_state_is_diagnosed() {
+    let init_ok = STATE.replace("state", "init_ok");
+    for (script, kind, words) in [
+        ("sleep 600".to_string(), "hang", "endless loop"),
+        ("yes >&2".to_string(), "hang", "endless loop"),
+        ("cat >&2".to_string(), "hang", "End every step with `state`"),
+        (
+            format!("cat >&2; echo '{STATE}'"),
+            "unflushed",
+            "flush your output",
+        ),
+        (format!("printf '{STATE}'; cat >&2"), "protocol", "newline"),
+        (format!("echo '{init_ok}'; cat >&2"), "hang", "Maelstrom"),
+    ] {
+        // The trailing command keeps the shell, and so its standard output, alive.
+        assert_error(&shell(&format!("{script}; true"), SHORT), kind, words);
+    }
+}
+
+#[test]
+fn floods_are_cut_off() {
+    assert_error(&shell("yes debug output", LONG), "flood", "1 MiB");
+    assert_error(&shell("cat /dev/zero", LONG), "flood", "1 MiB");
+    let script = format!("yes '{}'", STATE.replace("state", "reset_timer"));
+    assert_error(&shell(&script, LONG), "flood", "1,000 messages");
+}
+
+#[test]
+fn invalid_lines_say_what_was_expected() {
+    for (old, new, words) in [
+        ("\"term\":0", "\"term\":\"0\"", "`term` to be an integer"),
+        ("\"term\":0", "\"term\":1e300", "`term` to be an integer"),
+        ("voted_for", "votedFor", "`voted_for` is missing"),
+        ("follower", "boss", "\"candidate\" or \"leader\""),
+        ("check", "S4", "\"S1\" to \"S3\""),
+        ("check", "C1", "`write_ok`"),
+        ("S1", "n1", "`src`"),
+        ("state", "status", "`reset_timer`"),
+        ("state", "save", "`data` is missing"),
+        ("body", "payload", "`body` is missing"),
+        ("[]", "[null]", "placeholder"),
+        ("[]", "[{\"term\":0}]", "placeholder"),
+    ] {
+        let script = format!("echo '{}'; sleep 600", STATE.replace(old, new));
+        assert_error(&shell(&script, LONG), "protocol", words);
+    }
+    let late = (
+        "sys.stdout.flush()",
+        "node.send('check', 'reset_timer'); sys.stdout.flush()",
+    );
+    assert_error(
+        &python(&[late], None, None),
+        "protocol",
+        "last line of a step",
+    );
+}

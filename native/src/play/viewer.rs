@@ -1,0 +1,35 @@
+//! Serves the web UI with one recording and no cluster, for `raftwerk check --open`.
+
+use super::{browser, say, server};
+use crate::ui;
+use axum::body::Bytes;
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::routing::get;
+use raftwerk_net::listener::{self, ListenerPolicy};
+use raftwerk_net::shutdown::ShutdownPhase;
+use std::net::Ipv4Addr;
+use tokio::net::TcpListener;
+
+/// Listens on a free loopback port, opens the browser and serves until the future is dropped.
+pub async fn serve(recording: Vec<u8>) -> Result<(), String> {
+    let cannot_listen = |why| format!("cannot listen on loopback: {why}");
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+        .await
+        .map_err(cannot_listen)?;
+    let address = listener.local_addr().map_err(cannot_listen)?;
+    let headers = [
+        (CONTENT_TYPE, "application/json"),
+        (CACHE_CONTROL, "no-store"),
+    ];
+    let routes =
+        ui::routes(ui::STANDALONE).route("/recording.json", get((headers, Bytes::from(recording))));
+    let routes = server::guarded(routes, address.ip());
+    let url = format!("http://{address}/?check");
+    say(&format!(
+        "\nShowing the failure at {url}\nPress Ctrl-C to stop."
+    ));
+    browser::open(&url);
+    let (_phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
+    listener::serve(vec![(listener, ListenerPolicy::OPEN)], routes, None, phases).await;
+    Ok(())
+}

@@ -1,0 +1,129 @@
+//! `raftwerk check`: exit codes, output, debug files and process cleanup.
+
+use crate::wait::wait_for;
+use raftwerk_launcher::{Process, Signal};
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const REFERENCE: &str = include_str!("../../../check/tests/raft.py");
+
+fn command(directory: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_raftwerk"));
+    command
+        .current_dir(directory)
+        .arg("check")
+        .args(arguments.split_whitespace());
+    command
+}
+
+#[track_caller]
+fn check(directory: &Path, arguments: &str, code: i32) -> String {
+    let output = command(directory, arguments).output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn the_starter_fails_with_advice_and_the_reference_passes() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    fs::write(path.join("raft.py"), REFERENCE).unwrap();
+    let report = check(path, "--runs 1 -- python3 raft.py", 0);
+    assert!(
+        report.contains("restarts      passed, 1 run\n") && report.contains("no proof"),
+        "{report}"
+    );
+    assert!(!path.join("raftwerk-check").exists());
+
+    fs::write(path.join("raft.py"), check(path, "--starter", 0)).unwrap();
+    let report = check(path, "-- python3 raft.py", 1);
+    assert!(
+        report.contains("Implement `election_timeout` first"),
+        "{report}"
+    );
+    let report = check(path, "--allow followers-2 -- python3 raft.py", 1);
+    assert!(
+        report.contains("Progress:") && report.contains("--allow 'Followers 2'"),
+        "{report}"
+    );
+}
+
+#[test]
+fn the_debug_command_reproduces_the_failing_step() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let source = REFERENCE.replace(
+        "if success:",
+        "if success:\n            del self.log[prev:]",
+    );
+    fs::write(path.join("it's.py"), source).unwrap();
+    let report: Value = serde_json::from_str(&check(path, "--json -- python3 it's.py", 1)).unwrap();
+    let failure = &report["failure"];
+    assert_eq!(failure["rule"], "AppendEntries 3");
+    assert!(failure["steps"].as_array().unwrap().len() <= 7, "{failure}");
+    let debug = failure["debug"].as_str().unwrap();
+    let output = Command::new("sh")
+        .args(["-c", debug])
+        .current_dir(path)
+        .output()
+        .unwrap();
+    let expected = failure["last_step"]["output"].as_str().unwrap();
+    assert!(expected.contains("append_entries_res"));
+    assert!(
+        output
+            .stdout
+            .trim_ascii_end()
+            .ends_with(expected.as_bytes())
+    );
+}
+
+#[test]
+fn usage_and_program_errors_exit_with_2() {
+    let directory = tempfile::tempdir().unwrap();
+    for arguments in [
+        "",
+        "--runs 0 -- cat",
+        "--allow x -- cat",
+        "--starter cobol",
+        "-- ./missing",
+        "-- true",
+    ] {
+        check(directory.path(), arguments, 2);
+    }
+}
+
+#[tokio::test]
+async fn no_descendant_survives_a_crash_or_a_signal() {
+    for (signal, code) in [
+        (None, Some(2)),
+        (Some(Signal::INT), Some(130)),
+        (Some(Signal::TERM), Some(130)),
+        (Some(Signal::KILL), None),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let mut command = command(path, "--step-timeout 0 -- sh -c");
+        let end = if signal.is_some() { "wait" } else { "exit" };
+        command.arg(format!(
+            "trap '' INT TERM; read line; sleep 600 >&2 & echo $! >tmp; mv tmp pid; {end}"
+        ));
+        let mut checker = Process::start(command, &path.join("log")).unwrap();
+        wait_for("the program runs", async || path.join("pid").exists()).await;
+        if let Some(signal) = signal {
+            checker.signal(signal).unwrap();
+        }
+        wait_for("the checker exits", async || {
+            checker.ended().unwrap().is_some()
+        })
+        .await;
+        assert_eq!(checker.ended().unwrap().unwrap().code(), code);
+        let pid = fs::read_to_string(path.join("pid")).unwrap();
+        let executable = format!("/proc/{}/exe", pid.trim());
+        wait_for("the descendant is gone", async || {
+            !Path::new(&executable).exists()
+        })
+        .await;
+    }
+}
