@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::hand_over::HandOverStep;
 use crate::import::ImportStep;
 use crate::lease_note::LeaseNote;
+use crate::lease_log::{LeaseStep, SharedLease};
 use crate::limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
     MAX_OPERATIONS, MAX_TRANSACTION_BYTES,
@@ -109,6 +110,13 @@ pub enum Command {
         id: u64,
         /// The step.
         step: HandOverStep,
+    },
+    /// Renew or end leases that a key migration has copied to other stores.
+    SharedLeases {
+        /// The operation.
+        step: LeaseStep,
+        /// The leases.
+        leases: Vec<SharedLease>,
     },
 }
 
@@ -226,6 +234,14 @@ impl Command {
         }
     }
 
+    /// A command that changes nothing, and fails with [`crate::StoreError::NoSuchHandOver`]. In a session,
+    /// it uses up a sequence number, so that a delayed write with that number is not executed.
+    pub fn void() -> Self {
+        // Migration IDs start at 1.
+        let step = HandOverStep::Receive { parts: Vec::new() };
+        Self::HandOver { id: 0, step }
+    }
+
     /// Checks that the command respects the usual limits. A host calls this before it proposes. The pieces
     /// of an import have further rules, which only [`Request::decode`] checks.
     pub fn validate(&self) -> Result<(), CommandError> {
@@ -259,6 +275,7 @@ impl Command {
             | Self::GrantLease { .. }
             | Self::RevokeLeases { .. }
             | Self::Import { .. }
+            | Self::SharedLeases { .. }
             | Self::HandOver { .. } => Ok(()),
         }
     }
@@ -344,6 +361,7 @@ impl Request {
             Command::SetSettings { .. } => "change settings".to_owned(),
             Command::Import { .. } => "restore a backup".to_owned(),
             Command::HandOver { .. } => "hand keys over".to_owned(),
+            Command::SharedLeases { .. } => "update shared leases".to_owned(),
         }
     }
 }

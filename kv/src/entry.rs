@@ -19,6 +19,7 @@ mod answer;
 mod hand_over;
 mod import;
 mod lease;
+mod lease_log;
 mod transaction;
 
 use crate::codec::{DecodeError, Reader, Sink};
@@ -26,17 +27,22 @@ use crate::command::{
     Command, Detail, Expect, Payload, Request, SessionTag, check_key, check_value,
 };
 use crate::digest::Digest;
+use crate::lease_log::LeaseStep;
 use crate::limits::{Limits, MAX_LONG_VALUE_BYTES, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
 pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_key_value};
 pub(crate) use hand_over::{read_hand_overs, write_hand_overs};
 pub(crate) use import::{read_staged, write_piece};
 use import::{read_step, write_step};
 pub(crate) use lease::{read_lease, write_lease};
+pub(crate) use lease_log::{read_lease_log, write_lease_log};
 use transaction::{read_transaction, write_transaction};
 
 /// The newest request format that this build reads. Use it only as an upper bound: a feature must
 /// test for the version that introduced it, or raising this constant would reinterpret stored data.
-pub const REQUEST_VERSION: u8 = IMPORT_VERSION;
+pub const REQUEST_VERSION: u8 = LEASE_LOG_VERSION;
+/// The version with the [lease log](crate::LeaseLog). From the first request of this version on, the
+/// store rejects [`Command::RevokeLeases`] for a shared lease.
+pub const LEASE_LOG_VERSION: u8 = 7;
 /// The version with imports, key migrations, keys above [`MAX_SHORT_KEY_BYTES`], and commands above
 /// [`Limits::USUAL`].
 pub const IMPORT_VERSION: u8 = 6;
@@ -55,6 +61,10 @@ const UNSUMMED_VERSION: u8 = 1;
 const SUM_BYTES: usize = 4;
 /// The tag of [`Command::RevokeLeases`].
 const REVOKE_LEASES: u8 = 9;
+/// The tag of [`Command::HandOver`].
+const HAND_OVER: u8 = 12;
+/// The tag of [`Command::SharedLeases`].
+const SHARED_LEASES: u8 = 13;
 
 impl Request {
     /// The bytes of a log entry, in the oldest version that can express it and is still written. Its
@@ -66,6 +76,7 @@ impl Request {
     /// The same for an entry whose answer has this detail.
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
+            (Command::SharedLeases { .. }, _) => LEASE_LOG_VERSION,
             (Command::Import { .. } | Command::HandOver { .. }, _) => IMPORT_VERSION,
             (command, _)
                 if command.longest_key() > MAX_SHORT_KEY_BYTES || !command.has_usual_size() =>
@@ -94,7 +105,7 @@ impl Request {
         entry
     }
 
-    /// The same request in version 4, 5 or 6, so that the store follows that version from there on.
+    /// The same request in version 4 or later, so that the store follows that version from there on.
     /// `None`: it has at least that version, or cannot be read.
     #[must_use]
     pub fn raised(entry: &[u8], version: u8) -> Option<Vec<u8>> {
@@ -190,15 +201,20 @@ impl Request {
     /// The leases that an entry revokes. For any other command, only the header is read.
     #[must_use]
     pub fn revoked_leases(entry: &[u8]) -> Vec<i64> {
-        let mut from = Reader::new(entry);
-        if read_header(&mut from).is_ok()
-            && from.byte() == Ok(REVOKE_LEASES)
-            && let Ok(request) = Request::decode(entry)
-            && let Command::RevokeLeases { leases } = request.command
-        {
-            return leases;
+        if !matches!(command_tag(entry), Some(REVOKE_LEASES | SHARED_LEASES)) {
+            return Vec::new();
         }
-        Vec::new()
+        match Request::decode(entry).map(|request| request.command) {
+            Ok(Command::RevokeLeases { leases }) => leases,
+            Ok(Command::SharedLeases { step: LeaseStep::Release, leases }) => leases.iter().map(|lease| lease.id).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether an entry is a step of a key migration. Only the header is read.
+    #[must_use]
+    pub fn is_migration(entry: &[u8]) -> bool {
+        command_tag(entry) == Some(HAND_OVER)
     }
 
     /// Reads a request without its checksum.
@@ -291,11 +307,20 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             write_step(out, step);
         }
         Command::HandOver { id, step } => {
-            out.byte(12);
+            out.byte(HAND_OVER);
             out.number(*id);
             hand_over::write_step(out, step);
         }
+        Command::SharedLeases { step, leases } => {
+            out.byte(SHARED_LEASES);
+            lease_log::write_command(out, *step, leases);
+        }
     }
+}
+
+fn command_tag(entry: &[u8]) -> Option<u8> {
+    let mut from = Reader::new(entry);
+    read_header(&mut from).and_then(|_| from.byte()).ok()
 }
 
 /// Reads the format version and the session tag.
@@ -378,10 +403,11 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             id: from.number()?,
             step: read_step(from)?,
         },
-        12 if version >= IMPORT_VERSION => Command::HandOver {
+        HAND_OVER if version >= IMPORT_VERSION => Command::HandOver {
             id: from.number()?,
             step: hand_over::read_step(from)?,
         },
+        SHARED_LEASES if version >= LEASE_LOG_VERSION => lease_log::read_command(from)?,
         found => {
             return Err(DecodeError::Choice {
                 of: "command",

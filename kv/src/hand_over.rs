@@ -77,6 +77,15 @@ pub struct Piece {
     pub revision: u64,
 }
 
+/// Where a [`Piece`] starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PieceCursor {
+    /// The number of keys already copied.
+    pub keys: u64,
+    /// The last lease without keys that was copied.
+    pub lease: Option<i64>,
+}
+
 /// What a store keeps about hand-overs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HandOvers {
@@ -147,9 +156,9 @@ impl Store {
         }
     }
 
-    /// The sealed keys and then the leases without keys, after the first `from` of these: at least one, and
+    /// The sealed keys and then the leases without keys, starting at `from`: at least one, and
     /// as many as fit into `bytes`. `None`: this replica has not sealed them, yet or any more.
-    pub fn piece(&self, id: u64, from: u64, bytes: u64) -> Option<Piece> {
+    pub fn piece(&self, id: u64, from: PieceCursor, bytes: u64) -> Option<Piece> {
         let state = self.hand_overs().filter(|state| state.id == id)?;
         let staged = &state.open.as_ref()?.staged;
         let mut piece = Piece {
@@ -158,7 +167,7 @@ impl Store {
             ..Piece::default()
         };
         let (mut leases, mut size) = (Leases::new(), 0);
-        let rest = from.min(piece.keys) as usize..staged.keys.len();
+        let rest = from.keys.min(piece.keys) as usize..staged.keys.len();
         for item in staged.keys.rows(rest) {
             let lease = staged.leases.get(item.lease);
             size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
@@ -170,9 +179,9 @@ impl Store {
             }
             piece.items.push(item.clone());
         }
-        if let Some(done) = from.checked_sub(piece.keys) {
+        if from.keys >= piece.keys {
             let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
-            for lease in staged.leases.iter().filter(has_no_keys).skip(done as usize) {
+            for lease in staged.leases.after(from.lease).filter(has_no_keys) {
                 size += lease.bytes();
                 if size > bytes && leases.rows() > 0 {
                     break;
@@ -300,6 +309,15 @@ impl Store {
     }
 
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
+        // A migration shared the lease after this revocation was decided. Its sender has to retry
+        // through the lease log, or the other copy would survive.
+        let is_shared = |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
+        if let Command::RevokeLeases { leases } = command
+            && self.lease_log.is_some()
+            && leases.iter().any(is_shared)
+        {
+            return Err(StoreError::Sealed);
+        }
         match self.hand_overs() {
             // The new lease would be given up with the store.
             Some(HandOvers {

@@ -12,6 +12,7 @@ use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::digest::Digest;
 use crate::hand_over::HandOvers;
+use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::range::Keys;
@@ -171,6 +172,10 @@ impl Store {
             (ImportStep::Begin, _) => {
                 (imports.id, imports.staged) = (id, Some(Staged::new()));
                 (self.leases, replaced) = (Leases::new(), true);
+                // The backup may contain leases that have ended since.
+                if let Some(log) = &mut self.lease_log {
+                    *log = LeaseLog::starting_after(log.last_sequence());
+                }
             }
             _ if imports.id != id => return Err(StoreError::NoSuchImport),
             // It is finished, and this step was repeated.

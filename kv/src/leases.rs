@@ -5,9 +5,11 @@
 //! [`crate::Command::RevokeLeases`] when it is over. To keep a lease alive, a client asks the leader,
 //! which starts counting again. The other hosts learn what they need from [`crate::LeaseNote`]s.
 //!
-//! A hand-over of keys gives another store a copy of their lease. [`Copies`] says where those are.
+//! A hand-over of keys gives another store a copy of their lease. [`Copies`] says where those are,
+//! and the [`crate::LeaseLog`] decides when they end.
 
 use crate::command::Payload;
+use crate::lease_log::SharedLease;
 use crate::limits::MAX_LEASE_SECONDS;
 use crate::range::Keys;
 use crate::table::{Row, Table};
@@ -58,6 +60,11 @@ impl Lease {
     /// See [`Copies::mark`].
     pub fn mark(&self) -> Option<u64> {
         self.copies.as_ref().map(|copies| copies.mark)
+    }
+
+    /// Its identity in the lease log, if a key migration has copied it.
+    pub fn shared(&self) -> Option<SharedLease> {
+        self.mark().map(|mark| SharedLease { id: self.id, mark })
     }
 
     /// See [`Copies::anchors`].
@@ -144,8 +151,14 @@ impl Leases {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = Lease> {
-        let leases = self.0.iter().filter(|held| held.id.1.is_empty());
-        leases.map(Held::lease)
+        self.after(None)
+    }
+
+    /// The leases with a higher ID.
+    pub fn after(&self, id: Option<i64>) -> impl Iterator<Item = Lease> {
+        let first = self.0.rank(|(lease, _)| Some(*lease) <= id);
+        let rows = self.0.rows(first..self.0.len());
+        rows.filter(|held| held.id.1.is_empty()).map(Held::lease)
     }
 
     /// How many leases there are, and keys under them.

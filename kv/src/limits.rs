@@ -94,3 +94,6 @@ pub const MAX_HISTORY_BYTES: u64 = 8 << 20;
 
 // The newest change must always fit, otherwise a write could compact itself.
 const _: () = assert!((MAX_SHORT_KEY_BYTES + MAX_VALUE_BYTES) as u64 <= MAX_HISTORY_BYTES);
+
+/// The most shared leases that the [lease log](crate::LeaseLog) keeps a record of.
+pub const MAX_LEASE_RECORDS: usize = 100_000;

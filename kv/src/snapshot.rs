@@ -4,7 +4,7 @@
 //! **To change the format**: older members load the snapshots of newer ones, so a new version may
 //! be written only when all members can read it. That is so once the store has met a request of
 //! format 4, which is proposed only when all members understand it. Until then, version 1 is written.
-//! Versions 3 and 4 follow the first requests of formats 5 and 6 in the same way.
+//! Versions 3 to 5 follow the first requests of formats 5 to 7 in the same way.
 //!
 //! | version | after applied, time, revision and digest                | file       |
 //! |---------|----------------------------------------------------------|------------|
@@ -12,6 +12,7 @@
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
 //! | 4       | imports and hand-overs, then as 3, with higher limits    | `versions` |
+//! | 5       | the lease log, then as 4                                 | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -23,7 +24,7 @@ mod versions;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::digest::Digest;
 use crate::entry::{
-    Form, read_answer, read_hand_overs, read_staged, read_value, write_answer, write_hand_overs,
+    Form, read_answer, read_hand_overs, read_lease_log, write_lease_log, read_staged, read_value, write_answer, write_hand_overs,
     write_piece,
 };
 use crate::import::Imports;
@@ -39,6 +40,8 @@ const VERSIONS_VERSION: u8 = 2;
 const SETTINGS_VERSION: u8 = 3;
 /// Version of a store that knows imports, too.
 const IMPORTS_VERSION: u8 = 4;
+/// Version of a store that has a lease log, too.
+const LEASE_LOG_VERSION: u8 = 5;
 
 /// No store gets this far: etcd counts revisions in signed numbers. The limit keeps forged bytes
 /// from preparing an overflow.
@@ -96,7 +99,7 @@ impl Store {
 
     fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
-        if !(CHANGES_VERSION..=IMPORTS_VERSION).contains(&version) {
+        if !(CHANGES_VERSION..=LEASE_LOG_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -104,6 +107,9 @@ impl Store {
         store.time = from.number()?;
         let revision = from.number()?;
         store.digest = from.number()?;
+        if version >= LEASE_LOG_VERSION {
+            store.lease_log = Some(read_lease_log(&mut from)?);
+        }
         if version >= IMPORTS_VERSION {
             store.imports = Some(read_imports(&mut from)?);
         }
@@ -135,6 +141,7 @@ impl Store {
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.past {
             Past::Changes(_) => CHANGES_VERSION,
+            Past::Versions(_) if self.lease_log.is_some() => LEASE_LOG_VERSION,
             Past::Versions(_) if self.imports.is_some() => IMPORTS_VERSION,
             Past::Versions(_) if self.settings.is_some() => SETTINGS_VERSION,
             Past::Versions(_) => VERSIONS_VERSION,
@@ -143,6 +150,9 @@ impl Store {
         out.number(self.time);
         out.number(self.revision);
         out.number(self.digest);
+        if let Some(log) = &self.lease_log {
+            write_lease_log(out, log);
+        }
         if let Some(imports) = &self.imports {
             write_imports(out, imports);
         }

@@ -25,9 +25,10 @@ use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
-use crate::entry::{Form, IMPORT_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer};
+use crate::entry::{Form, IMPORT_VERSION, LEASE_LOG_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer};
 use crate::history::{Change, History};
 use crate::import::Imports;
+use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_REMEMBERED_BYTES;
 use crate::session::{SessionInfo, Sessions};
@@ -50,6 +51,8 @@ pub struct Store {
     pub(crate) settings: Option<(u64, Payload)>,
     /// `None` until the first request of format 6.
     pub(crate) imports: Option<Imports>,
+    /// `None` until the first request of format 7.
+    pub(crate) lease_log: Option<LeaseLog>,
 }
 
 /// What the store knows about the past.
@@ -105,6 +108,7 @@ impl Store {
             past: Past::Changes(History::new(0)),
             settings: None,
             imports: None,
+            lease_log: None,
         }
     }
 
@@ -135,6 +139,9 @@ impl Store {
                 }
                 if Request::version_of(entry) >= IMPORT_VERSION {
                     self.imports.get_or_insert_default();
+                }
+                if Request::version_of(entry) >= LEASE_LOG_VERSION {
+                    self.lease_log.get_or_insert_default();
                 }
                 self.answer(index, request, detail)
             }
@@ -220,6 +227,7 @@ impl Store {
     /// The request format that a node must know to load a snapshot of this store; 0: any.
     pub fn request_version(&self) -> u8 {
         match self.past {
+            _ if self.lease_log.is_some() => LEASE_LOG_VERSION,
             _ if self.imports.is_some() => IMPORT_VERSION,
             _ if self.settings.is_some() => SETTINGS_VERSION,
             Past::Versions(_) => TRANSACTION_VERSION,
@@ -347,6 +355,7 @@ impl Store {
                 granted.unwrap_or_else(Answer::Refused)
             }
             Command::RevokeLeases { leases } => self.revoke(&mut batch, &leases),
+            Command::SharedLeases { step, leases } => self.update_shared_leases(&mut batch, step, leases),
             Command::SetSettings { expect, value } => {
                 let succeeded = matches!(self.settings, Some((found, _)) if found == expect);
                 if succeeded {
@@ -496,7 +505,7 @@ impl Store {
         })
     }
 
-    fn revoke(&mut self, batch: &mut Batch, leases: &[i64]) -> Answer {
+    pub(crate) fn revoke(&mut self, batch: &mut Batch, leases: &[i64]) -> Answer {
         let mut count = 0;
         for lease in leases {
             count += u64::from(self.leases.remove(*lease));

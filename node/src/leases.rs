@@ -14,9 +14,12 @@
 //!   that are left ([`LeaseNote::TimesLeft`]).
 //! - A leader of an older version renews without notes. So each leader logs a note as soon as there
 //!   are leases, if only an empty one, and after a term without any, all leases begin again.
+//! - A lease that several groups share ends through `main` (see `shared`).
+
+mod shared;
 
 use raftwerk_core::{LogId, Span, Time};
-use raftwerk_kv::{Answer, Lease, LeaseNote, Store};
+use raftwerk_kv::{Answer, Lease, LeaseNote, Request, Store, StoreError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most leases that end in one entry.
@@ -71,6 +74,9 @@ struct Leadership {
     times_in_flight: usize,
     /// Leases with an unapplied revocation by a client, and the index of that entry.
     revoking: BTreeMap<i64, u64>,
+    /// Expired leases that wait for such a revocation.
+    deferred: Vec<i64>,
+    shared: shared::Progress,
 }
 
 impl Deadlines {
@@ -115,6 +121,7 @@ impl Deadlines {
 
     fn sort_ends(&mut self) {
         self.leader.order.clear();
+        self.leader.shared = shared::Progress::default();
         if self.leader.term > 0 && !broken!(self.fault, NewLeaderForgets) {
             for (lease, end) in &self.ends {
                 self.leader.order.insert((*end, *lease));
@@ -154,7 +161,14 @@ impl Deadlines {
             Answer::UnknownSession => self.read_note(command, now),
             Answer::Imported { replaced: true, .. } => self.replace(store, now),
             // A hand-over may have brought some.
-            Answer::Imported { .. } => self.grant_all(store, now),
+            Answer::Imported { .. } => {
+                self.grant_all(store, now);
+                self.rewind_lease_log();
+            }
+            // A migration shared one of the leases while their expiry was in the log.
+            Answer::Refused(StoreError::Sealed) if self.leader.term > 0 => {
+                self.again(Request::revoked_leases(command));
+            }
             _ => {}
         }
     }
@@ -172,7 +186,7 @@ impl Deadlines {
     /// The leases of the store are all new, even if they have the ids of earlier ones.
     fn replace(&mut self, store: &Store, now: Time) {
         (self.ends, self.granted, self.renewed) = Default::default();
-        self.leader.order.clear();
+        self.sort_ends();
         self.grant_all(store, now);
     }
 
@@ -183,13 +197,14 @@ impl Deadlines {
     }
 
     fn revoke(&mut self, command: &[u8], store: &Store) {
-        let leases = raftwerk_kv::Request::revoked_leases(command);
+        let leases = Request::revoked_leases(command);
         let gone = leases.into_iter().filter(|id| store.lease(*id).is_none());
         for lease in gone {
             if let Some(end) = self.ends.remove(&lease) {
                 self.leader.order.remove(&(end, lease));
             }
             self.granted.remove(&lease);
+            self.leader.shared.overdue.remove(&lease);
             self.renewed.remove(&lease);
         }
     }
@@ -210,6 +225,8 @@ impl Deadlines {
             }
             LeaseNote::TimesLeft { applied, times } => {
                 self.leader.times_in_flight -= usize::from(self.counts_for(self.term));
+                // The note may predate a renewal in the lease log.
+                self.rewind_lease_log();
                 for (lease, left) in times {
                     if self.granted.get(&lease).is_some_and(|at| *at <= applied) {
                         self.set_time_left(lease, left, now);
@@ -234,6 +251,7 @@ impl Deadlines {
     /// renewed.
     pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id;
+        self.reschedule(id);
         let end = self.ends.get(&id);
         if !end.is_some_and(|end| self.leader.order.contains(&(*end, id))) {
             return broken!(self.fault, LateRenewal);
@@ -308,8 +326,15 @@ impl Deadlines {
         self.leader.revoking.retain(|_, index| *index > applied);
         let over = self.over(now).into_iter();
         let (deferred, expired) = over.partition(|id| self.leader.revoking.contains_key(id));
+        self.leader.deferred.clone_from(&deferred);
         self.again(deferred);
         expired
+    }
+
+    /// Whether the expiry of a lease waits for a revocation. Further revocations must not be proposed
+    /// meanwhile: if the store kept rejecting them, the lease would never expire.
+    pub fn is_deferred(&self, lease: i64) -> bool {
+        self.leader.deferred.contains(&lease)
     }
 
     /// The end of these leases could not be put into the log: it is due again.
@@ -323,6 +348,7 @@ impl Deadlines {
 
     /// Counts from the beginning.
     fn start(&mut self, lease: &Lease, now: Time) {
+        self.reschedule(lease.id);
         let micros = lease.seconds.saturating_mul(1_000_000);
         let end = self.clock.at(now).saturating_add(micros);
         self.end_at(lease.id, end);

@@ -8,6 +8,7 @@
 //! | `calls`        | each request goes to a replica that can serve it, here or elsewhere  |
 //! | `rerouting`    | a request that an old map or a hand-over has refused waits           |
 //! | `locks`        | the calls that wait for a lock, and what they leave behind           |
+//! | `leases`       | shared leases follow the lease log in `main`                         |
 //! | `admitting`    | whether it takes part in its cluster                                 |
 //! | `tasks`        | what placement asks of `main` and of the ranges                      |
 //! | `members`      | a change of the members is examined before it is made                |
@@ -18,6 +19,7 @@ mod calls;
 mod confirmation;
 mod groups;
 mod io;
+mod leases;
 mod locks;
 mod members;
 mod rerouting;

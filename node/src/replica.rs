@@ -103,7 +103,7 @@ pub struct Replica<C> {
     late_renewals: Vec<(C, i64, ReadPermit)>,
     replies: VecDeque<(C, Reply)>,
     /// When leases end.
-    leases: Deadlines,
+    pub(crate) leases: Deadlines,
     /// When history ends, and the entry of this leader's last compaction.
     compactor: Compactor,
     compacting: Index,

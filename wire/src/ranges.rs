@@ -18,6 +18,7 @@ mod placement;
 mod recovery;
 mod requests;
 mod scaling;
+mod span;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -82,6 +83,10 @@ pub struct KeyRange {
     /// Highest end key before any split. The store rejects keys between `to` and this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_to: Option<String>,
+    /// Start and end key of the interval that this range was split from. The range rejects keys that are
+    /// in this interval but outside its bounds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub span: Option<[String; 2]>,
     /// ID of the last completed migration into this range, or 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub received: u64,

@@ -21,6 +21,7 @@ pub(crate) trait Key: Ord {
 }
 
 impl Key for u64 {}
+impl Key for crate::SharedLease {}
 impl<A: Ord, B: Ord> Key for (A, B) {}
 
 impl Key for [u8] {

@@ -2,7 +2,7 @@
 
 use crate::{Log, bytes};
 use raftwerk_kv::{
-    Answer, Command, HandOverStep, ImportStep, KeyValue, Keys, Operation, Put, Request, Store,
+    Answer, Command, HandOverStep, ImportStep, KeyValue, Keys, LEASE_LOG_VERSION, LeaseStep, Operation, PieceCursor, SharedLease, Put, Request, Store,
     StoreError, Transaction, Watch,
 };
 
@@ -78,7 +78,8 @@ impl Log {
 
 /// Seals the keys, and copies one key or lease at a time. Returns the revision at which the target has to go on.
 fn copy(id: u64, from: &mut Log, to: &mut Log, seal: &HandOverStep) -> Result<u64, StoreError> {
-    let mut copied = to.step(id, &receive())?;
+    let (keys, lease) = (to.step(id, &receive())?, None);
+    let mut copied = PieceCursor { keys, lease };
     from.step(id, seal)?;
     loop {
         let piece = from.store.piece(id, copied, 1).expect("they are sealed");
@@ -88,8 +89,10 @@ fn copy(id: u64, from: &mut Log, to: &mut Log, seal: &HandOverStep) -> Result<u6
             assert_eq!(to.step(id, &receive()), Ok(piece.keys));
             return Ok(piece.revision);
         }
-        to.step(id, &HandOverStep::Add { leases, items })?;
-        copied += 1;
+        if items.is_empty() {
+            copied.lease = Some(leases[0].id);
+        }
+        copied.keys = to.step(id, &HandOverStep::Add { leases, items })?;
     }
 }
 
@@ -324,4 +327,34 @@ fn a_recovered_store_gets_its_fence_back_although_an_abort_has_overtaken_it() {
         .unwrap();
     assert_eq!(log.store.check_keys(&parts()[0]), Err(StoreError::Moved));
     assert_eq!(log.store.ended_hand_over(), 4);
+}
+
+#[test]
+fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
+    let revoke = Command::RevokeLeases { leases: vec![7] };
+    let mut old = source();
+    old.step(1, &seal()).unwrap();
+    assert!(matches!(old.submit(revoke.clone()), Answer::LeasesRevoked { count: 1, .. }));
+
+    let mut log = source();
+    let entry = Request::from(Command::HandOver { id: 1, step: seal() }).encode();
+    log.append(Request::raised(&entry, LEASE_LOG_VERSION).unwrap());
+    assert_eq!(log.submit(revoke), Answer::Refused(StoreError::Sealed));
+    let lease = log.store.shared_lease(7).unwrap();
+    for (mark, remains) in [(!lease.mark, true), (lease.mark, false)] {
+        let (step, leases) = (LeaseStep::Release, vec![SharedLease { mark, ..lease }]);
+        log.submit(Command::SharedLeases { step, leases });
+        assert_eq!(log.store.get(b"a").is_some(), remains);
+    }
+}
+
+#[test]
+fn a_voided_sequence_is_never_executed() {
+    let mut log = source();
+    let session = log.open();
+    for command in [Command::void(), Command::put("late", "")] {
+        let answer = log.submit(Request::tagged(session, 1, command));
+        assert_eq!(answer, Answer::Refused(StoreError::NoSuchHandOver));
+    }
+    assert_eq!(log.all(), source().all());
 }

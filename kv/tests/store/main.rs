@@ -7,6 +7,7 @@ mod golden;
 mod hand_over;
 mod history;
 mod import;
+mod lease_log;
 mod limits;
 mod model;
 mod past;

@@ -396,7 +396,7 @@ impl Plain {
                     }
                 }
             }
-            Command::SetSettings { .. } | Command::Import { .. } | Command::HandOver { .. } => {
+            Command::SetSettings { .. } | Command::SharedLeases { .. } | Command::Import { .. } | Command::HandOver { .. } => {
                 unreachable!("not among the generated commands")
             }
             Command::Compact { revision } => {

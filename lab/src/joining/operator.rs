@@ -9,7 +9,7 @@ use raftwerk_kv::{Command, Detail, Transaction};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::{AdminRequest, Request};
 use raftwerk_wire::client::MemberChange;
-use raftwerk_wire::newer::LEVEL;
+use super::LEVEL;
 
 impl Storm {
     /// Does something now and then.

@@ -33,6 +33,8 @@ pub(super) struct Ledger {
     followed: Vec<usize>,
     /// The time until which each lease was promised to last.
     pub promised: BTreeMap<i64, u64>,
+    /// When each lease was first seen to have ended.
+    pub ended: BTreeMap<i64, u64>,
     /// That of the map against which all keys were checked last.
     generation: u64,
     /// Counts the changes of the keys.
@@ -141,6 +143,9 @@ impl Ledger {
         }
         (history.holder, history.revision) = (after.map(|_| group), revision);
         if !is_handed {
+            if after.is_none() && item.lease != 0 {
+                self.ended.entry(item.lease).or_insert(cluster.now());
+            }
             history.item = after.cloned();
             self.version += 1;
         }

@@ -163,7 +163,7 @@ impl Stores {
         if self.own.revision() >= state.revision && without(&keys, &self.complete).is_empty() {
             return Ok(());
         }
-        let is_sealed = |store: &&Store| store.piece(state.id, 0, 0).is_some();
+        let is_sealed = |store: &&Store| store.piece(state.id, Default::default(), 0).is_some();
         let (sealed, best) = match cluster.map().group(state.source) {
             Some(source) => {
                 let mut stores = survivors(cluster, source).map(|(_, store)| store);

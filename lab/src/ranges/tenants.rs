@@ -1,13 +1,14 @@
 //! Clients whose leases have keys all over a range, and so on both sides of a later border.
 //!
-//! A tenant knows one group of its lease. A renewal there is acknowledged once the server's search has
-//! led it to every copy. The ledger holds the groups to that promise, and until it ends no copy may be missing.
-//! A revocation ends the copies that the same search finds, and must leave no key of the lease behind.
+//! A tenant knows one group of its lease, and renews and revokes it as the server's API does. A renewal of a
+//! shared lease is acknowledged once `main` has logged it, even if other groups are unavailable. The ledger
+//! holds the groups to that promise, and until it ends no copy may be missing. After a lease has lost a key,
+//! no renewal may succeed. A revocation must leave no key of the lease behind.
 
 use super::ledger::Ledger;
 use crate::service::witness::witness_of;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Command, Operation, Put, Store, Transaction};
+use raftwerk_kv::{Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, Transaction};
 use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Purpose, Stream};
@@ -28,8 +29,10 @@ enum Ask {
     Renew(CopySearch, Box<RangeMap>),
     /// The search before a revocation.
     Find(CopySearch, Box<RangeMap>),
-    /// One copy of a lease, by its group.
-    Revoke(i64, u32),
+    /// A renewal in the lease log, after this search.
+    LogRenewal(CopySearch, Box<RangeMap>),
+    /// A step of a revocation, in this group.
+    Revoke(Command, u32),
     /// No request: the revocation of so many copies has ended. It began when there had been so many hand-overs.
     Revoked {
         lease: i64,
@@ -44,8 +47,6 @@ struct Tenant {
     lease: i64,
     home: u32,
     keys: Vec<String>,
-    /// How many hand-overs had ended at the last promise.
-    hand_overs: u64,
     /// The last renewal has found several copies.
     is_spread: bool,
     /// What it asks for, last first; and when it began with that.
@@ -107,7 +108,7 @@ impl Tenants {
             }) = tenant.plan.last()
             {
                 tenant.plan.clear();
-                // A hand-over that has begun meanwhile may have made another copy.
+                // A migration that has begun meanwhile deletes its sealed keys when it ends.
                 if cluster.map().hand_overs == hand_overs {
                     if let Some(item) = ledger.key_of_lease(lease) {
                         return Err(format!(
@@ -171,18 +172,24 @@ impl Tenant {
         let (group, request) = match self.plan.last() {
             Some(Ask::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
             Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
-            Some(Ask::Renew(search, _)) => read(search, Subject::Renewal(lease)),
-            Some(Ask::Find(search, _)) => read(search, Subject::Store),
-            Some(&Ask::Revoke(lease, group)) => {
-                let leases = vec![lease];
-                (group, write(Command::RevokeLeases { leases }))
-            }
+            Some(Ask::Renew(search, _)) if search.found().is_empty() => read(search, Subject::Renewal(lease)),
+            Some(Ask::LogRenewal(search, _)) => (0, write(shared(LeaseStep::Renew, search.lease()))),
+            Some(Ask::Renew(search, _) | Ask::Find(search, _)) => read(search, Subject::Store),
+            Some(Ask::Revoke(command, group)) => (*group, write(command.clone())),
             Some(Ask::Revoked { .. }) | None => return,
         };
         let leader = cluster.world(group).newest_leader();
         let call = |leader| cluster.in_world(group, |world| world.call(leader, number, request));
         if leader.is_some_and(call) {
             (self.call, self.wake) = (Some(number), cluster.now() + PATIENCE);
+        } else if let Some(Ask::Renew(mut search, map)) = self.plan.pop()
+            && search.lease().is_some()
+        {
+            search.skip(&map);
+            self.plan.push(match search.due() {
+                Some(_) => Ask::Renew(search, map),
+                None => Ask::LogRenewal(search, map),
+            });
         } else {
             self.plan.clear();
         }
@@ -200,15 +207,26 @@ impl Tenant {
             (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(write.answer, Answer::LeaseGranted { .. }) =>
             {
-                self.promise(cluster, ledger);
+                return self.promise(ledger);
             }
             (Some(Ask::Attach(_)), _) => {}
             (Some(Ask::Renew(mut search, map)), Reply::Read(Ok(_))) => {
                 search.hear(&map, store.lease(self.lease).as_ref());
                 if search.due().is_some() {
                     self.plan.push(Ask::Renew(search, map));
-                } else if !search.is_early(&map) {
+                } else if search.lease().is_some() {
+                    self.plan.push(Ask::LogRenewal(search, map));
+                } else {
                     return self.judge(cluster, ledger, &search, &map);
+                }
+            }
+            (Some(Ask::LogRenewal(search, map)), Reply::Write(WriteOutcome::Applied(write))) => {
+                if matches!(write.answer, Answer::Compared { succeeded: true, .. }) {
+                    return self.judge(cluster, ledger, &search, &map);
+                }
+                let lease = std::mem::take(&mut self.lease);
+                if ledger.promised.get(&lease) > Some(&cluster.now()) {
+                    return Err(format!("lease {lease} ends before its TTL"));
                 }
             }
             (Some(Ask::Find(mut search, map)), Reply::Read(Ok(_))) => {
@@ -220,7 +238,7 @@ impl Tenant {
                 }
             }
             (Some(Ask::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))
-                if matches!(write.answer, Answer::LeasesRevoked { .. }) => {}
+                if matches!(write.answer, Answer::LeasesRevoked { .. } | Answer::Compared { .. }) => {}
             _ => self.plan.clear(),
         }
         Ok(())
@@ -237,8 +255,7 @@ impl Tenant {
         self.wake = cluster.now() + PATIENCE / 2;
         self.is_spread = search.found().len() > 1;
         if !search.has_gap() {
-            self.promise(cluster, ledger);
-            return Ok(());
+            return self.promise(ledger);
         }
         if search.meets_hand_over(map) || cluster.map().hand_overs != map.hand_overs {
             return Ok(());
@@ -253,16 +270,12 @@ impl Tenant {
         }
     }
 
-    fn promise(&mut self, cluster: &Cluster, ledger: &mut Ledger) {
-        let (map, before) = (cluster.map(), ledger.promised.get(&self.lease));
-        // A copy may have ended alone, and a hand-over may have hidden that. The manual tells clients to give up.
-        if before.is_some_and(|until| *until <= cluster.now()) && map.hand_overs > self.hand_overs {
-            self.lease = 0;
-            return;
+    fn promise(&self, ledger: &mut Ledger) -> Result<(), String> {
+        if ledger.ended.get(&self.lease).is_some_and(|at| *at < self.sent) {
+            return Err(format!("lease {} is renewed after its end", self.lease));
         }
-        self.hand_overs = map.hand_overs - u64::from(map.hand_over.is_some());
-        let until = self.sent + SECONDS * 1_000_000;
-        ledger.promised.insert(self.lease, until);
+        ledger.promised.insert(self.lease, self.sent + SECONDS * 1_000_000);
+        Ok(())
     }
 
     /// Plans to end the copies that were found, the own one last.
@@ -276,12 +289,7 @@ impl Tenant {
         let (lease, mut found) = (std::mem::take(&mut self.lease), search.found());
         let until = ledger.promised.remove(&lease).unwrap_or(0);
         let is_whole = cluster.now() < until && !found.is_empty();
-        // The first copy of a lease may be made between the search and the revocation.
-        let may_be_sealed = map
-            .hand_over
-            .as_ref()
-            .is_some_and(|it| found.contains(&it.source));
-        if is_whole && !may_be_sealed {
+        if is_whole {
             let (copies, hand_overs) = (found.len(), map.hand_overs);
             self.plan.push(Ask::Revoked {
                 lease,
@@ -289,12 +297,24 @@ impl Tenant {
                 hand_overs,
             });
         }
-        if found.len() > 1 && planted!(cluster, RevocationMissesCopy) {
+        let misses_copy = found.len() > 1 && planted!(cluster, RevocationMissesCopy);
+        if misses_copy {
             found = &found[..found.len() - 1];
         }
-        self.plan
-            .extend(found.iter().map(|group| Ask::Revoke(lease, *group)));
+        let release = match search.lease() {
+            None => Command::RevokeLeases { leases: vec![lease] },
+            lease => shared(LeaseStep::Release, lease),
+        };
+        self.plan.extend(found.iter().map(|group| Ask::Revoke(release.clone(), *group)));
+        if search.lease().is_some() && !misses_copy {
+            self.plan.push(Ask::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
+        }
     }
+}
+
+fn shared(step: LeaseStep, lease: Option<SharedLease>) -> Command {
+    let leases = Vec::from_iter(lease);
+    Command::SharedLeases { step, leases }
 }
 
 fn attach(key: &str, number: u64, lease: i64) -> Command {

@@ -148,7 +148,7 @@ pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let mut source = Source::of(found.result)?;
     match hand_over {
         // Only a seal that is applied counts: one in the log may never have been committed.
-        Some(id) => source.is_sealed = Some(source.store.piece(id, 0, 0).is_some()),
+        Some(id) => source.is_sealed = Some(source.store.piece(id, Default::default(), 0).is_some()),
         None => group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?,
     }
     if !prefix.is_empty() {

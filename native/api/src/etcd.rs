@@ -211,6 +211,7 @@ impl Call {
         group
             .check_command::<RequestError>(caller, &command)
             .await?;
+        group.check_sibling_write(&command).await?;
         let check = || self.etcd.groups.check_copies(group, caller, &command);
         lease::past_hand_over(self, check).await?;
         let part = match &command {
@@ -271,6 +272,9 @@ impl Call {
         let store = self.store_with(std::slice::from_ref(keys), fresh).await?;
         self.may_read(keys)?;
         self.check_range(keys)?;
+        if !self.is_probe(keys) {
+            self.group.check_sibling_read(keys).await?;
+        }
         Ok(store)
     }
 
@@ -301,6 +305,7 @@ impl Call {
         })?;
         for keys in &all {
             self.check_range(keys)?;
+            self.group.check_sibling_read(keys).await?;
         }
         let part = memory::for_transaction(&transaction, &store, false).await?;
         let (answer, part) = memory::apart(part, move || store.look(transaction)).await?;

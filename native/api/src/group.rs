@@ -8,7 +8,7 @@
 //! |----------------------|-----------------------------------------------------------|
 //! | `writes`, `reads`, `leases`, `status`, `settings` | what a handler can ask for   |
 //! | `origin`             | who asks, and who has answered                            |
-//! | `rights`, `keys`, `alarms` | what is checked on the way                          |
+//! | `rights`, `keys`, `siblings`, `alarms` | what is checked on the way              |
 //! | `retry`              | a call of the node, and the attempts that it hands back   |
 //! | `rerouting`          | how long a request waits for another map                  |
 //! | `local`, `refusal`   | an attempt at the replica on this node                    |
@@ -29,6 +29,7 @@ mod rerouting;
 mod retry;
 mod rights;
 mod settings;
+mod siblings;
 mod status;
 mod streams;
 mod writes;

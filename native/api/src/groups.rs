@@ -3,13 +3,13 @@
 //! A node with an old map sends the request to a group that has given the keys away, and answers `old_map`.
 //! The node then catches up with the map, and routes once more.
 
-use super::group::{Group, Rerouting};
+use super::group::{Group, Origin, Rerouting};
 use super::local_node::LocalNode;
 use crate::older_versions::or_relay;
 use crate::sessions::session_of;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_kv::{Command, Keys, Operation, Transaction, keys_of};
+use raftwerk_kv::{Answer as Stored, Command, IMPORT_VERSION, Keys, Operation, Request, SessionTag, Store, StoreError, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{HEADER_SESSION, Problem};
 use raftwerk_wire::problem::ErrorKind;
@@ -43,8 +43,8 @@ pub fn old_map() -> ApiError {
 pub fn across(one: &str, other: &str) -> ApiError {
     let why = format!(
         "the request spans the ranges {one} and {other}, which have independent revisions. \
-         Nothing was done; select one range by key, with --range or with the Raftwerk-Range \
-         header"
+         Nothing was done; send a separate request for the keys of each range, or merge the \
+         ranges"
     );
     ApiError::new(ErrorKind::AcrossRanges, why)
 }
@@ -186,29 +186,42 @@ impl Groups {
             _ => Ok(()),
         };
         if checked.is_err() {
-            Box::pin(self.check_unanswered(call)).await?;
+            Box::pin(self.void_sequence(&self.main, call)).await?;
         }
         checked.map(|()| group)
     }
 
-    /// A write with a session may have been executed in `main` before its keys left. Then its client must
-    /// not be told to make it again in their range.
-    async fn check_unanswered(&self, call: &ApiCall) -> Result<(), ApiError> {
-        let has_moved_keys = self.node.settings().ranges.hand_overs > 0;
-        let Some(tag) = session_of(&self.node, call)?.filter(|_| has_moved_keys) else {
+    /// Checks the caller's permissions for a write, and that its keys are on this side of any split.
+    pub async fn check_write(&self, group: &Group, call: &ApiCall, command: &Command) -> Result<(), ApiError> {
+        group.check_command::<ApiError>(&call.caller, command).await?;
+        if let Err(error) = group.check_sibling_write(command).await {
+            if error.kind() == ErrorKind::WrongRange {
+                Box::pin(self.void_sequence(group, call)).await?;
+            }
+            return Err(error);
+        }
+        self.check_copies(group, &call.caller, command).await
+    }
+
+    /// After `wrong_range`, a client repeats its write in another group. This ensures that no other attempt
+    /// was executed in the session's `group`, or will be if the keys move there later.
+    async fn void_sequence(&self, group: &Group, call: &ApiCall) -> Result<(), ApiError> {
+        let Some(tag) = session_of(&self.node, call)? else {
             return Ok(());
         };
-        let store = self.main.store(false).await?;
-        if store
-            .sessions()
-            .any(|it| it.id == tag.session && it.last_sequence == tag.sequence)
-        {
-            let why = "this write was already processed in main before its keys migrated to a \
-                       range. Nothing was done by this retry; read the keys to determine the \
-                       outcome";
-            return Err(ApiError::new(ErrorKind::StaleSequence, why));
+        if group.range.is_none() && !is_session_of(&group.store(true).await?, tag) {
+            return Ok(());
         }
-        Ok(())
+        let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
+        match group.submit(Origin::NODE, entry.into()).await?.answer {
+            Stored::Refused(StoreError::NoSuchHandOver) | Stored::UnknownSession => Ok(()),
+            Stored::StaleSequence { last } if last != tag.sequence => Ok(()),
+            _ => {
+                let why = "this write was already processed before its keys migrated. Nothing was \
+                           done by this retry; read the keys to determine the outcome";
+                Err(ApiError::new(ErrorKind::StaleSequence, why))
+            }
+        }
     }
 
     /// Answers a request with `handle`, in the group that `route` finds.
@@ -301,6 +314,17 @@ impl Groups {
         }
         Ok(owners())
     }
+}
+
+/// Whether a write continues a session in `main`, whose keys can migrate.
+///
+/// A client may have forgotten to select the range of its session. If the ID is a log index, it can match
+/// another client's session in `main`, whose sequence must not jump ahead.
+fn is_session_of(main: &Store, tag: SessionTag) -> bool {
+    let is_unique = tag.session > main.applied();
+    let session = main.sessions().find(|it| it.id == tag.session);
+    main.request_version() >= IMPORT_VERSION
+        && session.is_some_and(|it| is_unique || tag.sequence <= it.last_sequence.saturating_add(1))
 }
 
 /// 409: a request has to name this range.

@@ -47,10 +47,10 @@ async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
     let query = call.parameters()?;
     let path = path_of(&query)?;
     let what = match query.number("revision")? {
-        None => inbox::Query::Get(key),
+        None => inbox::Query::Get(key.clone()),
         Some(revision) => inbox::Query::Range(Range {
             revision,
-            ..Range::of(Keys::One(key))
+            ..Range::of(Keys::One(key.clone()))
         }),
     };
     let found = group.read_checked(call.origin(), path, what).await?;
@@ -61,6 +61,7 @@ async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
         _ => return Err(ApiError::wrong_result()),
     };
     let Some(item) = item else {
+        group.check_sibling_read(&Keys::One(key)).await?;
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
         return Ok(aged(
             stamp(found.node, error.at_revision(found.revision), found.term),
@@ -154,7 +155,7 @@ async fn write(
         _ => None,
     };
     groups
-        .check_with_copies::<ApiError>(&group, &call.caller, &command)
+        .check_write(&group, call, &command)
         .await?;
     if prev {
         let key = checked_key(call)?;

@@ -1,42 +1,53 @@
-//! Lets a lease that hand-overs have copied to other groups act as one: in renewals, in revocations, and in
-//! the check of rights, since a lease belongs to those who may write its keys.
+//! Renews and revokes leases that key migrations have copied to other groups.
 //!
-//! Each function fails with `old_map` while a hand-over is in its way, and may then be called again.
+//! The lease log in `main` (`raftwerk_kv::LeaseLog`) decides whether such a lease is alive. The copies are
+//! visited only to check permissions, to notice one that a recovery has lost, and to delete their keys
+//! before the response. While a member is too old for the lease log, every copy is updated directly.
+//!
+//! Each function fails with `old_map` while a migration is in its way, and may then be called again.
 
 use super::group::{Group, Origin};
 use super::groups::{Groups, leases_of, old_map};
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Request};
+use raftwerk_core::{Payload, ReadPath};
+use raftwerk_kv::{Answer, Command, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
-use raftwerk_wire::access::AccessError;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// A renewal has to finish well within the shortest TTL.
+const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
+const FOR_REVOCATION: Reach = Reach::Within(Duration::from_secs(2));
+
+const KEYS_REMAIN: &str = "the lease has ended, but its keys may remain until their range is available";
+
+/// Which copies a search has to reach.
+#[derive(Clone, Copy)]
+enum Reach {
+    All,
+    /// Those that respond in this time.
+    Within(Duration),
+}
+
+/// A successful revocation.
+pub struct Revoked {
+    pub leader: u64,
+    pub revision: u64,
+}
 
 impl Groups {
-    /// Checks a write, also against the keys that the leases of its puts have in other groups.
-    pub async fn check_with_copies<E: From<ApiError> + From<AccessError>>(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        command: &Command,
-    ) -> Result<(), E> {
-        group.check_command::<E>(caller, command).await?;
-        Ok(self.check_copies(group, caller, command).await?)
-    }
-
-    /// The part of that check which concerns other groups.
-    pub async fn check_copies(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        command: &Command,
-    ) -> Result<(), ApiError> {
+    /// Checks permissions for the keys that the leases of a write have in other groups.
+    pub async fn check_copies(&self, group: &Group, caller: &Caller, command: &Command) -> Result<(), ApiError> {
         let Command::Transaction(transaction) = command else {
             return Ok(());
         };
-        if self.node.authorize(caller, |rights| rights.root()).is_ok() {
+        if self.is_root(caller) || self.was_never_sharded() {
             return Ok(());
         }
         let mut leases = leases_of(transaction);
@@ -44,114 +55,175 @@ impl Groups {
         leases.dedup();
         for lease in leases {
             if Box::pin(self.has_copies(group, lease)).await? {
-                Box::pin(self.search(group, caller, Query::LeaseToChange(lease))).await?;
+                let query = Query::LeaseToChange(lease);
+                Box::pin(self.search(group, caller, query, Reach::All)).await?;
             }
         }
         Ok(())
     }
 
-    /// Renews all copies of a lease. False: one had ended with its keys, so now all have. Its client would
-    /// otherwise go on believing in these keys.
-    pub async fn renew_copies(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        lease: i64,
-    ) -> Result<bool, ApiError> {
-        let (search, map) = self.search(group, caller, Query::KeepAlive(lease)).await?;
-        if search.is_early(&map) {
-            return Err(old_map());
+    /// The group that renews or revokes a lease of `group`. If that is unavailable, any copy will do.
+    pub async fn serving_lease(&self, group: &Arc<Group>, lease: i64) -> Arc<Group> {
+        let query = Query::LeaseToChange(lease);
+        if self.is_leaderless(group)
+            && let Ok((search, map)) = Box::pin(self.search(group, Origin::NODE.caller, query, FOR_RENEWAL)).await
+            && let Some(other) = search.found().first()
+        {
+            return self.numbered(&map, *other);
         }
-        if !search.has_gap() {
-            return Ok(true);
+        Arc::clone(group)
+    }
+
+    /// Renews a shared lease. Returns false if it has ended.
+    pub async fn renew_copies(&self, group: &Group, caller: &Caller, id: i64) -> Result<bool, ApiError> {
+        let query = Query::LeaseToChange(id);
+        let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
+        // If it has just ended, the next attempt reports that.
+        let lease = search.lease().ok_or_else(old_map)?;
+        let is_alive = self.log(LeaseStep::Renew, lease).await?;
+        if is_alive.is_none() {
+            (search, map) = self.search(group, caller, Query::KeepAlive(id), Reach::All).await?;
+            if search.is_early(&map) {
+                return Err(old_map());
+            }
         }
-        // A restore or a hand-over can make a copy seem lost.
-        let (search, map) = self.search_settled(group, caller, lease).await?;
-        self.main.refresh_settings(true).await?;
-        if !search.has_gap() || self.node.settings().ranges.hand_overs != map.hand_overs {
-            return Err(old_map());
+        if is_alive != Some(false) {
+            if !search.has_gap() {
+                return Ok(true);
+            }
+            // A copy is lost with its keys, unless a migration only makes it seem so.
+            self.main.refresh_settings(true).await?;
+            if search.meets_hand_over(&map) || self.node.settings().ranges.hand_overs != map.hand_overs {
+                return Err(old_map());
+            }
         }
-        self.revoke_in(&map, search.found(), lease).await?;
+        Box::pin(self.revoke_copies(group, Origin::NODE.caller, id)).await?;
         Ok(false)
     }
 
-    /// Revokes the copies of a lease in the other groups, if the caller may. The one in `group` has to come
-    /// last, so that a client whose request has failed can try again.
-    pub async fn revoke_copies(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        lease: i64,
-    ) -> Result<(), ApiError> {
-        if !self.has_copies(group, lease).await? {
-            return Ok(());
+    /// Revokes a lease, shared or not. Returns `None` if it does not exist.
+    pub async fn revoke_lease(&self, group: &Group, origin: Origin<'_>, id: i64) -> Result<Option<Revoked>, ApiError> {
+        if self.has_copies(group, id).await? {
+            return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
-        let (search, map) = self.search_settled(group, caller, lease).await?;
-        let others = search.found().get(1..).unwrap_or_default();
-        self.revoke_in(&map, others, lease).await
+        let (existed, revoked) = outcome(&group.write(origin, revocation(id)).await?)?;
+        Ok(existed.then_some(revoked))
+    }
+
+    async fn revoke_copies(&self, group: &Group, caller: &Caller, id: i64) -> Result<Option<Revoked>, ApiError> {
+        let find = |reach| async move {
+            let (search, map) = self.search(group, caller, Query::LeaseToChange(id), reach).await?;
+            // Sealed keys could not be deleted before the response.
+            if search.meets_hand_over(&map) {
+                return Err(old_map());
+            }
+            Ok((search, map))
+        };
+        // An unavailable copy may have keys that the caller must not delete.
+        let reach = if self.is_root(caller) { FOR_REVOCATION } else { Reach::All };
+        let (mut search, mut map) = find(reach).await?;
+        let lease = search.lease().ok_or_else(old_map)?;
+        let mut entry = shared_entry(LeaseStep::Release, lease);
+        group.check_alarms(&entry).await?;
+        let was_alive = self.log(LeaseStep::Revoke, lease).await?;
+        if was_alive.is_none() {
+            (search, map) = find(Reach::All).await?;
+            entry = revocation(id);
+        }
+        // The client's group comes last: it leads to the others on a retry, and its revision is returned.
+        let mut last = Err(old_map());
+        for number in search.found().iter().rev() {
+            let group = self.numbered(&map, *number);
+            last = match Box::pin(group.submit(Origin::NODE, entry.clone())).await {
+                Ok(applied) => outcome(&applied),
+                Err(error) if was_alive.is_none() => return Err(error),
+                // The group deletes its copy when it next reads the lease log.
+                Err(_) => Err(ApiError::new(ErrorKind::OutcomeUnknown, KEYS_REMAIN)),
+            };
+            group.catch_up().await;
+        }
+        let (existed, revoked) = last?;
+        Ok(was_alive.unwrap_or(existed).then_some(revoked))
+    }
+
+    /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
+    async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
+        let applied = Box::pin(self.main.submit(Origin::NODE, shared_entry(step, lease))).await;
+        match applied.map(|applied| applied.answer) {
+            Ok(Answer::Compared { succeeded, .. }) => Ok(Some(succeeded)),
+            Ok(_) => Err(ApiError::wrong_result()),
+            Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     async fn has_copies(&self, group: &Group, lease: i64) -> Result<bool, ApiError> {
-        let settings = self.node.settings();
-        // A cluster that has always been one group need not pay for the question.
-        if settings.ranges.ranges.is_empty() && settings.ranges.hand_overs == 0 {
-            return Ok(false);
+        // Only a restore can have brought a shared lease here, so the leader need not be asked.
+        if self.was_never_sharded() {
+            let store = self.main.store_now().await;
+            return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
         }
         Ok(group.lease_time(Origin::NODE, lease).await?.has_copies)
     }
 
-    /// Finds the copies of a lease that is to end. A copy that is being handed over would outlive it.
-    async fn search_settled(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        lease: i64,
-    ) -> Result<(CopySearch, RangeMap), ApiError> {
-        let query = Query::LeaseToChange(lease);
-        let (search, map) = self.search(group, caller, query).await?;
-        if search.meets_hand_over(&map) {
-            return Err(old_map());
-        }
-        Ok((search, map))
-    }
-
-    /// Puts a query to each group that has a copy, where the rights of the caller are checked.
-    async fn search(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        query: Query,
-    ) -> Result<(CopySearch, RangeMap), ApiError> {
+    /// Sends a query to each group that has a copy, where the caller's permissions are checked.
+    async fn search(&self, first: &Group, caller: &Caller, query: Query, reach: Reach) -> Result<(CopySearch, RangeMap), ApiError> {
         self.main.refresh_settings(true).await?;
         let map = self.node.settings().ranges.clone();
-        let origin = Origin {
-            caller,
-            ..Origin::NODE
-        };
-        let mut search = CopySearch::new(group.number());
+        let origin = Origin { caller, ..Origin::NODE };
+        let mut search = CopySearch::new(first.number());
         while let Some(number) = search.due() {
             if map.is_retired(number) {
                 return Err(old_map());
             }
             let group = self.numbered(&map, number);
-            let read = group.read_checked(origin, Some(ReadPath::Leader), query.clone());
-            let QueryResult::Kept(lease) = Box::pin(read).await?.result else {
-                return Err(ApiError::wrong_result());
+            let read = Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
+            let found = match reach {
+                Reach::Within(_) if self.is_leaderless(&group) => None,
+                Reach::Within(limit) if number != first.number() => {
+                    let found = timeout(limit, read).await.ok();
+                    found.filter(|found| !found.as_ref().is_err_and(|why| why.kind().status() >= 500))
+                }
+                _ => Some(read.await),
             };
-            search.hear(&map, lease.as_ref());
+            match found.transpose()?.map(|found| found.result) {
+                Some(QueryResult::Kept(lease)) => search.hear(&map, lease.as_ref()),
+                Some(_) => return Err(ApiError::wrong_result()),
+                None => search.skip(&map),
+            }
         }
         Ok((search, map))
     }
 
-    /// Goes backwards, so that after a failure the copies that are left can still be found.
-    async fn revoke_in(&self, map: &RangeMap, groups: &[u32], lease: i64) -> Result<(), ApiError> {
-        for number in groups.iter().rev() {
-            let leases = vec![lease];
-            let entry = Request::from(Command::RevokeLeases { leases }).encode();
-            let group = self.numbered(map, *number);
-            Box::pin(group.write(Origin::NODE, entry.into())).await?;
-            group.catch_up().await;
-        }
-        Ok(())
+    fn is_leaderless(&self, group: &Group) -> bool {
+        group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
     }
+
+    fn is_root(&self, caller: &Caller) -> bool {
+        self.node.authorize(caller, |rights| rights.root()).is_ok()
+    }
+
+    fn was_never_sharded(&self) -> bool {
+        let map = &self.node.settings().ranges;
+        map.ranges.is_empty() && map.hand_overs == 0
+    }
+}
+
+fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
+    let leases = vec![lease];
+    Request::from(Command::SharedLeases { step, leases }).encode().into()
+}
+
+fn revocation(lease: i64) -> Payload {
+    let leases = vec![lease];
+    Request::from(Command::RevokeLeases { leases }).encode().into()
+}
+
+/// The result of a revocation, and whether the group had the lease.
+fn outcome(applied: &AppliedWrite) -> Result<(bool, Revoked), ApiError> {
+    let Answer::LeasesRevoked { count, revision } = applied.answer else {
+        return Err(ApiError::wrong_result());
+    };
+    let leader = applied.leader;
+    Ok((count > 0, Revoked { leader, revision }))
 }

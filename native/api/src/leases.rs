@@ -36,7 +36,8 @@ async fn grant_in(group: Arc<Group>, call: &ApiCall) -> Answer {
         let why = "the lease ID must be positive; omit it to generate one";
         return Err(ApiError::new(ErrorKind::BadLease, why));
     }
-    let lease = id.unwrap_or(0);
+    // A store derives IDs from its log index, so two ranges could not be merged later.
+    let lease = id.or_else(|| group.range.is_some().then(random_id)).unwrap_or(0);
     let command = Command::GrantLease { lease, seconds };
     command.validate().map_err(|error| limit(&error))?;
     let command = raftwerk_kv::Request::from(command).encode();
@@ -78,13 +79,17 @@ async fn ask_leader(groups: &Groups, call: &ApiCall, what: Query) -> Answer {
 }
 
 async fn read(groups: &Groups, group: Arc<Group>, call: &ApiCall, what: Query) -> Answer {
+    let group = match what {
+        Query::KeepAlive(lease) => groups.serving_lease(&group, lease).await,
+        _ => group,
+    };
     let found = group.read_checked(call.origin(), Some(ReadPath::Leader), what);
     let found = found.await?;
     let response = match found.result {
         QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
         QueryResult::Kept(Some(kept)) => {
             let (lease, seconds) = (kept.id, kept.seconds);
-            if group.may_share(&kept)
+            if kept.copies.is_some()
                 && !Box::pin(groups.renew_copies(&group, &call.caller, lease)).await?
             {
                 return Err(unknown());
@@ -120,21 +125,21 @@ pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 
 async fn revoke_in(groups: &Groups, group: Arc<Group>, call: &ApiCall) -> Answer {
     let (lease, caller) = (id(call)?, &call.caller);
+    let group = groups.serving_lease(&group, lease).await;
     let leases = vec![lease];
     let command = Command::RevokeLeases { leases };
     group.check_command::<ApiError>(caller, &command).await?;
-    groups.revoke_copies(&group, caller, lease).await?;
-    let command = raftwerk_kv::Request::from(command).encode();
-    let applied = group.write(call.origin(), command.into()).await?;
-    match applied.answer {
-        Stored::LeasesRevoked { count: 1, .. } => Ok(no_content(applied.leader)),
-        Stored::LeasesRevoked { .. } => Err(unknown()),
-        other => Err(of_session(&other)),
-    }
+    let revoked = groups.revoke_lease(&group, call.origin(), lease).await?;
+    Ok(no_content(revoked.ok_or_else(unknown)?.leader))
 }
 
 fn id(call: &ApiCall) -> Result<i64, ApiError> {
     parse(call.path().rsplit('/').next().unwrap_or_default())
+}
+
+/// A lease ID of 53 bits, which JavaScript represents exactly. On failure it is 0, and the store chooses.
+pub(super) fn random_id() -> i64 {
+    getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed())
 }
 
 /// The id of a lease.

@@ -67,7 +67,7 @@ fn limits(max_request_bytes: usize) -> Limits {
 
 async fn execute(groups: &Groups, group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {
     groups
-        .check_with_copies::<ApiError>(&group, &call.caller, &command)
+        .check_write(&group, call, &command)
         .await?;
     let session = session_of(&group.node, call)?;
     let keys = match &command {

@@ -60,7 +60,7 @@ const MAGIC: [u8; 8] = *b"RWBACKUP";
 const PREFIX: usize = 14;
 
 /// Longest head. A prefix or the bound of a range may take six bytes for each of its own.
-const MAX_HEAD_BYTES: usize = 1 << 20;
+const MAX_HEAD_BYTES: usize = 2 << 20;
 
 /// A record without its key and value.
 const RECORD: usize = 41;
@@ -190,6 +190,9 @@ pub struct SavedRange {
     pub from: String,
     /// The first key after it; empty if there is none.
     pub to: String,
+    /// See [`KeyRange::span`]. Absent in the backups of feature level 6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub span: Option<[String; 2]>,
     /// The revision of its store.
     pub revision: u64,
     /// Number of keys.

@@ -11,6 +11,7 @@ mod recovery;
 mod released;
 mod routing;
 mod sharing;
+mod siblings;
 mod streams;
 mod survivor;
 

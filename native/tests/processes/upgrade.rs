@@ -6,7 +6,7 @@
 use super::load::Writers;
 use super::rig::{BOUND, Fleet, wait_for};
 use hyper::http::Method;
-use raftwerk_kv::REQUEST_VERSION;
+use raftwerk_kv::IMPORT_VERSION;
 use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
 use std::time::Instant;
@@ -166,7 +166,7 @@ async fn with_a_new_leader_from_the_start() {
     upgrade.writers.finish(&upgrade.fleet).await;
 }
 
-/// Once all nodes are upgraded, the first write uses the newest format. Then the released program
+/// Once all nodes are upgraded, the first write uses format 6. Then the released program
 /// neither opens a data directory nor takes part as a new node: it would skip those entries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
@@ -185,7 +185,7 @@ async fn after_the_upgrade_the_released_program_stays_out() {
     let (status, last) = upgrade.fleet.end_of(3).await;
     assert_ne!(status, Some(0));
     assert!(
-        last.contains(&format!("layout {REQUEST_VERSION}")),
+        last.contains(&format!("layout {IMPORT_VERSION}")),
         "{last}"
     );
     upgrade.start_as(3, true).await;

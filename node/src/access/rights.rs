@@ -187,6 +187,7 @@ impl Rights<'_> {
             Command::Compact { .. }
             | Command::SetSettings { .. }
             | Command::Import { .. }
+            | Command::SharedLeases { .. }
             | Command::HandOver { .. } => self.root(),
         }
     }

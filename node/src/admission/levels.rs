@@ -10,6 +10,7 @@
 //! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`);              |
 //! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup), larger        |
 //! |       | values and transactions, hand-overs of keys; the leader compacts the history        |
+//! | 7     | request format 7: the lease log, for leases that key migrations have copied         |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:
@@ -28,7 +29,7 @@
 
 use super::Refusal;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
-use raftwerk_kv::{IMPORT_VERSION, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);
@@ -139,7 +140,8 @@ impl Levels {
     /// Converts a request to a form that all members understand. The older form has the same
     /// effect, but a session keeps more of the answer. A request is raised above the format of
     /// the store if possible: with format 5 the store begins to keep past versions, and with format 6
-    /// it leaves their compaction to the leader.
+    /// it leaves their compaction to the leader. Only a key migration is raised to format 7, so an
+    /// unsharded cluster can still be downgraded.
     ///
     /// # Errors
     /// There is no such form: names the oldest member.
@@ -149,10 +151,11 @@ impl Levels {
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
-        for format in [IMPORT_VERSION, SETTINGS_VERSION] {
+        for format in [LEASE_LOG_VERSION, IMPORT_VERSION, SETTINGS_VERSION] {
             // A leader that is removing itself is not among the members.
             if format > store_format
                 && format <= self.own
+                && (format < LEASE_LOG_VERSION || Request::is_migration(&request))
                 && self.all_understand(format, members)
                 && let Some(raised) = Request::raised(&request, format)
             {
@@ -243,6 +246,17 @@ mod tests {
                 expected,
                 "{level}"
             );
+        }
+    }
+
+    #[test]
+    fn only_a_migration_among_upgraded_members_is_raised_to_format_7() {
+        let mut levels = Levels::new(1, 7, BTreeMap::new(), FIRST_LEVEL);
+        let (put, step) = (Command::put("x", "1"), Command::void());
+        for (level, command, expected) in [(7, &put, 2), (6, &step, 6), (7, &step, 7)] {
+            levels.note(2, level);
+            let request = Request::from(command.clone()).encode();
+            assert_eq!(form(&mut levels, request, 2, 6), Ok(expected));
         }
     }
 

@@ -25,6 +25,8 @@ pub(super) enum Owner<C> {
     Refused(Box<Refused<C>>),
     /// The call for a lock that has this number.
     Cleanup(u64),
+    /// The expiry of this group's shared leases.
+    Expiry(u32),
     #[cfg(feature = "sabotage")]
     Nobody,
 }
@@ -413,6 +415,7 @@ impl<C: Caller> Node<C> {
             (Owner::Caller(_), Ok(_)) => unreachable!("`replied` returns this caller"),
             (Owner::Task(task), result) => self.task_replied(now, task, result, world),
             (Owner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
+            (Owner::Expiry(group), result) => self.expiry_ended(now, group, result.err()),
             (Owner::Refused(refused), result) => self.map_read(now, refused, result.is_ok()),
             #[cfg(feature = "sabotage")]
             (Owner::Nobody, _) => {}

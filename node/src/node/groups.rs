@@ -42,6 +42,8 @@ pub(super) struct Group<C> {
     /// The node that leads it, and whether calls and driver have yet to learn that.
     pub leader: Leadership,
     has_new_leader: bool,
+    /// When it may next ask `main` to expire shared leases. Never, while a request is in progress.
+    pub next_expiry: Time,
 }
 
 impl<C> Default for Group<C> {
@@ -52,6 +54,7 @@ impl<C> Default for Group<C> {
             campaigns: false,
             leader: Leadership::default(),
             has_new_leader: false,
+            next_expiry: Time(0),
         }
     }
 }
@@ -146,6 +149,7 @@ impl<C: Caller> Node<C> {
             Recipient::Change(_) | Recipient::Nobody => false,
         });
         replica.advance(now, host);
+        self.advance_shared_leases(now, group, host);
     }
 
     /// [`Replica::poll`], after the node has done its part.

@@ -313,8 +313,8 @@ impl<C: Caller> Node<C> {
                 let range = map.route(&keys_of(removal)).ok().flatten();
                 *group = range.map_or(MAIN, |range| range.group);
             }
-            // A lease that nobody renews also ends by itself.
-            (State::Revoking(_), _) if answer.is_some() || has_left(call.group) => {
+            // A lease that nobody renews also ends by itself, so a rejected revocation is not retried.
+            (State::Revoking(_), _) if result.is_ok() || has_left(call.group) => {
                 return drop(self.locks.calls.remove(&number));
             }
             _ => {}

@@ -30,6 +30,7 @@ pub(super) struct Tasks<C> {
     operators: Vec<(JobId, C)>,
     last_id: u64,
     piece_bytes: u64,
+    is_server: bool,
 }
 
 #[derive(Clone)]
@@ -81,6 +82,7 @@ impl<C> Tasks<C> {
 
             last_id: 0,
             piece_bytes: options.piece_bytes,
+            is_server: options.placement.is_server,
         }
     }
 
@@ -163,7 +165,7 @@ impl<C: Caller> Node<C> {
                 if let Some(piece) = &piece {
                     self.outputs.push_back(Output::Copying(Copying {
                         hand_over: id,
-                        copied: from.min(piece.keys),
+                        copied: from.keys.min(piece.keys),
                         keys: piece.keys,
                         key: piece.items.first().map(|item| item.key.clone()),
                     }));
@@ -290,6 +292,11 @@ impl<C: Caller> Node<C> {
         if next.ranges.len() > known.ranges.len() && hides_keys(known, &next, store) {
             return self.end_task(now, task, Ok(Ending::KeysExist));
         }
+        // A range that is not created by a migration starts at revision 1.
+        let has_new_group = next.ranges.iter().any(|it| known.group(it.group).is_none());
+        if has_new_group && store.revision() > 1 && self.tasks.is_server {
+            return self.end_task(now, task, Ok(Ending::HasHistory));
+        }
         if !next.follows(known) && !broken!(self.fault, MapOverwrites) {
             return self.end_task(now, task, Ok(Ending::OldMap));
         }
@@ -385,7 +392,7 @@ fn step_ending(result: Result<Reply, End<Box<Failure>>>) -> Ending {
     }
 }
 
-/// Whether a write was refused for an old map or for a restore, at this node or another.
+/// Whether a write was refused with this kind of error, at this node or another.
 pub(super) fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
     let End::Failed(failure) = end else {
         return false;
@@ -393,6 +400,7 @@ pub(super) fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
     match &**failure {
         Failure::Reported(problem) => problem.error_kind() == kind,
         Failure::Replied(Reply::Write(WriteOutcome::OldMap)) => kind == ErrorKind::OldMap,
+        Failure::Replied(Reply::Write(WriteOutcome::TooOld(_))) => kind == ErrorKind::TooOld,
         // No other answer of a store is a failure.
         Failure::Replied(Reply::Write(WriteOutcome::Applied(_))) => kind == ErrorKind::Restoring,
         _ => false,

@@ -1,6 +1,7 @@
 //! Three nodes whose disks sync at once, and whose messages take a millisecond.
 
 mod locks;
+mod migration;
 mod rerouting;
 
 use super::*;
@@ -56,9 +57,10 @@ impl Rig {
         for id in 1..=3 {
             let mut options = Options {
                 confirmed_for: Some(Span::millis(10_000)),
+                piece_bytes: 1_000,
                 ..Options::default()
             };
-            (options.placement.id, options.placement.adds_over_keys) = (id, true);
+            (options.placement.id, options.placement.is_server) = (id, true);
             options.placement.timing = Timing {
                 round: Span::millis(20),
                 report_lifetime: Span::millis(200),

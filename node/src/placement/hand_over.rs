@@ -4,10 +4,12 @@
 //! not depend on the source. Every step may be repeated, and the stores know how far they are. So a job that
 //! fails just ends, and the next round begins another, on whichever node leads then.
 
+mod conflict;
+
 use super::jobs::Purpose;
 use super::{Ending, Placement, Task};
 use raftwerk_core::Time;
-use raftwerk_kv::{Answer, Command, HandOverStep, Piece, StoreError};
+use raftwerk_kv::{Answer, Command, HandOverStep, Lease, Piece, PieceCursor};
 use raftwerk_wire::ranges::{HandOver, Phase, Progress};
 
 /// After this many pieces the map says how far the copy is.
@@ -19,8 +21,10 @@ pub(super) struct Attempt {
     state: Box<HandOver>,
     awaited: Awaited,
     pieces: u32,
-    /// How many leases without keys it has sent. The next attempt sends them again.
-    leases: u64,
+    /// The last lease without keys that it has sent. The next attempt sends them again.
+    last_lease: Option<i64>,
+    /// The leases of the last piece. After a conflict, those that may have caused it.
+    leases: Vec<Lease>,
 }
 
 /// What it waits for.
@@ -32,6 +36,10 @@ enum Awaited {
     Copying,
     Keeping,
     Dropping,
+    /// A read of the out-of-bounds keys of this group.
+    FindingKey(u32),
+    /// A piece with the first half of the suspected leases.
+    FindingLease,
 }
 
 /// What follows a task.
@@ -59,7 +67,8 @@ impl Placement {
                 state,
                 awaited: Awaited::Confirming,
                 pieces: 0,
-                leases: 0,
+                last_lease: None,
+                leases: Vec::new(),
             };
             self.begin(now, Purpose::Keys(attempt), Task::Confirm);
         }
@@ -99,8 +108,9 @@ impl Placement {
                 return attempt.read();
             }
             (Awaited::Copying, Ending::Piece(piece)) => return self.copy(attempt, piece),
-            (awaited, Ending::Answered(Answer::Refused(why))) if state.phase == Phase::Copying => {
-                return Next::Record(Progress::Abort(objection(awaited, why)));
+            (Awaited::FindingKey(_) | Awaited::FindingLease, Ending::Answered(answer))
+            | (_, Ending::Answered(answer @ Answer::Refused(_))) if state.phase == Phase::Copying => {
+                return attempt.explain_conflict(&self.view.map, answer);
             }
             (Awaited::Confirming, Ending::Done) => {
                 let revision = state.revision;
@@ -150,10 +160,11 @@ impl Placement {
             });
         }
         if items.is_empty() {
-            attempt.leases += leases.len() as u64;
+            attempt.last_lease = leases.last().map(|lease| lease.id);
         } else if attempt.pieces == PIECES_PER_RECORD {
             return Next::Record(Progress::Copied { copied, keys });
         }
+        attempt.leases.clone_from(&leases);
         attempt.write(target, HandOverStep::Add { leases, items })
     }
 }
@@ -175,28 +186,7 @@ impl Attempt {
         Next::Task(Task::ReadPiece {
             group: self.state.source,
             id: self.state.id,
-            from: self.state.copied + self.leases,
+            from: PieceCursor { keys: self.state.copied, lease: self.last_lease },
         })
     }
-}
-
-/// Why a store has refused a step, and what to do.
-fn objection(awaited: Awaited, why: StoreError) -> String {
-    match why {
-        StoreError::NotEmpty if awaited == Awaited::Sealing => {
-            "the source has keys outside its bounds, which would be lost; back them up, then \
-             delete them with --range"
-        }
-        StoreError::NotEmpty => {
-            "the target already has keys in that interval; back them up, then \
-                                 delete them with --range"
-        }
-        StoreError::LeaseExists => {
-            "both ranges have a lease with the same id; wait for one to \
-                                    expire, or revoke it (which deletes its keys)"
-        }
-        StoreError::Importing => "one of the ranges is being restored or recovered",
-        other => return other.to_string(),
-    }
-    .to_string()
 }

@@ -1,7 +1,7 @@
 //! The options of placement, and what it asks of its node.
 
 use raftwerk_core::Span;
-use raftwerk_kv::{Answer, Command, Piece};
+use raftwerk_kv::{Answer, Command, Piece, PieceCursor};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, Step};
 
@@ -16,9 +16,9 @@ pub struct Options {
     pub floor: Option<usize>,
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
-    /// An operator may add a range where keys exist, which `main` then hands over. Otherwise that is
-    /// refused.
-    pub adds_over_keys: bool,
+    /// New ranges get a span, and take their interval from `main` in a migration. The playground does
+    /// neither, because its saved runs must replay to the same log.
+    pub is_server: bool,
     /// How long things take.
     pub timing: Timing,
     /// A rule that this node breaks.
@@ -115,8 +115,8 @@ pub enum Task {
         group: u32,
         /// The hand-over.
         id: u64,
-        /// How many keys to leave out.
-        from: u64,
+        /// Where the piece starts.
+        from: PieceCursor,
     },
 }
 
@@ -129,6 +129,8 @@ pub enum Ending {
     OldMap,
     /// The proposed map has a new range where `main` has keys.
     KeysExist,
+    /// The proposed map has a new range, whose revisions would be lower than those of `main`.
+    HasHistory,
     /// It failed, or its outcome is unknown. The node knows why.
     Failed,
     /// The store has given this answer.

@@ -34,8 +34,9 @@ pub(super) enum Purpose {
     Leave,
     /// Carry out the request of an operator.
     Request(RangeChange),
-    /// Add the first range of the options.
-    AddRange,
+    /// Add the first range of the options. A new cluster has no revisions to preserve, and creates its
+    /// ranges without migrations.
+    AddRange { migrates: bool },
     /// As the leader of `main`: make the next decision.
     Decide(Deciding),
     /// Carry out a phase of a hand-over of keys.
@@ -95,11 +96,12 @@ impl Placement {
             (Ending::Done, None) => return self.go_on(now, job),
             (Ending::OldMap, _) if now < job.until => return self.ask(job, Task::Confirm),
             (Ending::OldMap, _) => Err(Refusal::OldMap),
-            (Ending::KeysExist, _) if self.take_keys(&mut job) => {
+            (Ending::HasHistory, _) if matches!(job.purpose, Purpose::AddRange { .. }) => {
+                job.purpose = Purpose::AddRange { migrates: true };
                 return self.ask(job, Task::Confirm);
             }
             (Ending::KeysExist, _) => Err(Refusal::Impossible(KEYS_EXIST.to_string())),
-            (Ending::Failed | Ending::Answered(_) | Ending::Piece(_), _) => Err(Refusal::Failed),
+            (Ending::Failed | Ending::HasHistory | Ending::Answered(_) | Ending::Piece(_), _) => Err(Refusal::Failed),
         };
         self.finish(now, job, outcome);
     }
@@ -130,26 +132,41 @@ impl Placement {
         self.jobs.push(job);
     }
 
-    /// Turns an operator's new range into a hand-over from `main`. Returns whether the job was one.
-    fn take_keys(&self, job: &mut Job) -> bool {
-        match &job.purpose {
-            Purpose::Request(RangeChange::Add { name, from, to })
-                if self.options.adds_over_keys && self.view.map.named(name).is_none() =>
-            {
-                job.purpose = Purpose::Request(RangeChange::Split {
+    /// The decision for a requested change. With `migrates`, an added range takes its interval from `main`
+    /// even if that is empty, and so continues above every revision that clients have seen there.
+    fn plan(&self, change: &RangeChange, migrates: bool) -> Result<Option<Decision>, String> {
+        let (view, map) = (&self.view, &self.view.map);
+        if !self.options.is_server {
+            return view.request(change);
+        }
+        let mut decision = match change {
+            RangeChange::Add { name, from, to } if migrates && map.named(name).is_none() => {
+                view.request(&RangeChange::Split {
                     name: MAIN.into(),
                     at: Some(from.clone()),
                     to: Some(to.clone()),
                     new: name.clone(),
-                });
-                true
+                })?
             }
-            _ => false,
+            _ => view.request(change)?,
+        };
+        let new = match decision.as_mut().map(|it| &mut it.action) {
+            Some(Action::Add(new)) => Some(new),
+            Some(Action::HandOverKeys(Progress::Begin(state))) => state.spare.as_mut(),
+            _ => None,
+        };
+        if let Some(new) = new {
+            new.span = Some(match change {
+                // `main` spans all keys.
+                RangeChange::Split { name, .. } => map.named(name).map(|it| map.span_of(it)).unwrap_or_default(),
+                _ => [new.from.clone(), new.to.clone()],
+            });
         }
+        Ok(decision)
     }
 
     fn is_deciding(&self) -> bool {
-        self.has_job(|purpose| matches!(purpose, Purpose::Decide(_) | Purpose::AddRange))
+        self.has_job(|purpose| matches!(purpose, Purpose::Decide(_) | Purpose::AddRange { .. }))
     }
 
     /// Begins each kind of job that has something to do and is not under way.
@@ -170,17 +187,13 @@ impl Placement {
     }
 
     fn add_range(&mut self, now: Time) {
-        if !self.options.ranges.is_empty() {
-            self.begin(now, Purpose::AddRange, Task::Confirm);
+        if !self.options.ranges.is_empty() && self.view.map.hand_over.is_none() {
+            self.begin(now, Purpose::AddRange { migrates: false }, Task::Confirm);
         }
     }
 
     /// Continues a job after its look or its confirmation.
     fn go_on(&mut self, now: Time, mut job: Job) {
-        if self.view.map.hand_overs > 0 {
-            // A range that began at revision 1 could repeat the revisions and sessions of one that is gone.
-            self.take_keys(&mut job);
-        }
         let decided = match &mut job.purpose {
             Purpose::Round => return self.round(now),
             Purpose::Steer(generation, steps) => {
@@ -197,8 +210,10 @@ impl Placement {
             Purpose::Request(RangeChange::Abort {}) if broken!(self.options.fault, AbortsLate) => {
                 Ok(self.view.map.record(Progress::Abort(String::new())))
             }
-            Purpose::Request(change) => self.view.request(change),
-            Purpose::AddRange => self.view.request(&self.options.ranges[0]),
+            Purpose::Request(change) => self.plan(change, true),
+            // A later round tries again.
+            Purpose::AddRange { .. } if self.view.map.hand_over.is_some() => return,
+            Purpose::AddRange { migrates } => self.plan(&self.options.ranges[0], *migrates),
             Purpose::Decide(Deciding::Recording(decision)) => Ok(Some(decision.clone())),
             Purpose::Decide(Deciding::RangesOnly) => Ok(self.view.place()),
             Purpose::Decide(_) => match self.decide(now) {
@@ -240,7 +255,7 @@ impl Placement {
     fn finish(&mut self, now: Time, job: Job, outcome: Result<Option<String>, Refusal>) {
         let output = match (job.purpose, outcome) {
             (Purpose::Request(_), outcome) => Output::Reply(job.id, outcome.map(drop)),
-            (Purpose::AddRange, outcome @ (Ok(_) | Err(Refusal::Impossible(_)))) => {
+            (Purpose::AddRange { .. }, outcome @ (Ok(_) | Err(Refusal::Impossible(_)))) => {
                 self.options.ranges.remove(0);
                 self.add_range(now);
                 let Err(Refusal::Impossible(why)) = outcome else {

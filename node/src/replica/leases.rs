@@ -5,7 +5,7 @@ use super::Replica;
 use crate::host::{Accepted, Host};
 use raftwerk_core::Time;
 use raftwerk_core::trace::Role;
-use raftwerk_kv::{Command, LeaseNote, Request};
+use raftwerk_kv::{Command, LeaseLog, LeaseNote, LeaseStep, Request};
 
 impl<C> Replica<C> {
     /// Tells the count of leases whether this member leads, or has heard a leader.
@@ -20,7 +20,8 @@ impl<C> Replica<C> {
     /// Proposes the end of leases whose time is over. If that entry is lost, the next leader ends
     /// them.
     pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
-        let leases = self.leases.take_expired(self.applied.0, now);
+        let mut leases = self.leases.take_expired(self.applied.0, now);
+        self.leases.hold_shared(&mut leases, &self.store);
         if leases.is_empty() {
             return;
         }
@@ -31,6 +32,19 @@ impl<C> Replica<C> {
         };
         if !self.propose_own(now, Request::from(revoke).encode(), Accepted::Leases, host) {
             self.leases.again(leases);
+        }
+    }
+
+    /// Applies the lease log of `main` to this group's copies of shared leases.
+    pub(crate) fn follow_lease_log(&mut self, now: Time, log: &LeaseLog, host: &mut impl Host) {
+        let leases = self.leases.follow_lease_log(log, &self.store, now);
+        if leases.is_empty() {
+            return;
+        }
+        let step = LeaseStep::Release;
+        let release = Request::from(Command::SharedLeases { step, leases });
+        if !self.propose_own(now, release.encode(), Accepted::Leases, host) {
+            self.leases.rewind_lease_log();
         }
     }
 

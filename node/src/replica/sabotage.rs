@@ -167,7 +167,7 @@ pub enum Fault {
     RecoveryWithoutLog,
     /// A recovered range is not told which keys it had handed over.
     RecoveryWithoutFence,
-    /// A revocation leaves out the last copy of its lease that it has found.
+    /// A revocation bypasses the lease log, and leaves out the last copy of its lease that it has found.
     RevocationMissesCopy,
 }
 

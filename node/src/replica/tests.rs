@@ -470,6 +470,21 @@ fn a_lease_still_expires_after_a_rejected_revocation() {
 }
 
 #[test]
+fn continuous_rejected_revocations_do_not_defer_an_expiry() {
+    let mut rig = Rig::with_lease();
+    let revoke = Command::RevokeLeases { leases: vec![7] };
+    let entry = raftwerk_kv::Request::tagged(99, 1, revoke).encode();
+    rig.now = rig.now + Span::millis(10_000);
+    for _ in 0..3 {
+        rig.request(Request::Write(entry.clone().into()));
+        rig.sync();
+        let to = rig.replica.applicable();
+        rig.replica.apply(rig.now, to, &mut rig.host);
+    }
+    assert_eq!(rig.replica.store().lease(7), None);
+}
+
+#[test]
 fn a_node_that_has_stepped_down_says_nothing_about_the_times_of_leases() {
     for subject in [Subject::Renewal(7), Subject::LeaseTimes, Subject::Store] {
         let mut rig = Rig::with_lease();

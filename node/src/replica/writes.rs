@@ -8,7 +8,7 @@ use crate::host::{Accepted, Host};
 use crate::request::{Reply, WriteOutcome};
 use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
-use raftwerk_core::{Outcome, Payload, Ticket, Time};
+use raftwerk_core::{Outcome, Payload, Refusal, Ticket, Time};
 use raftwerk_kv::Request;
 
 impl<C> Replica<C> {
@@ -43,6 +43,9 @@ impl<C> Replica<C> {
             _ => command,
         };
         let revoked = Request::revoked_leases(&command);
+        if revoked.iter().any(|lease| self.leases.is_deferred(*lease)) {
+            return Err(WriteOutcome::Refused(Refusal::Overloaded));
+        }
         let proposed = self.raft.propose(now, self.next_ticket(), command);
         proposed.map_err(WriteOutcome::Refused)?;
         for lease in revoked {

@@ -84,6 +84,15 @@ impl Host for CheckedHost<'_> {
         self.disk_full
     }
 
+    /// Servers use the newest format for migrations. The playground's saved runs need the old one.
+    fn in_common_form(&mut self, command: Payload, _: &raftwerk_core::Members, _: &Store) -> Result<Payload, u64> {
+        use raftwerk_kv::{LEASE_LOG_VERSION, Request};
+        if self.state.is_none() || !Request::is_migration(&command) {
+            return Ok(command);
+        }
+        Ok(Request::raised(&command, LEASE_LOG_VERSION).map_or(command, Payload::from))
+    }
+
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
         let kind = match what {
             Accepted::Write | Accepted::Leases | Accepted::Compaction(_) => {

@@ -41,7 +41,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
     }
     // Otherwise a hand-over copies one key at a time, so that a person can watch.
     if setup.pauses {
-        placement.adds_over_keys = true;
+        placement.is_server = true;
         options.confirmed_for = Some(Span(CONFIRMED));
         options.piece_bytes = setup.snapshots.chunk_bytes;
     }

@@ -7,7 +7,7 @@
 //! then put in force later still, and so begins with enough time.
 
 use super::{Phase, RangeMap};
-use raftwerk_kv::Lease;
+use raftwerk_kv::{Lease, SharedLease};
 
 /// One search. Its driver asks the leader of each group that [`CopySearch::due`] names for the lease.
 #[derive(Clone, Debug)]
@@ -15,8 +15,9 @@ pub struct CopySearch {
     /// Those that were asked, and then those that are due.
     groups: Vec<u32>,
     asked: usize,
-    mark: Option<u64>,
+    lease: Option<SharedLease>,
     found: Vec<u32>,
+    has_skipped: bool,
 }
 
 impl CopySearch {
@@ -26,7 +27,8 @@ impl CopySearch {
         CopySearch {
             groups: vec![group],
             asked: 0,
-            mark: None,
+            lease: None,
+            has_skipped: false,
             found: Vec::new(),
         }
     }
@@ -41,12 +43,34 @@ impl CopySearch {
     pub fn hear(&mut self, map: &RangeMap, lease: Option<&Lease>) {
         let (group, is_first) = (self.groups[self.asked], self.asked == 0);
         self.asked += 1;
-        let Some(lease) = lease.filter(|lease| is_first || lease.mark() == self.mark) else {
+        let is_copy = |lease: &&Lease| match self.lease {
+            Some(known) => lease.shared() == Some(known),
+            // If the client's group was skipped, a copy is recognized by its anchor there.
+            None => is_first || lease.anchors().iter().any(|key| map.group_of(key) == self.groups[0]),
+        };
+        let Some(lease) = lease.filter(is_copy) else {
             return;
         };
-        self.mark = lease.mark();
+        self.lease = lease.shared();
         self.found.push(group);
-        for other in lease.anchors().iter().map(|key| map.group_of(key)) {
+        self.add(lease.anchors().iter().map(|key| map.group_of(key)));
+    }
+
+    /// That group is unavailable. Its copy could have led to any other group, so all of them are asked.
+    pub fn skip(&mut self, map: &RangeMap) {
+        self.asked += 1;
+        self.has_skipped = true;
+        self.add(map.ranges.iter().map(|range| range.group).chain([0]));
+    }
+
+    /// The lease, if it was found and is shared.
+    #[must_use]
+    pub fn lease(&self) -> Option<SharedLease> {
+        self.lease
+    }
+
+    fn add(&mut self, groups: impl Iterator<Item = u32>) {
+        for other in groups {
             if !self.groups.contains(&other) {
                 self.groups.push(other);
             }
@@ -59,23 +83,23 @@ impl CopySearch {
         &self.found
     }
 
-    /// Whether a group has lost its copy, and with it some keys. Then the lease has ended.
+    /// Whether a group is known to have lost its copy, and with it some keys. Then the lease has ended.
     #[must_use]
     pub fn has_gap(&self) -> bool {
-        self.found.len() < self.asked
+        !self.has_skipped && self.found.len() < self.asked
     }
 
     /// Whether a hand-over may have staged one more copy.
     #[must_use]
     pub fn meets_hand_over(&self, map: &RangeMap) -> bool {
-        let state = map.hand_over.as_ref().filter(|_| self.mark.is_some());
+        let state = map.hand_over.as_ref().filter(|_| self.lease.is_some());
         state.is_some_and(|it| self.groups.contains(&it.source) || self.groups.contains(&it.target))
     }
 
     /// Whether the map may have led to a group that has yet to put its copy in force.
     #[must_use]
     pub fn is_early(&self, map: &RangeMap) -> bool {
-        let state = map.hand_over.as_ref().filter(|_| self.mark.is_some());
+        let state = map.hand_over.as_ref().filter(|_| self.lease.is_some());
         state.is_some_and(|it| it.phase == Phase::Switched && self.groups.contains(&it.target))
     }
 }
@@ -125,6 +149,21 @@ mod tests {
         for other in [None, Some(Lease::new(7, 9)), copy(6, &["b", "c"])] {
             let search = search(other);
             assert!(search.found() == [0, 1] && search.has_gap());
+        }
+    }
+
+    #[test]
+    fn it_finds_the_copies_behind_an_unavailable_group() {
+        let leases = [copy(5, &["a", "b"]), None, copy(5, &["b", "c"])];
+        for (first, found) in [(0, [0, 2]), (1, [2, 0])] {
+            let mut search = CopySearch::new(first);
+            while let Some(group) = search.due() {
+                match group {
+                    1 => search.skip(&map()),
+                    _ => search.hear(&map(), leases[group as usize].as_ref()),
+                }
+            }
+            assert!(search.found() == found && !search.has_gap());
         }
     }
 

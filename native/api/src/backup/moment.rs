@@ -76,7 +76,7 @@ impl Moment {
         let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), &rounds, map));
         let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
         let head = Head {
-            ranges: ranges.iter().zip(&sizes).map(saved).collect(),
+            ranges: ranges.iter().zip(&sizes).map(|(range, size)| saved(map, range, size)).collect(),
             ..head_of(&groups.main)
         };
         sizes.insert(0, backup.measure(pins[0], head, &rounds, map).await?);
@@ -209,11 +209,12 @@ impl Backup {
     }
 }
 
-fn saved((range, size): (&KeyRange, &Size)) -> SavedRange {
+fn saved(map: &RangeMap, range: &KeyRange, size: &Size) -> SavedRange {
     SavedRange {
         name: range.name.clone(),
         from: range.from.clone(),
         to: range.to.clone(),
+        span: Some(map.span_of(range)),
         revision: size.revision,
         keys: size.keys,
     }

@@ -7,6 +7,7 @@ use super::methods::Requests;
 use super::{Call, pb};
 use crate::etcd::errors::refused;
 use crate::group::Rerouting;
+use crate::leases::random_id;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
@@ -33,9 +34,8 @@ pub async fn grant(
 ) -> Result<pb::LeaseGrantResponse, Status> {
     let ttl = request.ttl.max(SHORTEST);
     // The store would choose a small number, which another client may want to choose itself.
-    let drawn = || getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed());
     let command = Command::GrantLease {
-        lease: if request.id == 0 { drawn() } else { request.id },
+        lease: if request.id == 0 { random_id() } else { request.id },
         seconds: ttl.cast_unsigned(),
     };
     let Answer::LeaseGranted { lease, revision } = call.write(command).await? else {
@@ -53,16 +53,16 @@ pub async fn revoke(
     call: Call,
     request: pb::LeaseRevokeRequest,
 ) -> Result<pb::LeaseRevokeResponse, Status> {
-    let (groups, leases) = (&call.etcd.groups, vec![request.id]);
-    let revoke = || groups.revoke_copies(&call.group, &call.caller, request.id);
-    past_hand_over(&call, revoke).await?;
-    match call.write(Command::RevokeLeases { leases }).await? {
-        Answer::LeasesRevoked { count: 0, .. } => Err(refused(StoreError::NoSuchLease)),
-        Answer::LeasesRevoked { revision, .. } => Ok(pb::LeaseRevokeResponse {
-            header: call.header(revision),
-        }),
-        _ => Err(WRONG_ANSWER),
-    }
+    let (groups, id) = (&call.etcd.groups, request.id);
+    let command = Command::RevokeLeases { leases: vec![id] };
+    call.group.check_command::<RequestError>(&call.caller, &command).await?;
+    let group = groups.serving_lease(&call.group, id).await;
+    let revoked = rerouted(&call, || groups.revoke_lease(&group, call.origin(), id)).await;
+    let revoked = revoked.map_err(|error| call.error(error))?;
+    let revoked = revoked.ok_or_else(|| refused(StoreError::NoSuchLease))?;
+    Ok(pb::LeaseRevokeResponse {
+        header: call.header(revoked.revision),
+    })
 }
 
 pub fn keep_alive(
@@ -82,11 +82,16 @@ async fn renew(
     call.group
         .check_with_store::<Status>(&call.caller, may)
         .await?;
-    let mut time = past_hand_over(&call, || call.group.renew_lease(call.origin(), id)).await?;
-    let renew = || call.etcd.groups.renew_copies(&call.group, &call.caller, id);
-    if time.has_copies && !Box::pin(past_hand_over(&call, renew)).await? {
-        time.seconds = None;
-    }
+    let groups = &call.etcd.groups;
+    let attempt = || async {
+        let group = groups.serving_lease(&call.group, id).await;
+        let mut time = group.renew_lease(call.origin(), id).await?;
+        if time.has_copies && !Box::pin(groups.renew_copies(&group, &call.caller, id)).await? {
+            time.seconds = None;
+        }
+        Ok(time)
+    };
+    let time = past_hand_over(&call, attempt).await?;
     if time.seconds.is_none() {
         // The store was read for this answer.
         call.check_again()?;
@@ -101,13 +106,20 @@ pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Resul
 where
     F: Future<Output = Result<T, ApiError>>,
 {
+    rerouted(call, attempt).await.map_err(|error| failed(call, error))
+}
+
+async fn rerouted<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, ApiError>
+where
+    F: Future<Output = Result<T, ApiError>>,
+{
     let mut rerouting = Rerouting::until(call.head.deadline);
     loop {
         match attempt().await {
             Err(why)
                 if why.kind() == ErrorKind::OldMap
                     && Box::pin(rerouting.wait(&call.group)).await => {}
-            done => return done.map_err(|error| failed(call, error)),
+            done => return done,
         }
     }
 }

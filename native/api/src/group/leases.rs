@@ -6,7 +6,6 @@ use crate::forwarding::ForwardedRequest;
 use crate::limits::FORWARD;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::Lease;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 
@@ -41,13 +40,6 @@ impl Group {
         self.retry(origin, Kind::LeaderRead, here, there).await
     }
 
-    /// Whether other groups may have copies of a lease that this node has just read as the leader. The map is
-    /// in the log of `main`, so there it is as new as that read.
-    pub fn may_share(&self, lease: &Lease) -> bool {
-        let is_alone = || self.number() == 0 && self.node.settings().ranges.groups().count() == 0;
-        lease.copies.is_some() && !is_alone()
-    }
-
     /// An attempt at another node.
     async fn lease_time_at(&self, leader: u64, lease: i64, renew: bool) -> Attempt<LeaseTime> {
         let request = ForwardedRequest {
@@ -69,7 +61,7 @@ impl Group {
     /// of the end must not find its keys afterwards. A leader reports it before it has revoked the
     /// lease, and one of e3c4c09 also when it has just stepped down.
     async fn confirm_end(&self, lease: i64, time: LeaseTime) -> Attempt<LeaseTime> {
-        if time.seconds.is_none() {
+        if time.seconds.is_none() && self.has_store() {
             let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(FORWARD, FORWARD));
             let found = Box::pin(self.read_once(Origin::NODE, path, Query::All, limits)).await?;
             if store_of(found.result)?.lease(lease).is_some() {

@@ -209,7 +209,7 @@ impl Group {
         Ok(LeaseTime {
             revision: found.revision,
             seconds,
-            has_copies: lease.is_some_and(|lease| self.may_share(&lease)),
+            has_copies: lease.is_some_and(|lease| lease.copies.is_some()),
         })
     }
 

@@ -134,6 +134,10 @@ fn unless_moved(origin: Origin, applied: AppliedWrite) -> Result<AppliedWrite, A
         Answer::Refused(why @ (StoreError::Sealed | StoreError::Moved)) => {
             Err(origin.lacks_keys(why))
         }
+        // The session remembers that this write was rejected (`Command::void`).
+        Answer::Refused(StoreError::NoSuchHandOver) if origin.has_session => {
+            Err(crate::txn::refused(StoreError::Moved))
+        }
         _ => Ok(applied),
     }
 }

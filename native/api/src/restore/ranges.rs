@@ -5,15 +5,12 @@
 //! in force, and `main` is importing as long as anything is left to do.
 
 use super::{entry, submit};
-use crate::group::{Group, Origin};
+use crate::group::{Group, Origin, Rerouting};
 use crate::groups::{Groups, old_map};
 use crate::ranges::Ranges;
 use futures_util::future::try_join_all;
-use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_core::ReadPath;
 use raftwerk_disk::backup::SavedRange;
-use raftwerk_kv::{ImportStep, Keys, Range};
+use raftwerk_kv::{ImportStep, Keys};
 use raftwerk_net::problem::ApiError;
 
 use raftwerk_wire::problem::ErrorKind;
@@ -45,12 +42,45 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
     if saved.len() > present.len() {
         // It also proves that no member is too old, before ranges are added that would stay.
         abort_in(&groups.main).await?;
-        for SavedRange { name, from, to, .. } in saved.iter().cloned() {
-            map.change(RangeChange::Add { name, from, to }).await?;
-            map.await_hand_over().await;
+    }
+    for range in saved {
+        // Placement may change the map at the same time.
+        let mut rerouting = Rerouting::default();
+        while let Err(error) = add(groups, map, range).await {
+            if error.kind() != ErrorKind::OldMap || !rerouting.wait(&groups.main).await {
+                return Err(error);
+            }
         }
     }
     Ok(())
+}
+
+/// Adds a range unless it exists, and restores its span.
+async fn add(groups: &Groups, map: &Ranges, saved: &SavedRange) -> Result<(), ApiError> {
+    let SavedRange { name, from, to, .. } = saved.clone();
+    let change = RangeChange::Add { name, from, to };
+    // A new cluster has no revisions to preserve, so it needs no migration.
+    if groups.main.store(true).await?.revision() > 1 {
+        map.change(change.clone()).await?;
+        map.await_hand_over().await;
+    }
+    let view = map.view().await?;
+    if view.map.hand_over.is_some() {
+        return Err(old_map());
+    }
+    let impossible = |why| ApiError::new(ErrorKind::NotPossible, format!("{why}. No keys were restored"));
+    let mut next = view.map.clone();
+    if let Some(decision) = view.request(&change).map_err(impossible)? {
+        next.apply(&decision);
+    }
+    for range in next.ranges.iter_mut().filter(|range| saved.is(range)) {
+        range.span = saved.span.clone().or(range.span.take());
+    }
+    if next == view.map {
+        return Ok(());
+    }
+    next.generation = view.map.generation + 1;
+    map.propose(next).await
 }
 
 /// Tells a recovered range what its old group knew about hand-overs. Its bounds cannot change until it has its
@@ -113,14 +143,8 @@ async fn abort_in(group: &Group) -> Result<(), ApiError> {
 
 /// How many keys a range has; `None`: it was recovered, and waits for them.
 pub async fn count_keys(group: &Group) -> Result<Option<u64>, ApiError> {
-    let count = Query::Range(Range {
-        count_only: true,
-        ..Range::of(Keys::all())
-    });
-    let found = group.read(Origin::NODE, Some(ReadPath::Leader), count);
-    match found.await.map(|found| found.result) {
-        Ok(QueryResult::Range(Ok(found))) => Ok(Some(found.count)),
-        Ok(_) => Err(ApiError::wrong_result()),
+    match group.count_keys(Keys::all()).await {
+        Ok(count) => Ok(Some(count)),
         Err(error) if error.kind() == ErrorKind::Restoring => Ok(None),
         Err(error) => Err(error),
     }

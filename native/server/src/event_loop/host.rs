@@ -7,7 +7,7 @@ use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
-use raftwerk_kv::{Answer, DecodedEntry, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{Answer, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
 
 use raftwerk_node::turn::{Execution, Turn};
 use raftwerk_node::watches::OpenWatches;
@@ -102,7 +102,7 @@ impl Host for ServerHost {
         // The members of a range are replicas, which may move to any node. All nodes know the formats
         // up to the one that the map of ranges has needed.
         let may_be_newer =
-            format < REQUEST_VERSION || Request::version_of(&command) > SETTINGS_VERSION;
+            format < IMPORT_VERSION || Request::version_of(&command) > SETTINGS_VERSION;
         if self.group != 0 && may_be_newer {
             let nodes = self.peers.nodes();
             return self.peers.levels.in_common_form(command, &nodes, format);

@@ -67,7 +67,7 @@ impl NodeOptions {
             zone: self.placement.zone.clone().unwrap_or_default(),
             floor: self.placement.expect.map(usize::from),
             ranges: self.placement.ranges.clone(),
-            adds_over_keys: true,
+            is_server: true,
             timing: Timing {
                 round: span(RANGE_REPORTS),
                 report_lifetime: timing.election_min.max(span(4 * RANGE_REPORTS)),

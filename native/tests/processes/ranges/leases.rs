@@ -14,7 +14,7 @@ impl Fleet {
         fleet
     }
 
-    fn run_all(&self, lines: &[&str]) {
+    pub(super) fn run_all(&self, lines: &[&str]) {
         for line in lines {
             self.run(1, line).expect(line);
         }
@@ -53,7 +53,7 @@ impl Fleet {
     }
 
     /// Sees that a renewal of lease 7 in one range gives the copy in another its whole time.
-    async fn renewal_reaches(&self, from: &str, other: &str) {
+    pub(super) async fn renewal_reaches(&self, from: &str, other: &str) {
         let ask =
             async |range, method| self.json_in(range, method, "/v1/leases/7", json!({})).await;
         let is_fresh = async || ask(other, Method::GET).await["seconds"].as_u64() >= Some(3599);
@@ -118,7 +118,7 @@ async fn a_lease_that_has_lost_a_copy_ends_with_its_next_renewal() {
     assert!(
         new.run(1, "range remove high")
             .unwrap_err()
-            .contains("same id")
+            .contains("same id, 7;")
     );
     let (path, id) = ("/v3/lease/keepalive", json!({"ID": 7}));
     let kept = new.json_in("high", Method::POST, path, id).await;
@@ -181,18 +181,36 @@ async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_renewal_takes_one_read_when_main_is_the_only_group_again() {
-    let fleet = Fleet::after(&SPREAD[..4]).await;
-    fleet.run_all(&["range remove low"]);
-    let reads = async || fleet.metric(1, "reads_total").await.unwrap();
-    // The node may also read for itself meanwhile.
-    wait_for("no copy is looked for", async || {
-        let before = reads().await;
-        for _ in 0..10 {
-            let renewed = fleet.send(1, Method::POST, "/v1/leases/7", &[], "");
-            assert_eq!(renewed.await.unwrap().status, 200);
-        }
-        (10..20).contains(&(reads().await - before))
+async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
+    let mut fleet = Fleet::start(5, &[]);
+    fleet.leader_of(&fleet.ids()).await;
+    fleet.until(1, |view| view.nodes.iter().all(|node| node.health.is_alive())).await;
+    fleet.run_all(&SPREAD);
+    let map = fleet.until(1, |_| true).await.map;
+    let holds = |name, node| map.named(name).unwrap().on(node).is_some();
+    let (lost, alive): (Vec<u64>, _) = (1..=5).partition(|id| holds("low", *id) && !holds("high", *id));
+    assert_eq!(lost.len(), 2);
+    lost.into_iter().for_each(|id| fleet.kill(id));
+    for range in ["main", "low", "high"] {
+        let named = [("raftwerk-range", range.to_string())];
+        wait_for("the lease is renewed", async || {
+            let renewed = fleet.send(alive[0], Method::POST, "/v1/leases/7", &named, "");
+            renewed.await.is_ok_and(|response| response.status == 200)
+        })
+        .await;
+    }
+    fleet.run(alive[0], "lease revoke 7").unwrap();
+    wait_for("its key is deleted", async || {
+        let found = fleet.send(alive[0], Method::GET, "/v1/kv/n", &[], "");
+        found.await.is_ok_and(|response| response.status == 404)
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn generated_ids_do_not_prevent_a_merge() {
+    let fleet = Fleet::start(1, &["--ranges=low=a..n,high=n.."]);
+    fleet.until(1, |view| view.reports.len() == 2).await;
+    fleet.run_all(&["lease grant 600 --range low", "lease grant 600 --range high", "range merge high low"]);
+    assert_eq!(fleet.run(1, "lease list --range low").unwrap().lines().count(), 2);
 }

@@ -5,7 +5,7 @@
 use super::moving::FLAGS;
 use super::{PARTITIONED, outsider};
 use crate::load::Writers;
-use crate::rig::Fleet;
+use crate::rig::{Fleet, wait_for};
 use rustix::process::Signal;
 
 /// Writes between two steps.
@@ -97,4 +97,45 @@ async fn a_node_without_a_replica_gets_its_streams_from_nodes_of_the_other_versi
         fleet.enable_users().await;
         fleet.check_streams(node).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
+    let mut fleet = released(3, &PARTITIONED);
+    let leader = fleet.leader_of(&fleet.ids()).await;
+    // Earlier releases cannot split a range.
+    if fleet.status(leader).await.unwrap().level < 6 {
+        return;
+    }
+    fleet.run_all(&[
+        "lease grant 3600 --id 7",
+        "put n leased --lease 7",
+        "range add low b..t",
+        "range split low m --new top",
+        "put c hidden --range top",
+    ]);
+    // The leader of `main` is old, then new with an old follower, and finally all nodes are new.
+    for (id, leader) in [(1, 3), (2, 1), (3, 2)] {
+        upgrade_node(&mut fleet, id).await;
+        let transfer = format!("transfer {leader}");
+        wait_for("the leader changes", async || fleet.run(1, &transfer).is_ok()).await;
+        fleet.renewal_reaches("main", "top").await;
+        for (lease, seconds) in [(10 + id, 3600), (20 + id, 6)] {
+            fleet.run_all(&[
+                &format!("lease grant {seconds} --id {lease}"),
+                &format!("put x{lease} leased --lease {lease}"),
+            ]);
+        }
+        fleet.run_all(&["range add last x..", &format!("lease revoke {}", 10 + id)]);
+        let is_empty = async || fleet.run(1, "list x").is_ok_and(|keys| keys.is_empty());
+        wait_for("the other lease expires", is_empty).await;
+        let is_alone = async || fleet.run(1, "lease list --range main").is_ok_and(|all| all.lines().count() == 1);
+        wait_for("its copy in main expires", is_alone).await;
+        fleet.run_all(&["range remove last"]);
+    }
+    assert!(fleet.run(1, "put c again --range top").is_err());
+    assert_eq!(fleet.run(1, "get c --range top").unwrap(), "hidden");
+    fleet.run_all(&["del c --range top", "range merge top low", "lease revoke 7"]);
+    assert!(fleet.run(1, "get n").is_err());
 }

@@ -5,7 +5,7 @@
 
 use super::Oracle;
 use crate::checks::Checks;
-use raftwerk_kv::{Answer, Command, Payload, Store, StoreError};
+use raftwerk_kv::{Answer, Command, Keys, Operation, Payload, Store, StoreError, Transaction};
 
 /// Whether a request was refused because a hand-over has sealed its keys, or an import all. Its session
 /// forgets such an answer.
@@ -15,6 +15,12 @@ pub(crate) fn is_turned_away(command: &Command, answer: &Answer) -> bool {
         Answer::Refused(StoreError::Importing) => !matches!(command, Command::HandOver { .. }),
         _ => false,
     }
+}
+
+/// Whether a node is looking for the key to name in an abort message. No client reads intervals.
+pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
+    let first = transaction.success.first();
+    transaction.only_reads() && matches!(first, Some(Operation::Range(range)) if !matches!(range.keys, Keys::One(_)))
 }
 
 impl Checks {

@@ -42,6 +42,7 @@ impl Oracle {
         | Command::Compact { .. }
         | Command::GrantLease { .. }
         | Command::RevokeLeases { .. }
+        | Command::SharedLeases { .. }
         | Command::SetSettings { .. }
         | Command::HandOver { .. } = command
         {

@@ -53,6 +53,7 @@ pub fn requests() -> Samples {
         ),
         ("import", plain(import(piece()))),
         ("seal", plain(seal())),
+        ("expire", plain(expire())),
     ]
 }
 
@@ -68,6 +69,18 @@ fn seal() -> Command {
         home: b"a"[..].into(),
     };
     Command::HandOver { id: 3, step }
+}
+
+fn expire() -> Command {
+    let step = raftwerk_kv::LeaseStep::Expire { seen: 2 };
+    let leases = [-4, 9].map(|id| raftwerk_kv::SharedLease { id, mark: 5 }).into();
+    Command::SharedLeases { step, leases }
+}
+
+fn with_lease_log() -> Store {
+    let mut store = sealed();
+    store.apply(store.applied() + 1, 0, &Request::from(expire()).encode());
+    store
 }
 
 fn sealed() -> Store {
@@ -163,6 +176,7 @@ pub fn stores() -> Samples {
             imported([ImportStep::Begin, piece(), finish]).encode(),
         ),
         ("sealed", sealed().encode()),
+        ("lease-log", with_lease_log().encode()),
         ("empty", empty),
         ("full", store.encode()),
         ("versions", versions(Store::new()).encode()),

@@ -1,0 +1,173 @@
+//! The lease log: orders the renewals and the end of leases that several stores share.
+//!
+//! A key migration copies leases into another store. Only the lease log of one store, `main`, decides
+//! whether such a lease is alive. Each store with a copy follows that log: a renewal restarts the TTL
+//! of its copy, and an end deletes the copy. So a renewal does not have to reach the copies, and a copy
+//! that a migration delivers late cannot revive the lease.
+//!
+//! Guarantees: an ended lease is never renewed, and an expiry fails if its proposer has missed a
+//! renewal. The log keeps the latest record of up to [`MAX_LEASE_RECORDS`] leases.
+
+use crate::answer::Answer;
+use crate::limits::MAX_LEASE_RECORDS;
+use crate::store::{Batch, Store};
+use crate::table::{Row, Table};
+
+/// Identifies a shared lease across stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct SharedLease {
+    /// The lease ID.
+    pub id: i64,
+    /// See [`Copies::mark`](crate::Copies::mark).
+    pub mark: u64,
+}
+
+/// An operation on shared leases. Those for the lease log return [`Answer::Compared`], which
+/// succeeds if every lease was updated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum LeaseStep {
+    /// Log a renewal, unless the lease has ended.
+    Renew,
+    /// Log the end of a lease, unless it was renewed after `seen`.
+    Expire {
+        /// The last sequence number that the proposer's deadline accounts for.
+        seen: u64,
+    },
+    /// Log the end of a lease.
+    Revoke,
+    /// Delete this store's copy of an ended lease, with its keys. Returns [`Answer::LeasesRevoked`].
+    Release,
+}
+
+/// The latest event of a shared lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseRecord {
+    /// Position in the lease log, starting at 1.
+    pub sequence: u64,
+    /// The lease.
+    pub lease: SharedLease,
+    /// Whether the lease ended. Otherwise it was renewed.
+    pub has_ended: bool,
+}
+
+/// See the module. Clones are cheap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaseLog {
+    truncated: u64,
+    records: Table<LeaseRecord>,
+    by_lease: Table<ByLease>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ByLease(LeaseRecord);
+
+impl Row for LeaseRecord {
+    type Key = u64;
+    fn key(&self) -> &u64 {
+        &self.sequence
+    }
+}
+
+impl Row for ByLease {
+    type Key = SharedLease;
+    fn key(&self) -> &SharedLease {
+        &self.0.lease
+    }
+}
+
+impl Default for LeaseLog {
+    fn default() -> LeaseLog {
+        LeaseLog::starting_after(0)
+    }
+}
+
+impl LeaseLog {
+    pub(crate) fn starting_after(truncated: u64) -> LeaseLog {
+        LeaseLog {
+            truncated,
+            records: Table::new(),
+            by_lease: Table::new(),
+        }
+    }
+
+    /// Records up to this sequence number were dropped. A reader that has missed them must assume
+    /// that every lease was renewed.
+    pub fn truncated(&self) -> u64 {
+        self.truncated
+    }
+
+    /// The records after a sequence number, oldest first.
+    pub fn after(&self, seen: u64) -> impl ExactSizeIterator<Item = &LeaseRecord> {
+        let first = self.records.rank(|sequence| *sequence <= seen);
+        self.records.rows(first..self.records.len())
+    }
+
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.records.last().map_or(self.truncated, |it| it.sequence)
+    }
+
+    pub(crate) fn append(&mut self, record: LeaseRecord) {
+        if let Some(ByLease(replaced)) = self.by_lease.insert(ByLease(record)) {
+            self.records.remove(&replaced.sequence);
+        }
+        self.records.insert(record);
+        if self.records.len() > MAX_LEASE_RECORDS {
+            let oldest = self.records.remove_at(0);
+            self.by_lease.remove(&oldest.lease);
+            self.truncated = oldest.sequence;
+        }
+    }
+
+    fn update(&mut self, lease: SharedLease, step: LeaseStep) -> bool {
+        let renewed = match self.by_lease.get(&lease) {
+            Some(ByLease(record)) if record.has_ended => return false,
+            Some(ByLease(record)) => record.sequence,
+            None => self.truncated,
+        };
+        if matches!(step, LeaseStep::Expire { seen } if seen < renewed) {
+            return false;
+        }
+        self.append(LeaseRecord {
+            sequence: self.last_sequence() + 1,
+            lease,
+            has_ended: step != LeaseStep::Renew,
+        });
+        true
+    }
+}
+
+impl Store {
+    /// The lease log. `None` until the first request of format 7.
+    pub fn lease_log(&self) -> Option<&LeaseLog> {
+        self.lease_log.as_ref()
+    }
+
+    /// The identity of this store's lease with an ID, if the lease exists and is shared.
+    pub fn shared_lease(&self, id: i64) -> Option<SharedLease> {
+        self.lease(id)?.shared()
+    }
+
+    pub(crate) fn update_shared_leases(
+        &mut self,
+        batch: &mut Batch,
+        step: LeaseStep,
+        mut leases: Vec<SharedLease>,
+    ) -> Answer {
+        if step == LeaseStep::Release {
+            leases.retain(|lease| self.shared_lease(lease.id) == Some(*lease));
+            return self.revoke(batch, &Vec::from_iter(leases.iter().map(|it| it.id)));
+        }
+        let log = self.lease_log.get_or_insert_default();
+        let mut succeeded = true;
+        for lease in leases {
+            succeeded &= log.update(lease, step);
+        }
+        Answer::Compared {
+            succeeded,
+            revision: self.revision,
+            current: None,
+        }
+    }
+}

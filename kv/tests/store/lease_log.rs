@@ -1,0 +1,48 @@
+//! The lease log, which decides whether a shared lease is alive.
+
+use crate::Log;
+use raftwerk_kv::LeaseStep::{self, Expire, Renew, Revoke};
+use raftwerk_kv::{Answer, Command, ImportStep, MAX_LEASE_RECORDS, SharedLease, Store};
+
+impl Log {
+    /// Returns whether the step succeeded for all leases. Checks the snapshot afterwards.
+    fn update(&mut self, step: LeaseStep, ids: impl IntoIterator<Item = i64>) -> bool {
+        let leases = ids.into_iter().map(|id| SharedLease { id, mark: 5 }).collect();
+        let answer = self.submit(Command::SharedLeases { step, leases });
+        assert!(Store::decode(&self.store.encode()).unwrap() == self.store);
+        matches!(answer, Answer::Compared { succeeded: true, .. })
+    }
+}
+
+#[test]
+fn an_ended_lease_is_never_renewed() {
+    for end in [Revoke, Expire { seen: 1 }] {
+        let mut log = Log::default();
+        assert!(log.update(Renew, [7]) && log.update(end, [7]));
+        assert!(!log.update(Renew, [7]) && log.update(Renew, [8]));
+    }
+}
+
+#[test]
+fn an_expiry_that_has_missed_a_renewal_fails() {
+    let mut log = Log::default();
+    assert!(log.update(Renew, [7, 7]));
+    assert!(!log.update(Expire { seen: 1 }, [7]));
+    assert!(log.update(Expire { seen: 2 }, [7]));
+}
+
+#[test]
+fn a_truncated_renewal_still_prevents_an_expiry() {
+    let mut log = Log::default();
+    log.update(Renew, (1..).take(MAX_LEASE_RECORDS + 1));
+    assert_eq!(log.store.lease_log().unwrap().after(0).len(), MAX_LEASE_RECORDS);
+    assert!(!log.update(Expire { seen: 0 }, [1]));
+}
+
+#[test]
+fn a_restore_forgets_which_leases_have_ended() {
+    let (mut log, step) = (Log::default(), ImportStep::Begin);
+    log.update(Revoke, [7]);
+    log.submit(Command::Import { id: 1, step });
+    assert!(log.update(Renew, [7]));
+}

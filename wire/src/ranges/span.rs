@@ -1,0 +1,75 @@
+//! The keys that a range rejects because they belong to the other side of a split.
+//!
+//! A selected range acts as a separate store, and accepts keys outside its bounds. Within the interval
+//! that it was split from, its *span*, such a key would be a hidden duplicate of a sibling's key.
+//!
+//! A range gets its span when it is created, so every map that has the range also has the span. Keys that
+//! it gives away later are rejected by its store instead ([`KeyRange::fence`]).
+
+use super::{KeyRange, RangeMap, range_keys, without};
+use raftwerk_kv::Keys;
+
+impl RangeMap {
+    /// The span of a range, extended by every key that it owns or has given away.
+    #[must_use]
+    pub fn span_of(&self, range: &KeyRange) -> [String; 2] {
+        if let Some(span) = &range.span {
+            return hull(span.clone(), extent(range));
+        }
+        // Feature level 6 recorded a split only in its source.
+        let is_ancestor = |other: &&KeyRange| {
+            let start = range.from.as_bytes();
+            other.group < range.group && other.fence().iter().any(|keys| keys.contains(start))
+        };
+        let ancestors = self.ranges.iter().filter(is_ancestor);
+        ancestors.map(extent).fold(extent(range), hull)
+    }
+
+    /// The keys of a range's siblings, except those that its store rejects by itself.
+    #[must_use]
+    pub fn sibling_keys(&self, range: &KeyRange) -> Vec<Keys> {
+        let ([start, end], [from, to]) = (self.span_of(range), extent(range));
+        without(&range_keys(&start, &end), &range_keys(&from, &to))
+    }
+}
+
+/// The bounds of a range, including what it has given away.
+fn extent(range: &KeyRange) -> [String; 2] {
+    let up_to = |end: &String| [range.from.clone(), end.clone()];
+    let former = range.former_to.as_ref().unwrap_or(&range.to);
+    hull(up_to(&range.to), up_to(former))
+}
+
+/// The smallest interval that contains both. An empty end is unbounded.
+fn hull([from, to]: [String; 2], [start, end]: [String; 2]) -> [String; 2] {
+    let is_bounded = !to.is_empty() && !end.is_empty();
+    let to = if is_bounded { to.max(end) } else { String::new() };
+    [from.min(start), to]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_split_without_a_recorded_span_is_inferred_from_its_source() {
+        let range = |group, from: &str, to: &str| KeyRange {
+            group,
+            from: from.into(),
+            to: to.into(),
+            ..KeyRange::default()
+        };
+        let mut map = RangeMap {
+            ranges: vec![range(1, "a", "g"), range(2, "g", "m"), range(3, "t", "")],
+            ..RangeMap::default()
+        };
+        map.ranges[0].former_to = Some("t".into());
+        let siblings = |map: &RangeMap, at: usize| map.sibling_keys(&map.ranges[at]);
+        assert_eq!(map.span_of(&map.ranges[0]), ["a", "t"]);
+        assert_eq!(siblings(&map, 1), [range_keys("a", "g"), range_keys("m", "t")].concat());
+        assert!(siblings(&map, 0).is_empty() && siblings(&map, 2).is_empty());
+
+        map.ranges[1].span = Some(["g".into(), String::new()]);
+        assert_eq!(siblings(&map, 1), range_keys("m", ""));
+    }
+}
