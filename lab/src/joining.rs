@@ -32,10 +32,10 @@ use machine::{Flags, Machine, Process};
 use raftwerk_core::{Message, Span, Time};
 use raftwerk_node::Fault;
 use raftwerk_sim::{Purpose, Stream};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The highest feature level whose formats a cluster without ranges uses.
 const LEVEL: u8 = raftwerk_kv::IMPORT_VERSION;
-use std::collections::{BTreeMap, BTreeSet};
 
 const MACHINES: usize = 5;
 
