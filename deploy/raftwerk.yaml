@@ -99,6 +99,8 @@ spec:
             timeoutSeconds: 4
           resources:
             requests: { cpu: 100m, memory: 256Mi }
+            # Without a limit, the node assumes that it can use all of the host's memory.
+            limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

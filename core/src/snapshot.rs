@@ -151,6 +151,25 @@ impl Raft {
         self.trim_log();
     }
 
+    /// Changes [`Limits::snapshot_bytes`], for a host whose free memory varies. A lower limit also
+    /// shortens the tail that was kept from before the last snapshot. This is an input: drain afterward.
+    ///
+    /// # Panics
+    /// If `bytes` is zero.
+    pub fn set_snapshot_bytes(&mut self, now: Time, bytes: u64) {
+        assert!(bytes > 0, "snapshot_bytes must be above zero");
+        let last = self.snapshots.last();
+        self.enter(now, Cause::Snapshot(last));
+        let old = std::mem::replace(&mut self.config.limits.snapshot_bytes, bytes);
+        let counted_from = self.snapshots.due.1.saturating_sub(old);
+        self.snapshots.due.1 = counted_from.saturating_add(bytes);
+        // A received snapshot may not be installed yet.
+        let has_tail = (self.log.first()..=self.applied).contains(&last.index);
+        if bytes < old && has_tail && self.fenced.is_none() {
+            self.trim_log();
+        }
+    }
+
     /// Counts the bytes that the state machine has applied up to `index`.
     pub(crate) fn count_applied(&mut self, index: Index) {
         let from = self.applied.max(self.snapshots.last().index).next();

@@ -68,7 +68,7 @@ pub use host::{Accepted, Host, Options};
 pub use node::Node;
 #[cfg(feature = "sabotage")]
 pub use replica::Fault;
-pub use replica::{Halt, Input, Replica};
+pub use replica::{Halt, Input, MemoryUsage, Replica};
 pub use request::{
     AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadPermit, ReadRefusal, Reply, Request,
     Subject, WriteOutcome,

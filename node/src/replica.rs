@@ -4,6 +4,7 @@ mod admin;
 mod applying;
 mod compaction;
 mod leases;
+mod memory;
 mod range;
 mod reads;
 #[cfg(feature = "sabotage")]
@@ -18,6 +19,7 @@ use crate::request::{ReadPermit, ReadRefusal, Reply, Request};
 use crate::retention::Compactor;
 use crate::settings::Settings;
 use crate::waiting::{RequestState, Waiting};
+pub use memory::MemoryUsage;
 use raftwerk_core::trace::{Event, Role, Timer};
 use raftwerk_core::{
     Index, Lane, LogId, Message, NodeId, Output, Raft, SnapshotMeta, Streamed, Ticket, Time,
@@ -107,6 +109,10 @@ pub struct Replica<C> {
     /// When history ends, and the entry of this leader's last compaction.
     compactor: Compactor,
     compacting: Index,
+    /// The history size that the node's memory allows.
+    history_limit: u64,
+    /// The snapshot threshold when memory is plentiful.
+    configured_snapshot_bytes: u64,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotWork,
     /// In `main`: the settings of the store, which decide which commands it executes.
@@ -136,6 +142,8 @@ impl<C> Replica<C> {
         leases.load(&store, last);
         Replica {
             options,
+            history_limit: u64::MAX,
+            configured_snapshot_bytes: raft.view().config().limits.snapshot_bytes,
             raft,
             store,
             applied,

@@ -300,7 +300,7 @@ impl Api {
             () = etcd::keep_member_list(main, &self.profile) => {}
             () = self.sampler.keep_figures() => {}
             () = backup::keep_schedule(&self.groups) => {}
-            () = memory_alarm::keep(main) => {}
+            () = memory_alarm::keep(&self.groups) => {}
             () = health::monitor(main) => {}
             () = dns::serve(main, dns) => {}
         }

@@ -9,6 +9,9 @@ pub const PEER_READ_BYTES: usize = 16 << 10;
 /// Time between two measurements of the resident memory.
 pub(crate) const MEMORY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Time between two reads of the cgroup's memory limit.
+pub(crate) const MEMORY_LIMIT_PAUSE: Duration = Duration::from_secs(1);
+
 /// A subscriber that does not take a batch within this time is dropped.
 pub(crate) const OBSERVE_WRITE: Duration = Duration::from_secs(5);
 

@@ -5,6 +5,7 @@ use super::{ApiOptions, Shared};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
 use raftwerk_channels::figures::Activity;
+use raftwerk_channels::memory::memory_limit;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
@@ -44,8 +45,10 @@ pub struct LocalNode {
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
     pub quota_bytes: Option<u64>,
-    /// The memory that it may use, and whether that is full.
+    /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
+    /// The limit in effect, which follows the cgroup by default.
+    pub memory_limit: watch::Sender<Option<u64>>,
     pub memory_full: AtomicBool,
     /// The warning of a node that is open to other machines: without users, and with them.
     unguarded: [Option<String>; 2],
@@ -70,6 +73,7 @@ impl LocalNode {
             watch_progress_ms: options.watch_progress_ms,
             quota_bytes: options.quota_bytes,
             memory_bytes: options.memory_bytes,
+            memory_limit: watch::Sender::new(memory_limit(options.memory_bytes)),
             memory_full: AtomicBool::new(false),
             unguarded: options.unguarded.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),

@@ -1,31 +1,58 @@
-//! Measures this node's memory ([`raftwerk_channels::memory`]), and carries out its [`MemoryAlarm`].
+//! Measures this node's memory ([`raftwerk_channels::memory`]), makes its replicas fit into it, and
+//! carries out its [`MemoryAlarm`] if they cannot.
 
 use crate::group::Group;
-use crate::limits::MEMORY_PAUSE;
-use raftwerk_channels::memory::{MemoryGauge, resident_memory};
+use crate::groups::Groups;
+use crate::limits::{MEMORY_LIMIT_PAUSE, MEMORY_PAUSE};
+use raftwerk_channels::memory::{MemoryGauge, memory_limit, resident_memory};
+use raftwerk_channels::node::NodeInput;
+use raftwerk_kv::{COMPACTION_STEP, Command};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::MemoryUsage;
 use raftwerk_node::alarms::{Change, MemoryAlarm};
 use raftwerk_node::settings::Alarm;
+use raftwerk_wire::ranges::MAIN;
 use std::sync::atomic::Ordering::Relaxed;
-use tokio::time::sleep;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 /// Never returns.
-pub async fn keep(main: &Group) {
+pub async fn keep(groups: &Groups) {
+    let (main, (report, usage)) = (&groups.main, watch::channel(None));
     // Apart, so that a cluster without a leader does not delay the measurements.
-    tokio::join!(measure(main), follow(main));
+    tokio::join!(measure(main, report), compact_as_follower(groups, usage), follow(main));
 }
 
-async fn measure(main: &Group) {
+async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
     let node = &main.node;
-    let Some(limit) = node.memory_bytes else {
+    let Some(mut limit) = *node.memory_limit.borrow() else {
         return;
     };
-    let mut gauge = MemoryGauge::new(limit);
+    let (mut gauge, mut limit_read) = (MemoryGauge::new(limit), Instant::now());
     while let Some(resident) = resident_memory() {
-        let ranges = node.peers.groups.replicas();
-        let ranges: u64 = ranges.map(|own| own.inbox.progress().bytes()).sum();
-        let is_full = gauge.update(resident, main.local().inbox.progress().bytes() + ranges);
+        if limit_read.elapsed() >= MEMORY_LIMIT_PAUSE {
+            limit_read = Instant::now();
+            if let Some(new) = memory_limit(node.memory_bytes).filter(|new| *new != limit) {
+                info!("the memory limit is now {} MiB", new >> 20);
+                (limit, gauge) = (new, MemoryGauge::new(new));
+                node.memory_limit.send_replace(Some(new));
+            }
+        }
+        let mut data = main.local().inbox.progress().bytes();
+        let mut usage = MemoryUsage {
+            headroom: gauge.headroom(resident),
+            replicas: 1,
+            history: main.local().inbox.progress().history_bytes(),
+        };
+        for range in node.peers.groups.replicas() {
+            data += range.inbox.progress().bytes();
+            usage.history += range.inbox.progress().history_bytes();
+            usage.replicas += 1;
+        }
+        node.machine.send(NodeInput::Memory(usage));
+        report.send_replace(Some(usage));
+        let is_full = gauge.update(resident, data);
         match (node.memory_full.swap(is_full, Relaxed), is_full) {
             (false, true) => warn!(
                 "uses {} MiB of its {} MiB memory limit, so the cluster rejects new data. Delete \
@@ -38,6 +65,40 @@ async fn measure(main: &Group) {
         }
         sleep(MEMORY_PAUSE).await;
     }
+}
+
+/// A leader sizes the history by its own memory, so a follower that has less must request compactions.
+async fn compact_as_follower(groups: &Groups, mut usage: watch::Receiver<Option<MemoryUsage>>) {
+    while usage.changed().await.is_ok() {
+        // This is twice the leader's limit, so similar nodes leave the work to the leader.
+        let Some(usage) = usage.borrow().filter(|now| now.history > now.headroom) else {
+            continue;
+        };
+        let settings = groups.node.settings();
+        // Failures are retried after the next measurement.
+        let _ = compact(groups, MAIN, usage).await;
+        for range in &settings.ranges.ranges {
+            let _ = compact(groups, &range.name, usage).await;
+        }
+    }
+}
+
+async fn compact(groups: &Groups, name: &str, usage: MemoryUsage) -> Result<(), ApiError> {
+    let group = groups.named(name.as_bytes(), false).await?;
+    let leader = group.leader.borrow().leader;
+    if !group.has_store() || leader.is_none_or(|id| id == groups.node.id) {
+        return Ok(());
+    }
+    let store = group.store(false).await?;
+    let (oldest, bytes) = (store.oldest_revision(), store.history_bytes());
+    let excess = bytes.saturating_sub(usage.history_limit(bytes));
+    let revision = store.compaction_step(oldest..store.revision(), excess, 8 * COMPACTION_STEP);
+    if revision > oldest && !store.compacts_itself() {
+        drop(store);
+        group.execute(Command::Compact { revision }).await?;
+        group.local().metrics.forced_compactions.inc();
+    }
+    Ok(())
 }
 
 async fn follow(main: &Group) {

@@ -33,7 +33,7 @@ pub struct ApiOptions {
     pub enable_chaos: bool,
     /// `--quota-bytes`.
     pub quota_bytes: Option<u64>,
-    /// The memory that the node may use, if that is known.
+    /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
     /// The backups that the node writes by itself.
     pub backups: Option<crate::BackupSchedule>,

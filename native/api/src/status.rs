@@ -65,7 +65,7 @@ pub async fn metrics(
     let (mut gauges, alarms) = (range_gauges(&main.node), main.node.settings().alarms.len());
     gauges.push(("alarms", "Number of active cluster alarms", alarms));
     gauges.extend(health::gauges(&main.node));
-    if let Some(limit) = main.node.memory_bytes {
+    if let Some(limit) = *main.node.memory_limit.borrow() {
         let help = "Memory limit of this node. Absent if there is no limit";
         gauges.push(("memory_limit_bytes", help, limit as usize));
     }

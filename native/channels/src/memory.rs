@@ -16,6 +16,9 @@ const CRITICAL_PERCENT: u64 = 90;
 /// It has room again when its resident memory or its data are below this share of what made it full.
 const ROOM_PERCENT: u64 = 90;
 
+/// Even a full node reports this much headroom, so that it keeps enough history to list and then watch.
+const RESERVE_PERCENT: u64 = 3;
+
 /// Decides from measurements whether a node is full.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryGauge {
@@ -34,6 +37,13 @@ impl MemoryGauge {
             capacity: None,
             is_full: false,
         }
+    }
+
+    /// The memory left until the node is full, which sizes the history and the log.
+    #[must_use]
+    pub fn headroom(&self, resident: u64) -> u64 {
+        let left = percent(self.limit, FULL_PERCENT).saturating_sub(resident);
+        left.max(percent(self.limit, RESERVE_PERCENT))
     }
 
     /// Takes the resident memory and the size of all stores. Returns whether the node is full.
@@ -62,25 +72,30 @@ fn percent(bytes: u64, share: u64) -> u64 {
     bytes / 100 * share
 }
 
-/// The memory of the machine, or the lowest limit of a cgroup around this process. Only Linux reports them.
+/// The current memory limit, given `--memory-bytes`. The default is the host's memory or the lowest
+/// enclosing cgroup limit, which only Linux reports.
 #[must_use]
-pub fn available_memory() -> Option<u64> {
-    available_below(Path::new("/"))
+pub fn memory_limit(configured: Option<u64>) -> Option<u64> {
+    let limit = configured.or_else(|| available_below(Path::new("/")));
+    limit.filter(|bytes| *bytes > 0)
 }
 
 fn available_below(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
     let mut limits = Vec::from_iter(kibibytes(&read("proc/meminfo".as_ref()), "MemTotal:"));
     for line in read("proc/self/cgroup".as_ref()).lines() {
-        let (mount, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
-            [_, "", group] => ("sys/fs/cgroup", "memory.max", group),
-            [_, "memory", group] => ("sys/fs/cgroup/memory", "memory.limit_in_bytes", group),
+        let (mount, files, group): (_, &[&str], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            // Above `memory.high`, the kernel throttles the process.
+            [_, "", group] => ("sys/fs/cgroup", &["memory.max", "memory.high"], group),
+            [_, "memory", group] => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
             _ => continue,
         };
         // A container may have its own group at the root of the mount, which is the last of these.
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            for file in files {
             let limit = read(&Path::new(mount).join(group).join(file));
             limits.extend(limit.trim().parse::<u64>());
+}
         }
     }
     limits.into_iter().min()
@@ -141,6 +156,7 @@ mod tests {
         assert_eq!(with("proc/meminfo", "MemTotal:   8 kB\n"), Some(8_192));
         assert_eq!(with("sys/fs/cgroup/a/b/memory.max", "max\n"), Some(8_192));
         assert_eq!(with("sys/fs/cgroup/a/memory.max", "900\n"), Some(900));
+        assert_eq!(with("sys/fs/cgroup/a/b/memory.high", "850\n"), Some(850));
         let version_1 = "sys/fs/cgroup/memory/memory.limit_in_bytes";
         assert_eq!(with(version_1, "800\n"), Some(800));
     }

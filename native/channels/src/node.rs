@@ -43,6 +43,8 @@ pub enum NodeInput {
     SaidForgot(u64, bool),
     /// This node leads these ranges.
     Reports(u64, Vec<LeaderReport>),
+    /// The memory usage was measured.
+    Memory(raftwerk_node::MemoryUsage),
     /// A replica was created, started or destroyed.
     ReplicaStepDone,
     /// A question for the cluster as the node sees it now.

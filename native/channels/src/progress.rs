@@ -20,6 +20,7 @@ pub struct Progress {
     oldest_revision: AtomicU64,
     keys: AtomicU64,
     bytes: AtomicU64,
+    history_bytes: AtomicU64,
     restoring: AtomicBool,
     has_seen_leader: AtomicBool,
     leads: AtomicBool,
@@ -47,6 +48,7 @@ impl Progress {
         }
         self.keys.store(store.keys() as u64, Relaxed);
         self.bytes.store(store.bytes(), Relaxed);
+        self.history_bytes.store(store.history_bytes(), Relaxed);
         self.leads.store(view.role() == Role::Leader, Relaxed);
         self.campaigns.store(campaigns, Relaxed);
         self.learner.store(learner, Relaxed);
@@ -85,6 +87,11 @@ impl Progress {
     /// The size of the keys and values, with their past versions.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
+    }
+
+    /// The memory that the history uses.
+    pub fn history_bytes(&self) -> u64 {
+        self.history_bytes.load(Relaxed)
     }
 
     /// Whether an unfinished restore blocks writes.

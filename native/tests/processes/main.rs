@@ -15,6 +15,8 @@ mod frozen;
 mod joined;
 mod load;
 mod locks;
+#[cfg(target_os = "linux")]
+mod memory;
 mod names;
 mod page;
 mod permits;

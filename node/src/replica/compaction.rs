@@ -11,9 +11,10 @@ impl<C> Replica<C> {
     /// Proposes the next step of a compaction, if one is due. Only one is in the log at a time, so
     /// that every member applies them in separate turns.
     pub(super) fn compact(&mut self, now: Time, host: &mut impl Host) {
-        let Some(retention) = self.options.retention else {
+        let Some(mut retention) = self.options.retention else {
             return;
         };
+        retention.bytes = retention.bytes.min(self.history_limit);
         self.compactor.note(retention, now, self.store.revision());
         if self.raft.view().role() != Role::Leader {
             // Its entry may be lost.

@@ -662,3 +662,38 @@ fn only_a_leader_compacts_and_one_step_at_a_time() {
         "it counted as a follower"
     );
 }
+
+#[test]
+fn a_lower_memory_limit_trims_the_log_and_a_higher_one_restores_the_threshold() {
+    let mut config = Config::server(NodeId(1), ClusterId(1), 1);
+    config.switches.snapshots = true;
+    let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
+    let (raft, mut rig) = (Raft::boot(config, durable, Time(0)).unwrap(), Rig::new(Options::default()));
+    rig.replica = Replica::new(raft, Store::new(), Options::default());
+    rig.elect();
+    for _ in 0..20 {
+        let put = Command::put("x", vec![7; 50_000]);
+        assert!(is_applied(&rig.ask(Request::Write(encoded(put)))));
+    }
+    let fit = |rig: &mut Rig, headroom| {
+        let usage = MemoryUsage { headroom, replicas: 2, history: 0 };
+        rig.replica.fit_memory(rig.now, usage);
+        rig.sync();
+        let view = rig.replica.raft().view();
+        view.last().index.0 - view.base().index.0
+    };
+    assert!(!rig.replica.wants_snapshot());
+    fit(&mut rig, 8 << 20);
+    let meta = rig.replica.begin_snapshot(rig.now).unwrap();
+    rig.replica.input(rig.now, Input::SnapshotTaken(meta));
+    assert_eq!(fit(&mut rig, 8 << 20), 10);
+    assert_eq!(fit(&mut rig, 2 << 20), 2);
+    fit(&mut rig, u64::MAX);
+    assert_eq!(rig.replica.raft().view().config().limits.snapshot_bytes, 64 << 20);
+}
+
+#[test]
+fn histories_share_half_the_headroom() {
+    let usage = MemoryUsage { headroom: 200, replicas: 4, history: 110 };
+    assert_eq!([110, 90, 20].map(|own| usage.history_limit(own)), [100, 80, 25]);
+}

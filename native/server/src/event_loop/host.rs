@@ -66,7 +66,7 @@ impl ServerHost {
             warn!(
                 "the history has reached its memory limit, so revisions are compacted early. \
                  Clients that fall behind must list their keys again. To retain more, raise \
-                 --history-bytes, or delete keys if the store is nearly full"
+                 --history-bytes, add memory, or delete keys if the store is nearly full"
             );
         }
     }

@@ -72,6 +72,13 @@ impl EventLoop {
                     .into_iter()
                     .for_each(|report| node.hear(now, from, report));
             }
+            NodeInput::Memory(usage) => {
+                for own in &mut self.groups {
+                    if node[own.group].fit_memory(now, usage) {
+                        own.due = Time(0);
+                    }
+                }
+            }
             NodeInput::ReplicaStepDone => {
                 if let Ok(parts) = self.channels.booted.try_recv() {
                     self.groups.push(GroupDriver::start(parts, node, peers));

@@ -22,7 +22,7 @@ impl NodeOptions {
             lease_reads: self.lease_reads,
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,
-            memory_bytes: self.bounds.memory(),
+            memory_bytes: self.bounds.memory_bytes,
             backups: self.backups.clone(),
             request_limits: self.bounds.request_limits(),
             token_seconds: self.token_seconds,

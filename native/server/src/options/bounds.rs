@@ -1,14 +1,10 @@
 //! The flags that bound the memory, the history of keys, and the requests of the etcd API.
 
 use super::units::{self, within};
-use raftwerk_channels::memory::available_memory;
 use raftwerk_core::Span;
 use raftwerk_disk::limits::SNAPSHOT_BYTES;
 use raftwerk_kv::Limits;
 use raftwerk_node::Retention;
-
-/// By default, the history of a group takes at most one in this many bytes of the memory.
-const MEMORY_PER_HISTORY_BYTE: u64 = 8;
 
 /// Resource limit flags. `None` selects the default.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -22,8 +18,8 @@ pub struct BoundOptions {
     #[arg(long, value_name = "SECONDS", value_parser = within::<u64>(units::seconds, 0..=31_536_000))]
     pub history_seconds: Option<u64>,
     /// Memory limit for the MVCC history of `main` and of each range. Older revisions are compacted
-    /// early to stay within it. The limit shrinks as the store approaches --quota-bytes or 8GiB
-    /// [default: the smaller of 512MiB and 1/8 of --memory-bytes].
+    /// early to stay within it. The limit shrinks as the store approaches --quota-bytes or 8GiB,
+    /// and as the node approaches --memory-bytes [default: 512MiB].
     // A snapshot has to hold the history beside the keys.
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
@@ -37,25 +33,17 @@ pub struct BoundOptions {
 }
 
 impl BoundOptions {
-    /// The memory that this node may use; `None` if it has no limit, or knows none.
-    #[must_use]
-    pub fn memory(&self) -> Option<u64> {
-        let limit = self.memory_bytes.or_else(available_memory);
-        limit.filter(|bytes| *bytes > 0)
-    }
-
     /// How much history this node keeps when it leads.
     #[must_use]
     pub fn retention(&self, quota_bytes: Option<u64>) -> Retention {
         let usual = Retention::default();
-        let share = self.memory().unwrap_or(u64::MAX) / MEMORY_PER_HISTORY_BYTE;
         Retention {
             time: match self.history_seconds {
                 None => usual.time,
                 Some(0) => None,
                 Some(seconds) => Some(Span::millis(seconds.saturating_mul(1_000))),
             },
-            bytes: self.history_bytes.unwrap_or(usual.bytes.min(share)),
+            bytes: self.history_bytes.unwrap_or(usual.bytes),
             // The history counts towards both, and must neither raise an alarm nor prevent snapshots.
             ceiling: quota_bytes.map_or(SNAPSHOT_BYTES, |quota| quota.min(SNAPSHOT_BYTES)),
         }
@@ -76,18 +64,6 @@ impl BoundOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn little_memory_shortens_the_history() {
-        let history = |memory| {
-            let options = BoundOptions {
-                memory_bytes: Some(memory),
-                ..BoundOptions::default()
-            };
-            options.retention(None).bytes >> 20
-        };
-        assert_eq!([0, 1 << 30, 8 << 30].map(history), [512, 128, 512]);
-    }
 
     #[test]
     fn the_ceiling_of_the_history_is_the_lower_of_quota_and_snapshot_limit() {

@@ -1,0 +1,60 @@
+//! Sizes a replica's history and in-memory log by the node's free memory, so that both shrink before
+//! the node rejects data.
+
+use super::Replica;
+use raftwerk_core::Time;
+
+/// The snapshot thresholds of all replicas add up to this fraction of the headroom. A log peaks at
+/// about three times its threshold, including the retained tail and a staggered snapshot.
+const HEADROOM_PER_LOG_BYTE: u64 = 8;
+
+/// Bounds the write amplification from early snapshots.
+const STORE_BYTES_PER_LOG_BYTE: u64 = 8;
+
+const MIN_SNAPSHOT_BYTES: u64 = 64 << 10;
+
+/// A measurement of the whole node.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryUsage {
+    /// Bytes left until the node rejects data.
+    pub headroom: u64,
+    /// Number of replicas on the node, at least one.
+    pub replicas: u64,
+    /// Total size of their histories.
+    pub history: u64,
+}
+
+impl MemoryUsage {
+    /// The limit for a history that currently has `own` bytes. All histories share half the headroom.
+    /// Each is entitled to an equal part, and can borrow what the others do not use.
+    #[must_use]
+    pub fn history_limit(self, own: u64) -> u64 {
+        let (total, others) = (self.headroom / 2, self.history.saturating_sub(own));
+        total.saturating_sub(others).max(total / self.replicas)
+    }
+
+    fn snapshot_bytes(self, store_bytes: u64) -> u64 {
+        let share = self.headroom / HEADROOM_PER_LOG_BYTE / self.replicas;
+        let least = MIN_SNAPSHOT_BYTES.max(store_bytes / STORE_BYTES_PER_LOG_BYTE);
+        // Rounded, so that it does not change with every measurement.
+        1 << share.max(least).ilog2()
+    }
+}
+
+impl<C> Replica<C> {
+    /// Adjusts the limits of the history and the log, which never exceed the configured ones. Returns
+    /// whether the replica needs a turn.
+    pub fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
+        let history = self.store.history_bytes();
+        self.history_limit = usage.history_limit(history);
+        let bytes = usage.snapshot_bytes(self.store.present_bytes() + history);
+        let bytes = bytes.min(self.configured_snapshot_bytes);
+        // A large store postpones its snapshots, but not if the log is about to raise the alarm.
+        self.snapshots.wanted |= self.snapshots.logged > usage.headroom.max(bytes);
+        let is_changed = bytes != self.raft.view().config().limits.snapshot_bytes;
+        if is_changed && self.halted.is_none() {
+            self.raft.set_snapshot_bytes(now, bytes);
+        }
+        is_changed || self.snapshots.wanted || history > self.history_limit
+    }
+}
