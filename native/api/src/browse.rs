@@ -139,7 +139,8 @@ pub async fn page(
         keys,
         listing,
     } = asked;
-    look(group, origin, path, &keys, || {
+    let size = |page: &BrowsePage| bodies::json_bound(&page.items);
+    look(group, origin, path, &keys, size, || {
         let (mut readable, mut restricted) = (vec![keys.clone()], false);
         group.node.authorize(origin.caller, |rights| {
             restricted = rights.keys(Right::Read, &keys).is_err();
@@ -207,7 +208,8 @@ pub async fn versions_of(
         limit,
         whole,
     } = asked;
-    look(group, origin, path, &Keys::One(key.clone()), || {
+    let size = |page: &VersionPage| bodies::json_bound(&page.items);
+    look(group, origin, path, &Keys::One(key.clone()), size, || {
         let may_read = |rights: Rights| rights.key(Right::Read, &key);
         group.node.authorize(origin.caller, may_read)?;
         Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
@@ -222,6 +224,7 @@ async fn look<T, W>(
     origin: Origin<'_>,
     path: Option<ReadPath>,
     keys: &Keys,
+    size: fn(&T) -> usize,
     prepare: impl FnOnce() -> Result<W, ApiError>,
 ) -> Result<Served<T>, ApiError>
 where
@@ -236,12 +239,13 @@ where
         let why = "too many concurrent searches; try again shortly or use another node";
         ApiError::new(ErrorKind::Overloaded, why)
     })?;
-    let done = background::run(move || {
-        // Held here, since the work goes on when a client leaves.
-        let _turn = turn;
-        found.map(|store| work(&store))
-    });
-    done.await.map_err(|_| ApiError::stopping())
+    // The work holds the turn, since it goes on when a client leaves.
+    let done = background::run(move || (found.map(|store| work(&store)), turn));
+    let (found, _turn) = done.await.map_err(|_| ApiError::stopping())?;
+    // While response memory is short, further scans would only pile up copies.
+    let bytes = size(&found.result).min(LIST_BYTES);
+    drop(room(bytes).await?);
+    Ok(found)
 }
 
 /// Encodes a body that has at most so many bytes.

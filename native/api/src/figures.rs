@@ -12,7 +12,7 @@ pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
 
 use super::checks::Need;
 use super::ranges::leader_of;
-use super::{Answer, ApiCall, json, older_versions};
+use super::{Answer, ApiCall, large_json, older_versions};
 use crate::limits::{FIGURES_ANSWERS, FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::login::{Credentials, Logins};
 use axum::body::{Body, Bytes};
@@ -92,7 +92,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     figures.advise(&view, SNAPSHOT_BYTES);
     let samples = samples.split_off(&end.saturating_sub(wanted));
     figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
-    Ok(json(StatusCode::OK, &figures))
+    large_json(figures).await
 }
 
 fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {

@@ -495,6 +495,13 @@ fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
     json_in(Part::default(), status, value)
 }
 
+/// A JSON response whose size is known only after encoding. The caller must limit its concurrency.
+async fn large_json(value: impl serde::Serialize) -> Answer {
+    let text = serde_json::to_vec(&value);
+    let bytes = text.as_ref().map_or(0, Vec::len);
+    Ok(encoded_json(room(bytes).await?, StatusCode::OK, text))
+}
+
 /// A JSON answer that takes memory.
 fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Response<Body> {
     encoded_json(part, status, serde_json::to_vec(value))

@@ -4,8 +4,8 @@ use super::checks::Users;
 use super::group::Group;
 use super::groups::Groups;
 use super::query::bytes::key_text;
-use super::{Answer, ApiCall, json};
-use crate::limits::JSON_BODY_BYTES;
+use super::{Answer, ApiCall, json, json_in, room};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
 use axum::body::Body;
@@ -47,6 +47,7 @@ pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Ans
     main.refresh_settings(true).await?;
     let access = &main.node.settings().access;
     access.rights(&call.caller)?.root()?;
+    let part = room(LIST_BYTES).await?;
     let shown = |one: &Permission| KeyPermission {
         right: one.right,
         key: key_text(&one.key).into(),
@@ -60,7 +61,7 @@ pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Ans
         users: users.collect(),
         roles: roles.collect(),
     };
-    Ok(json(StatusCode::OK, &list))
+    Ok(json_in(part, StatusCode::OK, &list))
 }
 
 /// `POST /v1/access`.

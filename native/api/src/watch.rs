@@ -5,6 +5,7 @@
 
 mod feed;
 mod merged;
+mod source;
 mod stream;
 
 use super::groups::{Groups, HEADER_ROUTED};

@@ -1,8 +1,10 @@
 //! A node stays within its memory limit and its response budgets.
 
-use crate::rig::{Fleet, PROGRAM};
+use crate::rig::{BOUND, Fleet, PROGRAM};
 use hyper::http::Method;
 use std::process::Command;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpSocket, TcpStream};
 
 async fn put(fleet: &Fleet, id: u64, key: &str, bytes: usize) {
     let (path, value) = (format!("/v1/kv/{key}"), "v".repeat(bytes));
@@ -39,5 +41,55 @@ async fn a_follower_with_less_memory_than_the_leader_shortens_the_history() {
     fleet.leader_of(&[1, small]).await;
     for _ in 0..900 {
         put(&fleet, small, "a", 200_000).await;
+    }
+}
+
+/// Sends the request on 300 connections that have small receive buffers.
+async fn slow_clients(fleet: &Fleet, target: &str) -> Vec<BufReader<TcpStream>> {
+    let (address, mut clients) = (fleet.url(1).replace("http://", ""), Vec::new());
+    let request = format!("GET {target} HTTP/1.1\r\nHost: {address}\r\n\r\n");
+    for _ in 0..300 {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(4_096).unwrap();
+        let mut client = socket.connect(address.parse().unwrap()).await.unwrap();
+        client.write_all(request.as_bytes()).await.unwrap();
+        clients.push(BufReader::new(client));
+    }
+    clients
+}
+
+async fn read_until(client: &mut BufReader<TcpStream>, ending: &[u8]) {
+    let mut text = Vec::new();
+    while !text.ends_with(ending) {
+        let read = client.read_until(ending[ending.len() - 1], &mut text);
+        assert_ne!(tokio::time::timeout(BOUND, read).await.unwrap().unwrap(), 0);
+    }
+}
+
+#[tokio::test]
+async fn stalled_watchers_of_a_range_share_one_copy_of_an_event() {
+    let fleet = with_ranges(&[], &["b"]).await;
+    let mut clients = slow_clients(&fleet, "/v1/watch?key=b").await;
+    for client in &mut clients {
+        read_until(client, b"progress").await;
+    }
+    put(&fleet, 1, "b", 1_000_000).await;
+    for client in &mut clients {
+        read_until(client, b"vvv").await;
+        assert!(fleet.memory(1) < 150 << 20);
+    }
+}
+
+#[tokio::test]
+async fn reads_that_wait_for_response_memory_hold_no_copies() {
+    for target in ["/v1/kv", "/v1/versions?key=b&whole"] {
+        let fleet = with_ranges(&[], &["b"]).await;
+        put(&fleet, 1, "b", 1_000_000).await;
+        let mut clients = slow_clients(&fleet, target).await;
+        // More responses than fit into the budget, so the other requests have had to wait.
+        for client in &mut clients[..60] {
+            read_until(client, b"vvv").await;
+            assert!(fleet.memory(1) < 220 << 20, "{target}");
+        }
     }
 }

@@ -6,10 +6,10 @@ use crate::figures::Sampler;
 use crate::group::Group;
 use crate::limits::{FIGURES_PARTS, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::query::bytes::key_text;
-use crate::{Answer, ApiCall, json};
+use crate::{Answer, ApiCall, large_json};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, StatusCode};
+use axum::http::Request;
 use raftwerk_channels::figures::Sample;
 use raftwerk_channels::past::End;
 use raftwerk_kv::{Keys, Store};
@@ -78,7 +78,7 @@ pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -
     let _permit = permit(&PERMITS)?;
     let with_names = sampler.viewer(&call).await.is_some();
     let part = sampler.part(wanted_seconds(&call)?, with_names).await?;
-    Ok(json(StatusCode::OK, &part))
+    large_json(part).await
 }
 
 /// What the status of a node says about it.

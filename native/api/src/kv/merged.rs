@@ -11,6 +11,14 @@ use crate::{Answer, ApiCall, json_in, room};
 use axum::http::StatusCode;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
+use tokio::sync::{OnceCell, Semaphore};
+
+/// Merging copies keys and values. Beyond this many bytes, a request needs one of [`LARGE_MERGES`].
+const SMALL_MERGE_BYTES: usize = 32 << 10;
+
+/// Bounds the copies that are not charged yet. Reserving response memory up front could deadlock,
+/// because a forwarded read waits for the same budget.
+static LARGE_MERGES: Semaphore = Semaphore::const_new(4);
 
 /// The keys so far.
 #[derive(Default)]
@@ -51,6 +59,7 @@ impl Merger {
 pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[String]) -> Answer {
     let (mut merger, mut revisions, settings) =
         (Merger::default(), Vec::new(), groups.node.settings());
+    let permit = OnceCell::new();
     for name in parts {
         if let Some(range) = settings.ranges.named(name)
             && (merger.is_beyond(range.from.as_bytes())
@@ -61,8 +70,12 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
         let group = groups.named(name.as_bytes(), false).await?;
         let part = call.part(name);
         let read = || async {
-            let found = list::read(&group, &part, listing).await;
-            found.map(|found| list::shown(&found.result))
+            let found = list::read(&group, &part, listing).await?.result;
+            let bytes: usize = found.items.iter().map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len()).sum();
+            if merger.bytes + bytes > SMALL_MERGE_BYTES {
+                permit.get_or_init(|| LARGE_MERGES.acquire()).await;
+            }
+            Ok(list::shown(&found))
         };
         let page = value_or_relay(&group, || part.clone(), read).await?;
         revisions.push(RangeRevision {

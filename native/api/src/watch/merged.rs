@@ -4,26 +4,25 @@
 //! newer than that id, so it is watched from its beginning. When a replica moves or its node stops, the
 //! watch of that group continues at another one.
 
-use super::feed::{Feed, Item};
-use super::stream::{change, end};
-use super::{Opened, follows, range_is_gone};
+use super::source::{Source, Start};
+use super::stream::end;
+use super::{follows, range_is_gone};
 use crate::groups::{Groups, across, old_map};
 use crate::limits::{REQUEST, RETRY_DELAY};
 use crate::{Answer, ApiCall};
-use axum::body::{Body, BodyDataStream, Bytes};
+use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
-use futures_util::future::try_join_all;
-use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
-use raftwerk_kv::{Event, Keys};
-use raftwerk_net::client::events::{EventReader, WatchEvent};
-use raftwerk_net::limits::WATCH_EVENT_BYTES;
+use futures_util::future::{BoxFuture, FutureExt, try_join_all};
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
+use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
-use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
@@ -39,22 +38,16 @@ struct Part {
     source: Option<Source>,
 }
 
-enum Source {
-    Here(Box<Feed>),
-    Elsewhere(Events),
-}
-
-/// The server-sent events of another node.
-struct Events {
-    body: BodyDataStream,
-    reader: EventReader,
-    read: VecDeque<WatchEvent>,
-}
+/// A group whose next event has started, or `None` if its watch has ended.
+type Started = Result<Option<(Start, Part)>, ApiError>;
 
 struct Merged {
     groups: Arc<Groups>,
     keys: Keys,
-    parts: SelectAll<BoxStream<'static, Result<WatchUpdate, ApiError>>>,
+    parts: FuturesUnordered<BoxFuture<'static, Started>>,
+    /// The group whose event is being sent. The others wait until it is complete.
+    sending: Option<Part>,
+    has_ended: bool,
     covered: Covered,
 }
 
@@ -115,18 +108,19 @@ pub async fn open(
     let mut merged = Merged {
         groups,
         keys,
-        parts: SelectAll::new(),
+        parts: FuturesUnordered::new(),
+        sending: None,
+        has_ended: false,
         covered: Covered::new(),
     };
     let mut first = Bytes::new();
     for (start, part) in begun.into_iter().flatten() {
-        first = merged.event(start);
-        merged
-            .parts
-            .push(stream::try_unfold(part, Part::next).boxed());
+        first = merged.begin(start, part);
     }
-    let rest = stream::unfold(Some(merged), |merged| async { Some(merged?.next().await) });
-    let events = stream::iter([first]).chain(rest).map(Ok::<_, Infallible>);
+    let rest = stream::try_unfold(merged, |mut merged| async {
+        io::Result::Ok(merged.next().await?.map(|piece| (piece, merged)))
+    });
+    let events = stream::iter([Ok(first)]).chain(rest);
     Ok((
         [(header::CONTENT_TYPE, EVENT_STREAM)],
         Body::from_stream(events),
@@ -147,52 +141,71 @@ fn parse(id: &str) -> Option<Covered> {
 }
 
 impl Merged {
-    /// The next event, and the stream if it goes on.
-    async fn next(mut self) -> (Bytes, Option<Merged>) {
-        let update = tokio::select! {
-            biased;
-            () = self.groups.main.closed() => Some(Err(ApiError::stopping())),
-            update = self.parts.next() => update,
-        };
-        let settings = self.groups.node.settings();
-        let is_whole = settings
-            .ranges
-            .owners(&self.keys)
-            .iter()
-            .all(|name| self.covered.contains_key(*name));
-        match update {
-            Some(Err(why)) => (end(&why), None),
-            _ if !is_whole => (end(&old_map()), None),
-            Some(Ok(update)) => (self.event(update), Some(self)),
-            None => (self.event(WatchUpdate::default()), None),
+    /// The next piece of the response. An error within an event breaks the stream, as for one group.
+    async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        if let Some(source) = self.sending.as_mut().and_then(|part| part.source.as_mut())
+            && let Some(piece) = source.piece().await?
+        {
+            return Ok(Some(piece));
         }
+        if let Some(part) = self.sending.take() {
+            self.parts.push(part.next().boxed());
+        }
+        while !self.has_ended {
+            let started = tokio::select! {
+                biased;
+                () = self.groups.main.closed() => Some(Err(ApiError::stopping())),
+                started = self.parts.next() => started,
+            };
+            let settings = self.groups.node.settings();
+            let owners = settings.ranges.owners(&self.keys);
+            let is_whole = owners.iter().all(|name| self.covered.contains_key(*name));
+            let last = match started {
+                Some(Err(why)) => end(&why),
+                _ if !is_whole => end(&old_map()),
+                Some(Ok(Some((start, part)))) => return Ok(Some(self.begin(start, part))),
+                Some(Ok(None)) => continue,
+                None => self.progress(None, 0),
+            };
+            self.has_ended = true;
+            return Ok(Some(last));
+        }
+        Ok(None)
     }
 
-    fn event(&mut self, mut update: WatchUpdate) -> Bytes {
-        self.covered
-            .extend(update.range.clone().map(|name| (name, update.revision)));
-        let pairs = self
-            .covered
-            .iter()
-            .map(|(name, revision)| format!("{name}:{revision}"));
-        let id = pairs.collect::<Vec<_>>().join(",");
-        update.covered = Some(id.clone());
-        let kind = if update.changes.is_empty() {
-            "event: progress\n"
-        } else {
-            ""
-        };
+    /// An event up to its first change, or a whole progress event.
+    fn begin(&mut self, start: Start, part: Part) -> Bytes {
+        let (name, revision) = (part.name.clone(), start.revision);
+        self.covered.insert(name.clone(), revision);
+        if !start.has_changes {
+            self.parts.push(part.next().boxed());
+            return self.progress(Some(name), revision);
+        }
+        self.sending = Some(part);
+        let id = self.id();
+        let position = format!("\"range\":{},\"covered\":{}", json!(name), json!(id));
+        format!("id: {id}\ndata: {{\"revision\":{revision},{position},\"changes\":[").into()
+    }
+
+    fn progress(&self, range: Option<String>, revision: u64) -> Bytes {
+        let id = self.id();
+        let update = WatchUpdate { revision, changes: Vec::new(), range, covered: Some(id.clone()) };
         let data = serde_json::to_string(&update).unwrap_or_default();
-        format!("{kind}id: {id}\ndata: {data}\n\n").into()
+        format!("event: progress\nid: {id}\ndata: {data}\n\n").into()
+    }
+
+    fn id(&self) -> String {
+        let pairs = self.covered.iter();
+        Vec::from_iter(pairs.map(|(name, revision)| format!("{name}:{revision}"))).join(",")
     }
 }
 
 impl Part {
-    async fn next(mut self) -> Result<Option<(WatchUpdate, Part)>, ApiError> {
+    async fn next(mut self) -> Started {
         let mut failing = None;
         loop {
             match self.read().await {
-                Ok(update) => return Ok(update.map(|update| (update, self))),
+                Ok(start) => return Ok(start.map(|start| (start, self))),
                 // The client has not named it: this node has, by a map that is old now.
                 Err(why) if why.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
                 Err(why)
@@ -209,78 +222,17 @@ impl Part {
     }
 
     /// The next revision; `None` at the end of a watch that does not follow.
-    async fn read(&mut self) -> Result<Option<WatchUpdate>, ApiError> {
+    async fn read(&mut self) -> Result<Option<Start>, ApiError> {
         let source = match &mut self.source {
             Some(source) => source,
-            empty => empty.insert(match super::open(&self.groups, &self.call).await? {
-                Opened::Here { feed, .. } => Source::Here(feed),
-                Opened::Elsewhere(response) => Source::Elsewhere(Events {
-                    body: response.into_body().into_data_stream(),
-                    reader: EventReader::default(),
-                    read: VecDeque::new(),
-                }),
-            }),
+            empty => empty.insert(Source::new(super::open(&self.groups, &self.call).await?)),
         };
-        let update = match source {
-            Source::Here(feed) => whole_revision(feed).await?,
-            Source::Elsewhere(events) => events.next().await?,
-        };
-        let Some(mut update) = update else {
-            return if self.follows {
-                Err(ApiError::no_leader())
-            } else {
-                Ok(None)
-            };
-        };
-        self.call
-            .headers
-            .insert(HEADER_LAST_EVENT, update.revision.into());
-        update.range = Some(self.name.clone());
-        Ok(Some(update))
-    }
-}
-
-/// Joins the parts of the next revision: the events of other groups must not come between them.
-async fn whole_revision(feed: &mut Feed) -> Result<Option<WatchUpdate>, ApiError> {
-    let (mut changes, mut bytes) = (Vec::new(), 0);
-    let revision = loop {
-        let update = match feed.next().await? {
-            None => return Ok(None),
-            Some(Item::Progress(revision)) => break revision,
-            Some(Item::Changes(update)) => update,
-        };
-        bytes += update.events.iter().map(Event::bytes).sum::<usize>();
-        if bytes > WATCH_EVENT_BYTES {
-            let why = format!("a revision has more than {WATCH_EVENT_BYTES} bytes");
-            return Err(ApiError::new(ErrorKind::UnreadableEvent, why));
+        let start = source.start().await?;
+        if let Some(start) = start {
+            self.call.headers.insert(HEADER_LAST_EVENT, start.revision.into());
+        } else if self.follows {
+            return Err(ApiError::no_leader());
         }
-        changes.extend(update.events.iter().map(change));
-        if !update.fragment {
-            break update.revision;
-        }
-    };
-    Ok(Some(WatchUpdate {
-        revision,
-        changes,
-        ..WatchUpdate::default()
-    }))
-}
-
-impl Events {
-    async fn next(&mut self) -> Result<Option<WatchUpdate>, ApiError> {
-        loop {
-            match self.read.pop_front() {
-                Some(WatchEvent::Update(update)) => return Ok(Some(update)),
-                Some(WatchEvent::End(why)) => return Err(ApiError::from_problem(why)),
-                None => {}
-            }
-            let Some(piece) = self.body.next().await else {
-                return Ok(None);
-            };
-            let read = self.reader.feed(&piece.map_err(|_| ApiError::no_leader())?);
-            self.read = read
-                .map_err(|why| ApiError::new(ErrorKind::UnreadableEvent, why))?
-                .into();
-        }
+        Ok(start)
     }
 }

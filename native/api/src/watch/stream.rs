@@ -18,43 +18,48 @@ use std::io;
 /// An update with fewer bytes is encoded sooner than it is found.
 const SHORT: usize = 1 << 10;
 
-struct Stream {
-    feed: Feed,
+/// Encodes the items of a watch.
+pub struct Stream {
+    pub feed: Feed,
     /// A part of an event was sent.
-    inside_event: bool,
+    pub inside_event: bool,
 }
 
 /// The events of a watch.
 pub fn body(feed: Feed) -> Body {
-    let stream = Stream {
-        feed,
-        inside_event: false,
-    };
-    Body::from_stream(try_unfold(stream, Stream::advance))
+    Body::from_stream(try_unfold(Stream::new(feed), |mut stream| async {
+        io::Result::Ok(stream.next().await?.map(|piece| (piece, stream)))
+    }))
 }
 
 impl Stream {
-    async fn advance(mut self) -> io::Result<Option<(Bytes, Stream)>> {
-        let piece = match self.feed.next().await {
+    pub fn new(feed: Feed) -> Stream {
+        Stream { feed, inside_event: false }
+    }
+
+    /// The next piece of the response.
+    pub async fn next(&mut self) -> io::Result<Option<Bytes>> {
+        Ok(Some(match self.feed.next().await {
             Ok(None) => return Ok(None),
-            Ok(Some(Item::Changes(update))) => {
-                let continues = self.inside_event;
-                self.inside_event = update.fragment;
-                let encode = async { io::Result::Ok(encode(&update, continues).await) };
-                if recent::bytes(&update) < SHORT {
-                    encode.await?
-                } else {
-                    RECENT
-                        .text(Source::Update(update.clone(), continues), encode)
-                        .await?
-                }
-            }
+            Ok(Some(Item::Changes(update))) => self.text(update).await?,
             Ok(Some(Item::Progress(revision))) => progress(revision),
             // Another event would complete this one. The client learns the reason when it resumes.
             Err(why) if self.inside_event => return Err(io::Error::other(why.kind().name())),
             Err(why) => end(&why),
+        }))
+    }
+
+    /// Encodes the feed's latest update. Watchers share large texts, which are charged to the budget.
+    pub async fn text(&mut self, update: Update) -> io::Result<Bytes> {
+        let continues = std::mem::replace(&mut self.inside_event, update.fragment);
+        let encode = async { io::Result::Ok(encode(&update, continues).await) };
+        let text = if recent::bytes(&update) < SHORT {
+            encode.await?
+        } else {
+            let source = Source::Update(update.clone(), continues);
+            RECENT.text(source, encode).await?
         };
-        Ok(Some((reading::whole(piece, false), self)))
+        Ok(reading::whole(text, false))
     }
 }
 
@@ -80,7 +85,7 @@ async fn encode(update: &Update, mut continues: bool) -> Bytes {
 }
 
 /// An event up to its first change.
-fn head(revision: u64) -> String {
+pub fn head(revision: u64) -> String {
     format!("id: {revision}\ndata: {{\"revision\":{revision},\"changes\":[")
 }
 
@@ -97,7 +102,7 @@ fn progress(revision: u64) -> Bytes {
 }
 
 /// An event as clients see it.
-pub fn change(event: &Event) -> WatchChange {
+fn change(event: &Event) -> WatchChange {
     let previous = event.previous.as_ref().map(item);
     match &event.change {
         Change::Put(written) => WatchChange::Put {
