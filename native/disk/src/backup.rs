@@ -28,12 +28,14 @@
 pub mod bolt;
 mod leases;
 mod partial;
+mod revisions;
 #[cfg(test)]
 mod tests;
 mod write;
 
 pub use leases::SavedLeases;
 pub use partial::{Partial, SaveError};
+pub use revisions::{RevisionClock, revision_after_loss_at};
 pub use write::{Copy, Writer};
 // For `tests/decoders`, which makes damaged backups with a valid checksum.
 #[doc(hidden)]
@@ -44,7 +46,6 @@ use raftwerk_wire::ranges::{KeyRange, MAX_RANGES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Read, Seek};
-use std::time::{Duration, SystemTime};
 
 /// Version of the format.
 pub const FORMAT: u16 = 2;
@@ -70,28 +71,6 @@ const HAS_COPIES: u64 = 1 << 63;
 
 /// The end marker and the checksum.
 const END: usize = 33;
-
-/// The revisions that are left out after a loss if the clock is of no use, as etcd recommends.
-const LOST_REVISIONS: u64 = 1_000_000_000;
-
-/// The revision at which a store goes on that may have lost everything after `revision`.
-///
-/// It is the number of microseconds since 1970. No cluster makes revisions faster than those pass, so
-/// they do not fall even if the same backup is restored a second time.
-#[must_use]
-pub fn revision_after_loss(revision: u64) -> u64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    revision_after_loss_at(revision, now)
-}
-
-/// The same at this time since 1970.
-#[must_use]
-pub fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
-    match u64::try_from(now.as_micros()) {
-        Ok(micros) if micros > revision => micros,
-        _ => revision.saturating_add(LOST_REVISIONS),
-    }
-}
 
 /// Among the stale backups of the survivors of a group, the one that would win an election. A deposed
 /// leader may have more keys and a higher revision, and yet lack acknowledged writes.

@@ -17,6 +17,7 @@ pub mod switch;
 #[cfg(test)]
 mod tests;
 
+use crate::backup::RevisionClock;
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
 use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
@@ -216,6 +217,8 @@ impl Survivor {
             founders: vec![node.0],
         };
         let new = switch::begin(&self.path).map_err(|error| unchanged(&error))?;
+        let revisions = self.replicas.values().map(|state| state.store.revision());
+        let clock = RevisionClock::covering(revisions.fold(self.main.store.revision(), u64::max));
         let mut write = || -> Result<(), String> {
             let failed = |error: &dyn Display| unchanged(error);
             let files = DirFiles::new(&new.join("log")).map_err(|error| failed(&error))?;
@@ -226,7 +229,7 @@ impl Survivor {
             };
             let opened = Wal::open(files, opening, Sizes::default());
             let (mut log, _) = opened.map_err(|error| failed(&error))?;
-            let first = self.main.found(&new, cluster, MAIN, node);
+            let first = self.main.found(&new, cluster, MAIN, node, clock);
             let mut writes = vec![(MAIN, first.map_err(|error| failed(&error))?)];
             // A range without a replica begins as one that is recovered from a backup.
             for range in settings.ranges.groups() {
@@ -236,7 +239,7 @@ impl Survivor {
                 let (id, destroyed) = (range.founders, false);
                 let set = log.set_replica(range.group, Replica { id, destroyed }, Vec::new());
                 set.map_err(|error| failed(&error))?;
-                let first = state.found(&new, cluster, range.group, NodeId(id));
+                let first = state.found(&new, cluster, range.group, NodeId(id), clock);
                 writes.push((range.group, first.map_err(|error| failed(&error))?));
             }
             log.append(&writes).map_err(|error| failed(&error))?;

@@ -16,7 +16,7 @@ use raftwerk_wire::ranges::MAIN;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
-use whole::Obstacle;
+use whole::{NextRevision, Obstacle};
 
 pub const HELP: &str = "\
 Examples:
@@ -56,6 +56,11 @@ pub struct RestoreFlags {
     /// accepted no writes after the backup; otherwise clients silently miss changes.
     #[arg(long, conflicts_with_all = ["below", "keys_only", "overwrite", "range"])]
     continue_revisions: bool,
+    /// Continue at this revision instead of one derived from the clock. It must exceed every revision
+    /// that clients have seen. Lua clients need revisions below 10^14.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(..1 << 53))]
+    #[arg(conflicts_with_all = ["below", "keys_only", "overwrite", "range", "continue_revisions", "abort"])]
+    revision: Option<u64>,
     /// Abort an interrupted restore so that the cluster accepts writes again.
     #[arg(long, conflicts_with_all = ["file", "below", "keys_only", "overwrite", "range", "continue_revisions"])]
     abort: bool,
@@ -142,16 +147,26 @@ async fn whole_or_merge(
     file: &BackupFile,
     flags: &RestoreFlags,
 ) -> Result<Output, Failure> {
-    let seamless = flags.continue_revisions;
+    let highest = file.preamble.head.highest_revision();
+    let start = match flags.revision {
+        Some(chosen) if chosen <= highest => {
+            let why = format!("--revision must exceed the backup's revision, {highest}. Nothing was changed");
+            return Err(Failure::new("usage", why));
+        }
+        Some(chosen) => NextRevision::Chosen(chosen),
+        None if flags.continue_revisions => NextRevision::Seamless,
+        None => NextRevision::Clock,
+    };
+    let must_be_full = start != NextRevision::Clock;
     let warning = match whole::Restore::begin(to, file, None).await? {
-        Ok(restore) => return restore.complete(file, seamless).await,
-        Err(Obstacle::NotEmpty) if seamless => {
-            let why = "--continue-revisions requires an empty cluster with no additional ranges. \
-                       Nothing was changed";
+        Ok(restore) => return restore.complete(file, start).await,
+        Err(Obstacle::NotEmpty) if must_be_full => {
+            let why = "--revision or --continue-revisions requires an empty cluster with no \
+                       additional ranges. Nothing was changed";
             return Err(Failure::new("not_empty", why));
         }
         Err(Obstacle::NotEmpty) => None,
-        Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !seamless => {
+        Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !must_be_full => {
             Some(older_versions::RESTORED_AS_WRITES)
         }
         Err(Obstacle::TooOld(why)) => {

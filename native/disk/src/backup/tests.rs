@@ -125,17 +125,6 @@ fn the_formats_are_kept() {
     assert!(matches!(newer, Err(Bad::Newer { format: 3 })));
 }
 
-/// A fixed distance would give both restores of one backup the same revision.
-#[test]
-fn revisions_after_a_loss_follow_the_clock_unless_it_is_behind() {
-    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros() as u64;
-    let recent = now() - 600_000_000;
-    for revision in [1, recent] {
-        assert!((recent + 1..now() + 60_000_000).contains(&revision_after_loss(revision)));
-    }
-    assert_eq!(revision_after_loss(1 << 60), (1 << 60) + LOST_REVISIONS);
-}
-
 proptest! {
     #[test]
     fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {

@@ -1,7 +1,7 @@
 //! The state of one group in a directory that is recovered, and the first snapshot of the group that
 //! replaces it.
 
-use crate::backup::revision_after_loss;
+use crate::backup::RevisionClock;
 use crate::identity::{cluster_of, snapshots_folder};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
@@ -116,9 +116,10 @@ impl GroupState {
         cluster: ClusterId,
         group: u32,
         member: NodeId,
+        clock: RevisionClock,
     ) -> io::Result<Write> {
         self.store
-            .skip_to(revision_after_loss(self.store.revision()));
+            .skip_to(clock.after_loss(self.store.revision()));
         let state = self.store.encode();
         let mut meta = SnapshotMeta {
             last: self.last,

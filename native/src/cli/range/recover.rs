@@ -12,7 +12,7 @@ use crate::cli::backup::{BackupFile, accepting_all, begin, save};
 use crate::cli::endpoints::{Endpoints, read};
 use crate::cli::output::{Failure, Output, complain, warn};
 use crate::cli::recover::confirm;
-use crate::cli::restore::whole::Restore;
+use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
@@ -176,7 +176,7 @@ async fn replace(
             format!("another client has already written keys to range {name}; they were kept");
         return Err(Failure::new("not_empty", why));
     };
-    restore.complete(store, false).await.map_err(interrupted)
+    restore.complete(store, NextRevision::Clock).await.map_err(interrupted)
 }
 
 /// The range with this name. One that has no interval is never recovered.

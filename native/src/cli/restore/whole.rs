@@ -11,11 +11,12 @@ use crate::cli::progress::Progress;
 use crate::cli::{older_versions, range};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_disk::backup::{self, Bad, Head, Preamble, SavedRange, revision_after_loss};
+use raftwerk_disk::backup::{self, Bad, Head, Preamble, RevisionClock, SavedRange};
 use raftwerk_disk::identity::new_id;
 use raftwerk_kv::Lease;
-use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage};
+use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage, Status};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::MAIN;
 use serde_json::json;
 
 /// Bytes of keys or leases in one piece, unless a single one has more. A node applies a piece in one go.
@@ -24,6 +25,21 @@ const PIECE_BYTES: u64 = 512 << 10;
 /// What to do after an interruption.
 const AGAIN: &str =
     "To complete it, run the command again; to cancel it, run `raftwerk restore --abort`";
+
+const LONG_REVISIONS: &str = "warning: revisions continue above 10^14, because an older version may \
+    already have restored this data at such a revision. Lua clients round these numbers; see \
+    --revision in `raftwerk restore --help`";
+
+/// Where the revisions of a restored store continue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NextRevision {
+    /// Above any that the lost cluster can have reached.
+    Clock,
+    /// Directly after the backup.
+    Seamless,
+    /// At `--revision`.
+    Chosen(u64),
+}
 
 /// A restore that has begun.
 pub struct Restore {
@@ -78,18 +94,23 @@ impl Restore {
     }
 
     /// Sends the backup, and puts it in force.
-    pub async fn complete(mut self, file: &BackupFile, seamless: bool) -> Result<Output, Failure> {
+    pub async fn complete(mut self, file: &BackupFile, start: NextRevision) -> Result<Output, Failure> {
         let head = &file.preamble.head;
-        self.add_all(file).await.map_err(|failure| {
+        let prepared = async {
+            self.add_all(file).await?;
+            self.clock(head).await
+        };
+        let clock = prepared.await.map_err(|failure| {
             interrupted(
                 failure,
                 "The cluster appears empty and rejects writes",
                 AGAIN,
             )
         })?;
-        let next = |revision: u64| match seamless {
-            true => revision.saturating_add(1),
-            false => revision_after_loss(revision),
+        let next = |revision: u64| match start {
+            NextRevision::Clock => clock.after_loss(revision),
+            NextRevision::Seamless => revision.saturating_add(1),
+            NextRevision::Chosen(chosen) => chosen,
         };
         let (wanted, mut ranges) = (next(head.revision), head.ranges.clone());
         for range in &mut ranges {
@@ -120,8 +141,22 @@ impl Restore {
                 head.revision
             ),
         );
-        let note = note(file).map(str::to_string);
+        let is_longer = start == NextRevision::Clock && clock > RevisionClock::covering(head.revision);
+        let notes = Vec::from_iter(note(file).into_iter().chain(is_longer.then_some(LONG_REVISIONS)));
+        let note = (!notes.is_empty()).then(|| notes.join("\n"));
         Ok(Output { note, ..output })
+    }
+
+    /// Since its backup, a single range may have taken over the revision of any other group.
+    async fn clock(&self, head: &Head) -> Result<RevisionClock, Failure> {
+        if head.range.is_empty() {
+            return Ok(RevisionClock::of(head));
+        }
+        let main = range::naming(&self.to, MAIN)?;
+        let status: Status = read(&main.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
+        let reports = range::look(&main).await?.reports;
+        let highest = reports.iter().map(|report| report.revision).fold(status.revision, u64::max);
+        Ok(RevisionClock::of(head).max(RevisionClock::covering(highest)))
     }
 
     /// Sends all stores. Every range refuses writes before the first key travels.

@@ -109,6 +109,7 @@ async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store()
     let again = json(&[&["backup", text(&after)], &reach[..]].concat());
     assert!(items(&after) == items(&before));
     assert!(again["revision"].as_u64() > Some(1_000_000_000));
+    assert!(again["revision"].as_u64() < Some(10_u64.pow(14)));
     let anonymous = new.send(leader % 3 + 1, Method::GET, "/v1/kv/a?read=stale", &[], "");
     assert_eq!(anonymous.await.unwrap().status, 401);
     let (status, why) = said(&[&["watch", "a", "--from", "9"], &reach[..]].concat());
@@ -264,4 +265,18 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
         .into_iter()
         .find(|path| text(path).ends_with(".backup"));
     assert_eq!(json(&["inspect", text(&new.unwrap())])["revision"], 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_continues_at_the_chosen_revision() {
+    let (old, new) = (Fleet::start(1, &[]), Fleet::start(1, &[]));
+    old.leader_of(&[1]).await;
+    new.leader_of(&[1]).await;
+    let (file, url) = (old.data(1).with_extension("backup"), new.url(1));
+    done(&["put", "a", "1", "--endpoint", &old.url(1)]);
+    done(&["backup", text(&file), "--endpoint", &old.url(1)]);
+    let restore = |revision| ["restore", text(&file), "--endpoint", &url, "--revision", revision];
+    let too_low = std::process::Command::new(new.program(1)).args(restore("2")).output();
+    assert_eq!(too_low.unwrap().status.code(), Some(1));
+    assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 }

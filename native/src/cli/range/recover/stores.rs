@@ -1,6 +1,6 @@
 //! The saved stores from which a recovered range gets its keys, and the intervals that each of them had.
 
-use crate::cli::backup::{BackupFile, Kind};
+use crate::cli::backup::{RevisionClock, BackupFile, Kind};
 use crate::cli::older_versions;
 use crate::cli::output::Failure;
 use raftwerk_disk::backup::{Head, Preamble};
@@ -102,11 +102,14 @@ impl<'a> Stores<'a> {
         });
         let parts = Vec::from_iter(parts);
         let revisions = parts.iter().map(|(_, store)| store.preamble.head.revision);
+        let heads = parts.iter().map(|(_, store)| &store.preamble.head);
+        let decisive = heads.max_by_key(|head| RevisionClock::of(head));
         let own = self.own.map(|own| own.preamble.leases.clone());
         let preamble = Preamble {
             head: Head {
                 range: self.range.name.clone(),
                 revision: revisions.fold(0, u64::max),
+                version: decisive.map(|head| head.version.clone()).unwrap_or_default(),
                 ..Head::default()
             },
             leases: own.unwrap_or_default(),

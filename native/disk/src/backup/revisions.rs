@@ -1,0 +1,109 @@
+//! Chooses the revision at which a restored or recovered store continues.
+//!
+//! It must exceed every revision that clients have seen, even if the same backup is restored twice. A
+//! fixed increment cannot ensure that, so it comes from a clock that runs faster than a store's revision.
+
+use super::Head;
+use std::time::{Duration, SystemTime};
+
+/// Lua formats numbers with 14 digits, so its etcd clients round revisions from here on.
+const ROUNDED_BY_LUA: u64 = 100_000_000_000_000;
+
+/// 2025-01-01 in Unix time.
+const EPOCH: Duration = Duration::from_secs(1_735_689_600);
+
+/// The increment if the clock is behind the store, as etcd recommends.
+const LOST_REVISIONS: u64 = 1_000_000_000;
+
+/// The clocks, in the order of their readings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RevisionClock {
+    /// 100,000 per second since 2025, which stays below 10^14 until 2056.
+    Short,
+    /// Microseconds since 1970, as version 0.1 used.
+    Long,
+}
+
+impl RevisionClock {
+    /// The clock for a cluster in which any group has this revision. A key migration can carry it
+    /// into every other group.
+    #[must_use]
+    pub fn covering(revision: u64) -> RevisionClock {
+        match revision {
+            ..ROUNDED_BY_LUA => RevisionClock::Short,
+            _ => RevisionClock::Long,
+        }
+    }
+
+    /// The clock for restoring a backup. Version 0.1 may have restored its own backups before.
+    #[must_use]
+    pub fn of(backup: &Head) -> RevisionClock {
+        match backup.version.starts_with("0.1.") {
+            true => RevisionClock::Long,
+            false => RevisionClock::covering(backup.highest_revision()),
+        }
+    }
+
+    /// The next revision of a store that may have lost everything after `revision`.
+    #[must_use]
+    pub fn after_loss(self, revision: u64) -> u64 {
+        self.at(revision, SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
+    }
+
+    fn at(self, revision: u64, now: Duration) -> u64 {
+        let reading = match self {
+            RevisionClock::Short => now.saturating_sub(EPOCH).as_micros() / 10,
+            RevisionClock::Long => now.as_micros(),
+        };
+        match u64::try_from(reading) {
+            Ok(reading) if reading > revision => reading,
+            _ => revision.saturating_add(LOST_REVISIONS),
+        }
+    }
+}
+
+/// [`RevisionClock::after_loss`] at a simulated Unix time.
+#[must_use]
+pub fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
+    RevisionClock::covering(revision).at(revision, now)
+}
+
+impl Head {
+    /// The highest revision of this store and of those that follow.
+    #[must_use]
+    pub fn highest_revision(&self) -> u64 {
+        let ranges = self.ranges.iter().map(|range| range.revision);
+        ranges.fold(self.revision, u64::max)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup::SavedRange;
+
+    const NOW: Duration = Duration::from_secs(1_800_000_000);
+
+    #[test]
+    fn repeated_restores_rise_and_stay_exact_in_lua() {
+        let after = |seconds| revision_after_loss_at(7, NOW + Duration::from_secs(seconds));
+        assert_eq!(after(1) - after(0), 100_000);
+        assert!(after(29 * 365 * 86_400) < ROUNDED_BY_LUA);
+        for ahead in [after(1), 1 << 60] {
+            assert_eq!(revision_after_loss_at(ahead, NOW), ahead + LOST_REVISIONS);
+        }
+    }
+
+    #[test]
+    fn a_restore_is_never_below_one_by_an_older_version() {
+        let earlier = NOW.as_micros() as u64 - 1;
+        for (version, revision, is_long) in [("0.1.0", 7, true), ("0.4.0", earlier, true), ("0.4.0", 7, false), ("", 7, false)] {
+            let head = Head {
+                version: version.into(),
+                ranges: vec![SavedRange { revision, ..SavedRange::default() }],
+                ..Head::default()
+            };
+            assert_eq!(RevisionClock::of(&head).at(7, NOW) > earlier, is_long);
+        }
+    }
+}
