@@ -137,7 +137,8 @@ impl Store {
         self.imports.as_ref()?.staged.as_ref()
     }
 
-    pub(crate) fn origin(&self) -> u64 {
+    /// The revision to which a restore, recovery or key migration last skipped; 0 if none has.
+    pub fn origin(&self) -> u64 {
         self.imports.as_ref().map_or(0, |imports| imports.origin)
     }
 

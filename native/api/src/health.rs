@@ -56,6 +56,16 @@ fn detect(main: &Group) -> Vec<HealthProblem> {
         }
     }
     if let Some(backups) = &node.backups
+        && backups.is_unrestored.load(std::sync::atomic::Ordering::Relaxed)
+    {
+        let message = format!(
+            "its backups go to {}, because --backup-dir holds those of an earlier cluster",
+            backups.unrestored_dir().display()
+        );
+        let remedy = "Restore the earlier cluster's backup, or move its files elsewhere.";
+        all.push(Warning.problem("backup_unrestored", &message, remedy).on(node.id));
+    }
+    if let Some(backups) = &node.backups
         && let Some(why) = &*backups.failure.borrow()
     {
         let message = format!("its scheduled backup failed: {why}");

@@ -2,18 +2,22 @@
 //!
 //! Time and revision are in the name of each file, so the folder is all the state there is, and a node
 //! that starts again keeps its rhythm.
+//!
+//! A cluster that replaces a lost one writes to a subdirectory until it is restored, so that the lost
+//! cluster's last backup remains the newest file.
 
 use super::{Moment, copy_with, head_of, queued_permit};
 use crate::groups::Groups;
 use raftwerk_disk::backup::Partial;
+use raftwerk_kv::Store;
 use raftwerk_net::problem::ApiError;
 use std::cmp::Ordering;
-use std::fs::DirBuilder;
+use std::fs::{DirBuilder, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -22,6 +26,9 @@ use tracing::{info, warn};
 
 /// Longest wait after a failure, in seconds.
 const RETRY: u64 = 60;
+
+/// Another node's partial file is abandoned after this long without a write.
+const ABANDONED: Duration = Duration::from_secs(3_600);
 
 /// Where and how often a node writes backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,8 +44,10 @@ pub struct BackupSchedule {
 /// The scheduled backups of one node.
 pub struct Backups {
     schedule: BackupSchedule,
-    /// The names of its files begin with this. Other files are left alone.
-    prefix: String,
+    cluster: String,
+    node: u64,
+    /// Whether the last backup went to [`Backups::unrestored_dir`].
+    pub is_unrestored: AtomicBool,
     /// When the data directory was created. Older backups are of data that was lost, and are never removed.
     created: SystemTime,
     /// When the newest one was made, or else when the node started; in seconds since 1970.
@@ -55,6 +64,8 @@ type Content = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 struct Saved {
     time: u64,
     revision: u64,
+    cluster: String,
+    node: u64,
     is_complete: bool,
     path: PathBuf,
 }
@@ -70,7 +81,9 @@ impl Backups {
                 .min()
                 .unwrap_or_else(SystemTime::now),
             schedule,
-            prefix: format!("{}-node{node}-", cluster.trim_start_matches('0')),
+            cluster: cluster.trim_start_matches('0').to_string(),
+            node,
+            is_unrestored: AtomicBool::new(false),
             newest: AtomicU64::new(now()),
             failure: watch::Sender::default(),
         }
@@ -84,13 +97,37 @@ impl Backups {
         ("backup_age_seconds", help, age as usize)
     }
 
-    /// Writes a backup, and then removes the old ones.
-    fn save(&self, write: Content, time: u64, revision: u64) -> Result<PathBuf, String> {
-        let dir = &self.schedule.dir;
+    /// Where backups go while they would shadow those of a lost cluster.
+    pub fn unrestored_dir(&self) -> PathBuf {
+        self.schedule.dir.join(format!("unrestored-{}", self.cluster))
+    }
+
+    /// Whether the newest file holds data that this cluster does not continue.
+    fn would_shadow(&self, revision: u64, is_restored: bool) -> bool {
+        let newest = files_in(&self.schedule.dir).filter(|one| one.is_complete).max();
+        newest.filter(|one| self.predates(one)).is_some_and(|newest| {
+            // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
+            // that it was once behind, which a replaced node never is.
+            let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
+            revision < newest.revision || (is_new && !is_restored)
+        })
+    }
+
+    /// Writes a backup unless the cluster is unused, and then removes the old ones.
+    fn save(&self, write: Content, time: u64, revision: u64, is_restored: bool) -> Result<Option<PathBuf>, String> {
+        let would_shadow = self.would_shadow(revision, is_restored);
+        let dir = &match would_shadow {
+            true => self.unrestored_dir(),
+            false => self.schedule.dir.clone(),
+        };
         let failed = |why: io::Error| format!("{}: {why}", dir.display());
         let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         made.map_err(failed)?;
-        let path = dir.join(format!("{}{time}-r{revision}.backup", self.prefix));
+        if revision <= 1 {
+            return Ok(None);
+        }
+        self.is_unrestored.store(would_shadow, Relaxed);
+        let path = dir.join(format!("{}-node{}-{time}-r{revision}.backup", self.cluster, self.node));
         // The disk may be full, for example until a lower --backup-keep takes effect.
         self.prune(revision);
         let partial = Partial::begin(&path)?;
@@ -98,7 +135,7 @@ impl Backups {
         partial.finish(true).map_err(|why| why.to_string())?;
         self.newest.store(time, Relaxed);
         self.prune(revision);
-        Ok(path)
+        Ok(Some(path))
     }
 
     fn prune(&self, revision: u64) {
@@ -112,46 +149,63 @@ impl Backups {
     /// The files that are not kept. One of a later revision stays: the cluster has lost its data, and
     /// its new backups must not displace those that are needed now.
     fn surplus(&self, revision: u64) -> Vec<PathBuf> {
-        let earlier = self.saved().into_iter();
-        let earlier = earlier.filter(|one| one.revision <= revision);
-        let (mut complete, mut surplus): (Vec<_>, Vec<_>) =
-            earlier.partition(|one| one.is_complete);
+        let mut surplus = Vec::from_iter(self.saved().filter(|one| one.revision <= revision));
         // By revision first, since the clock may have been set back.
-        complete.sort_by_key(|one| (one.revision, one.time));
-        complete.truncate(complete.len().saturating_sub(self.schedule.keep));
-        surplus.extend(complete);
+        surplus.sort_by_key(|one| (one.revision, one.time));
+        surplus.truncate(surplus.len().saturating_sub(self.schedule.keep));
+        surplus.extend(self.files().filter(|one| !one.is_complete && self.is_abandoned(one)));
         surplus.into_iter().map(|one| one.path).collect()
     }
 
-    /// The files written from this data directory, oldest first.
-    fn saved(&self) -> Vec<Saved> {
-        let read = |path: PathBuf| {
-            let name = path.file_name()?.to_str()?.strip_prefix(&self.prefix)?;
-            let (numbers, ending) = name.split_once('.')?;
-            let (time, revision) = numbers.split_once("-r")?;
-            ["backup", "backup.partial"]
-                .contains(&ending)
-                .then_some(Saved {
-                    time: time.parse().ok()?,
-                    revision: revision.parse().ok()?,
-                    is_complete: ending == "backup",
-                    path: path.clone(),
-                })
-        };
-        let files = std::fs::read_dir(&self.schedule.dir).into_iter().flatten();
-        let mut saved = Vec::from_iter(files.filter_map(|file| read(file.ok()?.path())));
-        let created = self
-            .created
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        // Names survive copying, but have a resolution of only one second.
-        saved.retain(|one| match one.time.cmp(&created.as_secs()) {
-            Ordering::Equal => modified(&one.path) >= Some(self.created),
-            order => order.is_gt(),
-        });
-        saved.sort();
-        saved
+    /// A writer locks its partial file, but not every network file system shares locks between hosts.
+    fn is_abandoned(&self, partial: &Saved) -> bool {
+        let written = modified(&partial.path);
+        let is_old = written.is_some_and(|at| at < self.created || at + ABANDONED < SystemTime::now());
+        (self.is_own(partial) || is_old) && File::open(&partial.path).is_ok_and(|file| file.try_lock_shared().is_ok())
     }
+
+    /// The complete backups written from this data directory.
+    fn saved(&self) -> impl Iterator<Item = Saved> {
+        self.files().filter(|one| one.is_complete && self.is_own(one) && !self.predates(one))
+    }
+
+    fn files(&self) -> impl Iterator<Item = Saved> {
+        files_in(&self.schedule.dir).chain(files_in(&self.unrestored_dir()))
+    }
+
+    fn is_own(&self, file: &Saved) -> bool {
+        file.cluster == self.cluster && file.node == self.node
+    }
+
+    /// Whether a file is older than the data directory.
+    fn predates(&self, file: &Saved) -> bool {
+        let created = self.created.duration_since(SystemTime::UNIX_EPOCH);
+        // Names survive copying, but have a resolution of only one second.
+        match file.time.cmp(&created.unwrap_or_default().as_secs()) {
+            Ordering::Equal => modified(&file.path) < Some(self.created),
+            order => order.is_lt(),
+        }
+    }
+}
+
+/// The scheduled backups of all nodes and clusters in a directory.
+fn files_in(dir: &Path) -> impl Iterator<Item = Saved> + use<> {
+    let files = std::fs::read_dir(dir).into_iter().flatten();
+    files.filter_map(|file| {
+        let path = file.ok()?.path();
+        let (name, ending) = path.file_name()?.to_str()?.split_once('.')?;
+        let [cluster, node, time, revision] = Vec::from_iter(name.split('-'))[..] else {
+            return None;
+        };
+        ["backup", "backup.partial"].contains(&ending).then_some(Saved {
+            time: time.parse().ok()?,
+            revision: revision.strip_prefix('r')?.parse().ok()?,
+            cluster: cluster.to_string(),
+            node: node.strip_prefix("node")?.parse().ok()?,
+            is_complete: ending == "backup",
+            path: path.clone(),
+        })
+    })
 }
 
 /// Writes the backups of this node, if it has a schedule. Never returns.
@@ -161,11 +215,11 @@ pub async fn keep_schedule(groups: &Groups) {
         return std::future::pending().await;
     };
     let (interval, own) = (backups.schedule.interval, Arc::clone(backups));
-    let saved = spawn_blocking(move || own.saved())
+    let saved = spawn_blocking(move || own.saved().max())
         .await
         .unwrap_or_default();
     let mut wait = 0;
-    if let Some(newest) = saved.iter().rfind(|one| one.is_complete) {
+    if let Some(newest) = saved {
         backups.newest.store(newest.time, Relaxed);
         wait = interval.saturating_sub(now().saturating_sub(newest.time));
     }
@@ -193,8 +247,6 @@ pub async fn keep_schedule(groups: &Groups) {
     }
 }
 
-/// Skips a cluster that was never written to: it may be replacing a lost one, whose last backup must
-/// remain the newest file.
 async fn back_up(
     groups: &Groups,
     backups: Arc<Backups>,
@@ -202,20 +254,18 @@ async fn back_up(
 ) -> Result<Option<PathBuf>, String> {
     let said = |error: ApiError| error.problem().detail.clone();
     let permit = queued_permit().await.map_err(said)?;
-    let (content, revision) = content(groups).await.map_err(said)?;
-    if revision <= 1 {
-        return Ok(None);
-    }
+    let store = groups.main.store(true).await.map_err(said)?;
+    let is_restored = store.origin() > 0;
+    let (content, revision) = content(groups, store).await.map_err(said)?;
     let saved = spawn_blocking(move || {
         let _permit = permit;
-        backups.save(content, time, revision).map(Some)
+        backups.save(content, time, revision, is_restored)
     });
     saved.await.map_err(|why| why.to_string())?
 }
 
 /// A backup of the cluster, and the highest revision of its groups.
-async fn content(groups: &Groups) -> Result<(Content, u64), ApiError> {
-    let store = groups.main.store(true).await?;
+async fn content(groups: &Groups, store: Store) -> Result<(Content, u64), ApiError> {
     if groups.node.settings().ranges.groups().next().is_none() {
         let revision = store.revision();
         let copy = copy_with(head_of(&groups.main), store, Arc::default()).await?;
@@ -255,7 +305,44 @@ mod tests {
         };
         let backups = Backups::new(schedule, "c", 1, folder.path());
         let full: Content = Box::new(|_| Err(io::ErrorKind::StorageFull.into()));
-        assert!(backups.save(full, later, 5).is_err());
+        assert!(backups.save(full, later, 5, false).is_err());
         assert_eq!(files.map(|file| file.exists()), [false, true, false, true]);
+    }
+
+    fn after_a_loss(dir: &Path, cluster: &str) -> Backups {
+        std::fs::write(dir.join("c-node2-7-r5.backup"), "").unwrap();
+        let schedule = BackupSchedule { dir: dir.into(), interval: 1, keep: 1 };
+        Backups::new(schedule, cluster, 1, dir)
+    }
+
+    #[test]
+    fn only_a_cluster_that_continues_the_data_writes_next_to_its_backups() {
+        let dir = tempfile::tempdir().unwrap();
+        let [same, other] = ["c", "d"].map(|cluster| after_a_loss(dir.path(), cluster));
+        assert!(!same.would_shadow(5, false), "only a node was replaced");
+        // The cluster was wiped, and starts again at revision 1.
+        assert_eq!(same.save(Box::new(|_| Ok(())), now(), 1, false), Ok(None));
+        for new in [same, other] {
+            assert!(new.would_shadow(2, false) && new.would_shadow(9, false));
+            assert!(!new.would_shadow(9, true));
+        }
+    }
+
+    #[test]
+    fn partial_files_of_any_node_are_removed_once_abandoned() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = after_a_loss(dir.path(), "d");
+        let partial = |name: &str, written| {
+            let path = dir.path().join(format!("{name}.backup.partial"));
+            let file = File::create(&path).unwrap();
+            file.set_modified(written).unwrap();
+            (path, file)
+        };
+        let (abandoned, _) = partial("c-node2-8-r99", SystemTime::UNIX_EPOCH);
+        let (_, locked) = partial("c-node3-8-r99", SystemTime::UNIX_EPOCH);
+        locked.lock().unwrap();
+        partial("d-node2-8-r2", SystemTime::now() + ABANDONED);
+        partial("monday", SystemTime::UNIX_EPOCH);
+        assert_eq!(backups.surplus(2), [abandoned]);
     }
 }

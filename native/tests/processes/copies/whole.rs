@@ -238,11 +238,10 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
     for path in &kept {
         std::fs::write(path, "").unwrap();
     }
+    let unrestored = place.path().join(format!("unrestored-{}", fleet.cluster));
     let written = || {
-        let files = std::fs::read_dir(place.path())
-            .unwrap()
-            .map(|file| file.unwrap().path());
-        Vec::from_iter(files.filter(|path| !kept.contains(path)))
+        let files = std::fs::read_dir(&unrestored).into_iter().flatten();
+        Vec::from_iter(files.map(|file| file.unwrap().path()))
     };
     fleet.restart(1);
     // Each scheduled attempt reads the store once.
@@ -261,6 +260,7 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
     assert!(fleet.metric(1, "backup_age_seconds").await.unwrap() < 3_600);
     fleet.kill(1);
     assert!(kept.iter().all(|path| path.exists()));
+    assert_eq!(place.path().read_dir().unwrap().count(), kept.len() + 1);
     let new = written()
         .into_iter()
         .find(|path| text(path).ends_with(".backup"));
