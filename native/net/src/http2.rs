@@ -11,12 +11,15 @@
 //! its way (`streams`). `unread` limits the input that waits, and `flood` the frames that only make
 //! work.
 
+mod admission;
 mod exchange;
 mod flood;
 pub(crate) mod frames;
 pub(crate) mod hpack;
 pub(crate) mod streams;
 mod unread;
+
+pub use exchange::Duplex;
 
 use crate::grpc::{self, Head, Messages, Responses};
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING, REQUEST_HEAD_BYTES};
@@ -83,6 +86,7 @@ pub async fn serve(
     let service = &service;
     let streams = SharedStreams::new(service.most_streams());
     let mut reader = Reader::default();
+    let admission = &admission::Admission::new();
     // Polled only when they are woken, unlike the socket.
     let mut closing = FuturesUnordered::from_iter([closing]);
     let (mut calls, mut exchanges) = (FuturesUnordered::new(), FuturesUnordered::new());
@@ -108,10 +112,10 @@ pub async fn serve(
                         let responses = service.call(head, requests);
                         let call = grpc::call::respond(streams, id, responses, deadline);
                         calls.push(Abortable::new(call, cancel));
-                    } else if let Some(permit) = exchange::admit(exchanges.len()) {
+                    } else if let Some(ticket) = admission.enter(reader.fields()) {
                         let request = exchange::request(&streams, id, reader.fields());
                         exchanges.push(exchange::respond(
-                            streams, id, request, service, cancel, permit,
+                            streams, id, request, service, cancel, ticket,
                         ));
                     } else {
                         streams.lock().reset(id, frames::REFUSED_STREAM);

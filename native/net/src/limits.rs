@@ -83,6 +83,9 @@ pub const HTTP2_REQUESTS_OF_CONNECTION: usize = 1_024;
 /// The same on all connections together, beyond the first of each.
 pub const HTTP2_REQUESTS: usize = 32_768;
 
+/// Memory for the requests that wait for those limits.
+pub const HTTP2_QUEUE_BYTES: usize = 64 << 20;
+
 /// Bytes that a client may have on their way over one HTTP/2 connection.
 pub const HTTP2_WINDOW_BYTES: usize = 8 << 20;
 

@@ -12,6 +12,7 @@ mod commands;
 mod contract;
 mod copies;
 mod frozen;
+mod gateway;
 mod joined;
 mod load;
 mod locks;

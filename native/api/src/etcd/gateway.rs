@@ -1,6 +1,7 @@
 //! etcd's JSON gateway under `/v3/`: translates JSON into the messages of gRPC and back, by their
 //! descriptions. A stream is a line of JSON for each message, or a WebSocket.
 
+mod duplex;
 mod json;
 mod socket;
 
@@ -12,9 +13,9 @@ use crate::etcd::Etcd;
 use crate::limits::GATEWAY_BODY_BYTES;
 use crate::pieces::{self, gather};
 use crate::recent::{RECENT, Source};
-use axum::body::{Body, Bytes};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
-use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use axum::http::{HeaderMap, Method, Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use futures_util::{FutureExt, Stream, StreamExt, stream};
 use json::Json;
@@ -23,6 +24,7 @@ use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, Met
 use raftwerk_net::background;
 use raftwerk_net::budget::{EVENTS, Part, reading, share};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
+use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
 use serde::de::IgnoredAny;
@@ -95,14 +97,20 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     }
     let hangup = request.extensions().get::<Hangup>().cloned();
     let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
-    let body = raftwerk_net::request_body::read_limited(request.into_body(), most_bytes).await;
-    let requests = match body {
-        Ok(body) => requests(&method, body),
-        Err(error) => stream::iter([Err(error.into())]).boxed(),
+    let is_duplex = method.is_client_streaming()
+        && request.version() == Version::HTTP_2
+        && request.body().size_hint().exact().is_none();
+    let requests = if is_duplex {
+        duplex::messages(method.clone(), request.into_body())
+    } else {
+        match raftwerk_net::request_body::read_limited(request.into_body(), most_bytes).await {
+            Ok(body) => requests(&method, body),
+            Err(error) => stream::iter([Err(error.into())]).boxed(),
+        }
     };
     let mut requests = Box::pin(requests.peekable());
     // No stream has begun yet.
-    if let Some(Err(status)) = requests.as_mut().peek().await {
+    if !is_duplex && let Some(Err(status)) = requests.as_mut().peek().await {
         let (status, body) = error(status, false, has_details(&call));
         return (status, FORM, body).into_response();
     }
@@ -117,6 +125,9 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
     let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
     let mut response = (FORM, [UNBUFFERED], body).into_response();
+    if is_duplex {
+        response.extensions_mut().insert(Duplex);
+    }
     // The mark brings `Connection: close`. Patroni renews its lease again on the same connection,
     // and it cannot interrupt a watch that has this header. Without the mark a quiet watch counts
     // as idle, so a crowded node also gets rid of those whose clients vanished without hanging up.

@@ -1,15 +1,14 @@
 //! A request that is not a gRPC call, and its response (RFC 9113, section 8). The routes get it in
 //! the form of HTTP/1.1, so they need not know the difference.
 
-use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR};
+use super::admission::Ticket;
+use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR, REFUSED_STREAM};
 use super::hpack::{self, Field};
 use super::streams::SharedStreams;
 use super::{Service, is_cancellable};
 use crate::budget::reading::patience;
-use crate::limits::{
-    FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION,
-    SLOW_BYTES,
-};
+use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
+use crate::listener::UNBUFFERED;
 use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::response::Parts;
@@ -25,7 +24,6 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Headers that HTTP/2 forbids.
@@ -40,23 +38,9 @@ const OF_HTTP1: [&str; 5] = [
 /// No dynamic table, and `:status: 100`.
 const CONTINUE: &[u8] = b"\x20\x08\x03100";
 
-/// No budget counts small answers, so their number has to bound them.
-static REQUESTS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
-
-/// The right of a request to run.
-pub struct Permit {
-    _shared: Option<SemaphorePermit<'static>>,
-}
-
-/// Admits a request beside the `others` of its connection. The first always runs, as in HTTP/1.
-pub fn admit(others: usize) -> Option<Permit> {
-    let _shared = match others {
-        0 => None,
-        1..HTTP2_REQUESTS_OF_CONNECTION => Some(REQUESTS.try_acquire().ok()?),
-        _ => return None,
-    };
-    Some(Permit { _shared })
-}
+/// Marks a response whose body goes on reading the request's body.
+#[derive(Clone, Copy, Debug)]
+pub struct Duplex;
 
 /// The request with these headers; `None`: they are malformed.
 pub fn request(streams: &SharedStreams, id: u32, fields: &[Field]) -> Option<Request<Body>> {
@@ -142,7 +126,7 @@ impl HttpBody for Incoming {
             let expected = body.left.unwrap_or(usize::MAX);
             streams.expect(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
         }
-        let Some(piece) = ready!(streams.take(body.id, 1, usize::MAX, context.waker())) else {
+        let Some(piece) = ready!(streams.take(body.id, 1, SLOW_BYTES, context.waker())) else {
             return Poll::Ready(Some(Err(io::ErrorKind::OutOfMemory.into())));
         };
         if let Some(left) = &mut body.left {
@@ -168,12 +152,17 @@ pub async fn respond(
     request: Option<Request<Body>>,
     service: &impl Service,
     cancel: AbortRegistration,
-    _permit: Permit,
+    ticket: Ticket<'_>,
 ) {
     let mut cancelled = pin!(Abortable::new(pending::<()>(), cancel));
-    if cancelled.is_aborted() {
-        return;
-    }
+    let permit = tokio::select! {
+        biased;
+        _ = &mut cancelled => return,
+        permit = ticket.admitted() => permit,
+    };
+    let Some(mut permit) = permit else {
+        return streams.lock().reset(id, REFUSED_STREAM);
+    };
     let is_head = request.as_ref().map(Request::method) == Some(&Method::HEAD);
     let response = match request {
         Some(request) => {
@@ -194,6 +183,9 @@ pub async fn respond(
             ApiError::new(ErrorKind::BadRequest, why).into_response()
         }
     };
+    if response.headers().contains_key(UNBUFFERED.0) {
+        permit.make_endless();
+    }
     tokio::select! {
         biased;
         _ = cancelled => {}
@@ -210,7 +202,9 @@ async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_
     // An answer that arrives while the client is still sending may be lost.
     let has_more = |piece: bytes::BytesMut| !piece.is_empty();
     let rest = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
-    let _ = timeout(FIRST_REQUEST_TIMEOUT, rest).await;
+    if response.extensions().get::<Duplex>().is_none() {
+ let _ = timeout(FIRST_REQUEST_TIMEOUT, rest).await;
+}
     let (head, body) = response.into_parts();
     streams.lock().headers(id, &block(head));
     let body = if is_head { Body::empty() } else { body };

@@ -53,17 +53,21 @@ async fn a_body_that_is_too_long_gets_its_error() {
 }
 
 #[tokio::test]
-async fn requests_beyond_the_limit_are_refused_and_calls_go_on() {
+async fn requests_beyond_the_limit_wait_and_calls_go_on() {
     let mut client = Client::new().await;
     let mut responses = Vec::new();
-    for _ in 0..=HTTP2_REQUESTS_OF_CONNECTION {
+    for _ in 0..HTTP2_REQUESTS_OF_CONNECTION {
         let request = Request::get("http://node/wait").body(()).unwrap();
         poll_fn(|context| client.sender.poll_ready(context))
             .await
             .unwrap();
         responses.push(client.sender.send_request(request, true).unwrap().0);
     }
-    let refusal = responses.pop().unwrap().await.unwrap_err();
-    assert_eq!(refusal.reason(), Some(h2::Reason::REFUSED_STREAM));
-    assert_eq!(client.call("", vec![]).await.1["grpc-status"], "0");
+    let mut queued = pin!(ask(&client, Request::get("http://node/"), b""));
+    for _ in 0..2 {
+        assert!(queued.as_mut().now_or_never().is_none());
+        assert_eq!(client.call("", vec![]).await.1["grpc-status"], "0");
+    }
+    drop(responses.pop());
+    assert_eq!(queued.await.status(), 200);
 }

@@ -1,0 +1,80 @@
+//! Limits the concurrent requests that are not gRPC calls, because no budget counts small responses.
+//!
+//! The announced stream limit is far higher, and some clients never retry a refused stream. So excess
+//! requests wait, and are refused only if the queue is full or does not move.
+
+use super::hpack::Field;
+use crate::limits::{HTTP2_QUEUE_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION, QUEUE_WAIT};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+/// Estimated overhead of a queued request, and of each of its headers.
+const REQUEST_BYTES: usize = 1 << 10;
+const HEADER_BYTES: usize = 96;
+
+static RUNNING: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
+static QUEUED_BYTES: Semaphore = Semaphore::const_new(HTTP2_QUEUE_BYTES);
+
+/// The limits of one connection.
+pub struct Admission {
+    running: Semaphore,
+    /// One request is exempt from the node's limit, as in HTTP/1.
+    exempt: Semaphore,
+}
+
+/// An accepted request.
+pub enum Ticket<'a> {
+    Admitted(Permit<'a>),
+    Queued(&'a Admission, SemaphorePermit<'static>),
+}
+
+/// Held while a request runs.
+pub struct Permit<'a> {
+    connection: Option<SemaphorePermit<'a>>,
+    _node: SemaphorePermit<'a>,
+}
+
+impl Admission {
+    pub fn new() -> Admission {
+        Admission { running: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION), exempt: Semaphore::new(1) }
+    }
+
+    /// Accepts a request with these headers, unless the queue is full.
+    pub fn enter(&self, fields: &[Field]) -> Option<Ticket<'_>> {
+        if let Ok(connection) = self.running.try_acquire()
+            && let Ok(_node) = self.exempt.try_acquire().or_else(|_| RUNNING.try_acquire())
+        {
+            return Some(Ticket::Admitted(Permit { connection: Some(connection), _node }));
+        }
+        let headers = fields.iter().map(|(name, value)| HEADER_BYTES + name.len() + value.len());
+        let bytes = u32::try_from(REQUEST_BYTES + headers.sum::<usize>()).ok()?;
+        Some(Ticket::Queued(self, QUEUED_BYTES.try_acquire_many(bytes).ok()?))
+    }
+
+    async fn wait(&self) -> Option<Permit<'_>> {
+        let connection = Some(self.running.acquire().await.ok()?);
+        let _node = tokio::select! {
+            permit = self.exempt.acquire() => permit.ok()?,
+            permit = RUNNING.acquire() => permit.ok()?,
+        };
+        Some(Permit { connection, _node })
+    }
+}
+
+impl<'a> Ticket<'a> {
+    /// Waits until the request may run. Returns `None` on timeout.
+    pub async fn admitted(self) -> Option<Permit<'a>> {
+        match self {
+            Ticket::Admitted(permit) => Some(permit),
+            // Boxed, so that the future of an ordinary request stays small.
+            Ticket::Queued(admission, _bytes) => Box::pin(timeout(QUEUE_WAIT, admission.wait())).await.ok()?,
+        }
+    }
+}
+
+impl Permit<'_> {
+    /// A watch may never end, so its connection's other requests must not wait for it.
+    pub fn make_endless(&mut self) {
+        drop(self.connection.take());
+    }
+}
