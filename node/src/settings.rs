@@ -28,6 +28,10 @@ pub struct Settings {
     pub ranges: RangeMap,
     /// The last id that was reserved for a node without `--id`.
     pub last_id: u64,
+    /// For each group, the last compaction that an etcd client requested. It needs no feature level: if an
+    /// older node drops it, repeating that compaction merely succeeds once more.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub compacted: BTreeMap<u32, u64>,
 }
 
 /// An alarm of the etcd API.

@@ -21,6 +21,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// See the module.
@@ -42,6 +43,8 @@ pub struct LocalNode {
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
     pub watch_progress_ms: Option<u64>,
+    /// `--history-seconds`, or the maximum if there is no time limit.
+    pub history_time: Duration,
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
     pub quota_bytes: Option<u64>,
@@ -71,6 +74,7 @@ impl LocalNode {
             pins: Arc::default(),
             problems: watch::Sender::default(),
             watch_progress_ms: options.watch_progress_ms,
+            history_time: options.history_time.map_or(Duration::MAX, |time| Duration::from_micros(time.0)),
             quota_bytes: options.quota_bytes,
             memory_bytes: options.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.memory_bytes)),

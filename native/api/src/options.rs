@@ -2,7 +2,7 @@
 
 use axum::http::HeaderMap;
 use axum::response::Response;
-use raftwerk_core::ClusterId;
+use raftwerk_core::{ClusterId, Span};
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::path::PathBuf;
@@ -43,6 +43,8 @@ pub struct ApiOptions {
     pub token_seconds: Option<u64>,
     /// `--watch-progress-notify-interval`.
     pub watch_progress_ms: Option<u64>,
+    /// How long the history is kept, if it has a time limit.
+    pub history_time: Option<Span>,
     /// `--name`.
     pub name: Option<String>,
     /// The client URLs in etcd's member list. Empty: `own_url`.

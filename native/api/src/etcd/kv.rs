@@ -9,6 +9,8 @@ use crate::maintenance::steps_before;
 use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
+use raftwerk_node::node::MAIN;
+use raftwerk_node::settings::Settings;
 
 pub async fn put(
     call: Call,
@@ -86,11 +88,38 @@ pub async fn compact(
             Err(error) => return Err(error.into()),
         }
     }
-    let Answer::Compacted { revision } = call.write(Command::Compact { revision }).await? else {
-        return Err(WRONG_ANSWER);
+    let current = match call.write(Command::Compact { revision }).await {
+        Ok(Answer::Compacted { revision: current }) => {
+            // The compaction has succeeded, even if it cannot be recorded.
+            let _ = record_compaction(&call, revision).await;
+            current
+        }
+        Ok(_) => return Err(WRONG_ANSWER),
+        // etcd rejects a repeated request, but a job must not fail because automatic compaction was faster.
+        Err(RequestError::Refused(StoreError::Compacted { .. })) => {
+            if !record_compaction(&call, revision).await? {
+                return Err(COMPACTED);
+            }
+            call.revision()
+        }
+        Err(error) => return Err(error.into()),
     };
-    let header = call.header(revision);
+    let header = call.header(current);
     Ok(pb::CompactionResponse { header })
+}
+
+/// Returns false if a client has already requested this compaction or a later one.
+async fn record_compaction(call: &Call, revision: u64) -> Result<bool, Status> {
+    let group = call.group.number();
+    let record = |Settings { compacted, ranges, .. }: &mut Settings| {
+        let is_new = compacted.get(&group) < Some(&revision);
+        if is_new {
+            compacted.retain(|group, _| *group == MAIN || ranges.group(*group).is_some());
+            compacted.insert(group, revision);
+        }
+        Ok(is_new)
+    };
+    call.etcd.groups.main.change_settings(record).await
 }
 
 fn alone(operation: Operation) -> Command {

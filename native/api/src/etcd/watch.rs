@@ -73,7 +73,9 @@ struct OpenWatch {
     fragments: bool,
     wants_progress: bool,
     /// Ticks of the timer since its last response.
-    silence: u8,
+    silence: u32,
+    /// It gets a progress notification unless it has events.
+    owes_progress: bool,
     is_due: bool,
     is_sleeping: bool,
 }
@@ -87,6 +89,7 @@ pub fn watch(
         .node
         .watch_progress_ms
         .map_or(ETCD_WATCH_PROGRESS, Duration::from_millis);
+    let interval = interval.min(group.node.history_time / 2);
     let tick = interval.clamp(MIN_PROGRESS_INTERVAL, ETCD_WATCH_PROGRESS) / 2;
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -228,6 +231,7 @@ impl WatchStream {
                     fragments: request.fragment,
                     wants_progress: request.progress_notify,
                     silence: 0,
+                    owes_progress: false,
                     is_due: false,
                     is_sleeping: false,
                 };
@@ -272,20 +276,26 @@ impl WatchStream {
         self.due.clear();
         for (id, watch) in &mut self.watches {
             if watch.reported < oldest {
-                watch.silence = u8::MAX;
+                watch.owes_progress = true;
                 self.due.push_back(*id);
             }
         }
     }
 
+    /// Queues progress notifications. A client resumes from the last revision it was sent, so it gets one
+    /// without asking if automatic compaction is about to pass that revision, or already has.
     fn tick(&mut self) {
-        for (id, watch) in self
-            .watches
-            .iter_mut()
-            .filter(|(_, watch)| watch.wants_progress)
-        {
+        let (group, period) = (&self.call.group, self.timer.period());
+        let progress = group.local().inbox.progress();
+        let (oldest, newest) = (progress.oldest_revision(), progress.revision());
+        let is_automatic = group.node.settings().compacted.get(&group.number()) < Some(&oldest);
+        for (id, watch) in &mut self.watches {
             watch.silence = watch.silence.saturating_add(1);
-            if !std::mem::replace(&mut watch.is_due, true) {
+            let expires_soon = period * watch.silence >= group.node.history_time / 2;
+            watch.owes_progress |= (watch.wants_progress && watch.silence >= 2)
+                || (expires_soon && watch.reported < newest)
+                || (is_automatic && watch.reported < oldest);
+            if watch.owes_progress && !std::mem::replace(&mut watch.is_due, true) {
                 self.due.push_back(*id);
             }
         }
@@ -356,10 +366,10 @@ impl WatchStream {
             self.sleeping
                 .push(watch.watcher.woken().map(move |()| id).boxed());
         }
-        if events.is_empty() && (watch.silence < 2 || watch.after > self.call.revision()) {
+        if events.is_empty() && (!watch.owes_progress || watch.after > self.call.revision()) {
             return None;
         }
-        watch.silence = 0;
+        (watch.silence, watch.owes_progress) = (0, false);
         let last = events.last().and_then(|event| event.kv.as_ref());
         watch.reported = last.map_or(watch.watcher.progress(), |last| {
             last.mod_revision.cast_unsigned()

@@ -19,6 +19,7 @@ impl NodeOptions {
             unguarded: [false, true].map(|users| self.unguarded(users)),
             page: self.page,
             watch_progress_ms: self.watch_progress_ms,
+            history_time: self.bounds.retention(None).time,
             lease_reads: self.lease_reads,
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,

@@ -333,3 +333,30 @@ fn a_call_that_requires_a_leader_waits_for_the_first_election() {
         site.curl("-m 60 -H grpc-metadata-hasleader:true -d {} @1/v3/maintenance/status");
     assert!(response.contains("200 OK"), "{response}");
 }
+
+#[test]
+fn an_idle_watch_keeps_up_with_automatic_compaction() {
+    for flag in ["--history-seconds=1", "--history-bytes=1"] {
+        let fleet = Fleet::start(1, &[flag]);
+        let idle = watch(&fleet, false);
+        said(&fleet, &["put", "other", ""]);
+        assert!(idle.line().contains(r#""revision":"3""#), "{flag}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_compaction_by_a_client_makes_another_one_fail() {
+    let fleet = Fleet::start(2, &["--history-seconds=1"]);
+    for _ in 0..2 {
+        said(&fleet, &["put", "a", "", "--timeout", "60"]);
+    }
+    let status = async |id, method, revision| {
+        let (path, body) = (format!("/v3/kv/{method}"), json!({"key": "YQ==", "revision": revision}).to_string());
+        fleet.send(id, Method::POST, &path, &[], &body).await.unwrap().status
+    };
+    crate::rig::wait_for("automatic compaction", async || status(1, "range", 2).await == 400).await;
+    for revision in [2, 3] {
+        assert_eq!(status(1, "compaction", revision).await, 200);
+        assert_eq!(status(2, "compaction", revision).await, 400);
+    }
+}
