@@ -15,12 +15,14 @@ mod files;
 mod holders;
 mod name;
 mod options;
+mod protocols;
 mod refusals;
 mod self_signed;
 
 pub use configs::{Configs, client_config};
 pub use name::common_name;
 pub use options::{ClientTlsOptions, TlsOptions};
+pub use protocols::Protocols;
 
 pub(crate) use holders::Holder;
 pub(crate) use refusals::explain;

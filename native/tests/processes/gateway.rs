@@ -31,4 +31,8 @@ async fn one_connection_carries_many_watches_with_open_bodies() {
         }
         open.push((requests, responses));
     }
+    let metrics = fleet.send(1, hyper::Method::GET, "/metrics", &[], "").await.unwrap();
+    let metrics = String::from_utf8_lossy(&metrics.body);
+    let started = metrics.lines().find(|line| line.starts_with("grpc_server_started_total"));
+    assert!(started.unwrap().ends_with(&format!(" {}", open.len())));
 }

@@ -190,6 +190,7 @@ fn dispatch(call: Call, requests: Messages) -> Responses {
         (method.run)(call, requests)
     };
     let mut responses = deadline::limit(deadline, responses);
+    main.local().metrics.calls.start(method.path);
     let mut running = Some(RunningCall {
         main,
         path: method.path,

@@ -13,9 +13,11 @@ use raftwerk_net::grpc::Code;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// Calls that have ended.
+/// Counts and times etcd API calls.
 #[derive(Debug, Default)]
 pub struct CallCounts {
+    /// By path.
+    started: Tally<&'static str>,
     /// By code and path; no code means success.
     ended: Tally<(Option<Code>, &'static str)>,
     /// By path.
@@ -23,7 +25,12 @@ pub struct CallCounts {
 }
 
 impl CallCounts {
-    /// Counts one.
+    /// Counts a call that has started.
+    pub fn start(&self, path: &'static str) {
+        self.started.count(path);
+    }
+
+    /// Counts a call that has ended.
     pub fn count(&self, path: &'static str, code: Option<Code>) {
         self.ended.count((code, path));
     }
@@ -34,6 +41,9 @@ impl CallCounts {
     }
 
     fn register(&self, registry: &mut Registry) {
+        let started = self.started.counts().into_iter();
+        let started = Counts(started.map(|(path, count)| (labels(path), count)).collect());
+        registry.register("grpc_server_started", "Started etcd API calls", started);
         let series = self
             .ended
             .counts()

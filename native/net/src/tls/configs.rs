@@ -144,7 +144,7 @@ impl Configs {
             .as_ref()
             .map(|host| between_nodes(sources, host, &mut files, &revoked));
         Ok(Configs {
-            clients: accepting(identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS),
+            clients: accepting(given, identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS)?,
             verifier,
             nodes: nodes.transpose()?,
             files,
@@ -239,10 +239,11 @@ fn between_nodes(
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     let mut nodes = NodeConfigs {
         accept: accepting(
+&sources.given,
             Arc::clone(&identity),
             Arc::clone(&verifier),
             &[NODE_PROTOCOL],
-        ),
+        )?,
         dial: Arc::new(dial),
         verifier,
         roots,
@@ -256,17 +257,16 @@ fn between_nodes(
 }
 
 fn accepting(
+    given: &TlsOptions,
     identity: Arc<CertifiedKey>,
     verifier: Arc<dyn ClientCertVerifier>,
     protocols: &[&[u8]],
-) -> Arc<ServerConfig> {
-    let mut config = ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .expect("ring has ciphers for TLS 1.2 and 1.3")
+) -> Result<Arc<ServerConfig>, String> {
+    let mut config = given.protocols.server()?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
-    Arc::new(config)
+    Ok(Arc::new(config))
 }
 
 fn dialing(

@@ -39,6 +39,8 @@ pub struct TlsOptions {
     /// Require a certificate on the --listen address. Does not affect --etcd-listen.
     #[arg(long)]
     pub require_peer_cert: bool,
+    #[command(flatten)]
+    pub protocols: super::Protocols,
 }
 
 impl TlsOptions {

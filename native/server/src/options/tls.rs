@@ -14,11 +14,12 @@ impl NodeOptions {
             return urls.values_mut().for_each(|url| url.tls = true);
         }
         let join = self.join.iter().filter_map(|url| PeerUrl::parse(url).ok());
+        let without_certificates = TlsOptions { protocols: self.tls.protocols.clone(), ..TlsOptions::default() };
         let what = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
             None if self.tls.require_peer_cert => "--require-peer-cert".to_string(),
-            None if self.uses_tls() || self.tls == TlsOptions::default() => return,
+            None if self.uses_tls() || self.tls == without_certificates => return,
             None => "a certificate flag".to_string(),
         };
         wrong.push(format!(

@@ -80,6 +80,7 @@ impl EtcdSettings {
             let is_etcds = match name {
                 "initial-cluster" => !value.split(',').any(|one| crate::cli::member(one).is_ok()),
                 "listen-metrics-urls" => value.is_empty() || has_data_dir,
+                "cipher-suites" | "tls-min-version" | "tls-max-version" => value.is_empty(),
                 _ => meaning(plain(name)).is_some() && !is_flag(name),
             };
             if !is_etcds {
@@ -251,6 +252,10 @@ fn has_id(identity: &Path, id: &str) -> bool {
 impl Given {
     fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
         let (value, switch, written) = (self.value.as_str(), boolean(&self.value), &self.written);
+        if name.ends_with("-urls") && urls::has_unix_socket(value) {
+            let why = "Unix sockets are not supported; use a loopback URL such as http://127.0.0.1:2379";
+            return Err(why.to_string());
+        }
         match meaning(name).ok_or("this setting is unknown")? {
             // These select etcd's default and no quota, respectively.
             Meaning::Flag("snapshot-entries") if value == "0" => Ok(()),

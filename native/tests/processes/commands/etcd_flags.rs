@@ -191,11 +191,13 @@ fn no_setting_of_etcd_is_ignored_in_silence() {
     let allowed = "peer-transport-security:\n  allowed-cn: node";
     for (line, file, part) in [
         (
-            "--cipher-suites X --wal-dir w",
+            "--enable-v2 --wal-dir w",
             "",
             "put that directory on the fast disk",
         ),
-        ("--tls-min-version=TLS1.3", "", "rejected unless `TLS1.2`"),
+        ("--data-dir d --cipher-suites TLS_RSA_WITH_RC4_128_SHA", "", "must include one of"),
+("--data-dir d --tls-min-version TLS1.3 --tls-max-version TLS1.2", "", "exceeds"),
+("--listen-client-urls unix://etcd.sock:0", "", "Unix sockets are not supported"),
         ("--config-file etcd.yml", allowed, "a dedicated peer CA"),
         ("--config-file etcd.yml", "client-cert-aut: true", "unknown"),
         ("--client-cert-auth", "", "--client-ca"),
@@ -220,6 +222,7 @@ fn flag_forms_from_real_deployments_are_translated() {
     };
     for (line, expected) in [
         ("-name a -name=b -snapshot-count 7", " name=b"),
+        ("--cipher-suites= --tls-min-version TLS1.3", "=TLS1.3"),
         ("--client-cert-auth=0 --enable-v2=F", " data=d"),
         ("--quota-backend-bytes -1 --snapshot-count 0", " data=d"),
         ("--listen-metrics-urls= --discovery-user u", " data=d"),
@@ -358,5 +361,23 @@ async fn only_a_compaction_by_a_client_makes_another_one_fail() {
     for revision in [2, 3] {
         assert_eq!(status(1, "compaction", revision).await, 200);
         assert_eq!(status(2, "compaction", revision).await, 400);
+    }
+}
+
+#[test]
+fn tls_versions_and_cipher_suites_are_enforced() {
+    let tls12 = |cipher| format!("--tls-max 1.2 --ciphers ECDHE-ECDSA-{cipher}");
+    let (aes, chacha) = (tls12("AES128-GCM-SHA256"), tls12("CHACHA20-POLY1305"));
+    let suites = "--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
+    for (flags, accepted, rejected) in [
+        (suites, &*chacha, &*aes),
+        ("--tls-min-version TLS1.3", "--tlsv1.3", &*aes),
+        ("--tls-max-version TLS1.2", &*aes, "--tlsv1.3"),
+    ] {
+        let site = Site::new();
+        let _node = site.node(1, &format!("--listen https://@1 --initial-cluster 1=https://@1 {flags}"));
+        let probe = "--cacert n1/tls/ca.pem https://@1/healthz";
+        site.answers(&format!("{accepted} {probe}"), "status: 0");
+        site.answers(&format!("{rejected} {probe}"), "status: 35");
     }
 }

@@ -53,6 +53,9 @@ const TABLE: &[(&str, Meaning)] = &[
     ("peer-key-file", Flag("peer-key")),
     ("peer-trusted-ca-file", Read("`--peer-ca` with `--require-peer-cert`")),
     ("peer-client-cert-auth", Read("`--require-peer-cert`")),
+    ("cipher-suites", Flag("cipher-suites")),
+    ("tls-min-version", Flag("tls-min-version")),
+    ("tls-max-version", Flag("tls-max-version")),
     ("auto-tls",
      Unneeded(&["false"], "a node without a certificate generates one, signed by the CA in \
                            `--tls-dir`")),
@@ -105,10 +108,6 @@ const TABLE: &[(&str, Meaning)] = &[
      Refused(&["simple"], "JWT is not supported; signed tokens are valid on all nodes \
                            (`--token-seconds`)")),
     ("host-whitelist", Refused(&["*"], "`--allowed-hosts` restricts only browsers")),
-    ("cipher-suites",
-     Refused(&[], "cipher suites are fixed to AEAD ciphers with forward secrecy")),
-    ("tls-min-version", Refused(&["TLS1.2"], "TLS 1.2 and 1.3 are always offered")),
-    ("tls-max-version", Refused(&["TLS1.3"], "TLS 1.2 and 1.3 are always offered")),
     ("peer-crl-file", Refused(&[], "`--client-crl` also applies to nodes")),
     ("client-cert-file client-key-file peer-client-cert-file peer-client-key-file",
      Refused(&[], "`--peer-cert` must be valid for both server and client authentication")),

@@ -1,0 +1,65 @@
+//! Restricts the TLS versions and cipher suites that a node accepts. The flags are etcd's.
+
+use clap::Args;
+use std::sync::Arc;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::version::{TLS12, TLS13};
+use tokio_rustls::rustls::{ConfigBuilder, ServerConfig, SupportedCipherSuite, WantsVerifier};
+
+const VERSIONS: [&str; 2] = ["TLS1.2", "TLS1.3"];
+
+// clap would show a doc comment as the description of the command.
+#[expect(missing_docs)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+pub struct Protocols {
+    /// Accept only these TLS 1.2 cipher suites, by IANA name. Suites without ECDHE and AEAD are never
+    /// accepted. Does not affect TLS 1.3.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub cipher_suites: Vec<String>,
+    /// Lowest TLS version to accept [default: TLS1.2].
+    #[arg(long, value_name = "VERSION", value_parser = VERSIONS)]
+    pub tls_min_version: Option<String>,
+    /// Highest TLS version to accept [default: TLS1.3].
+    #[arg(long, value_name = "VERSION", value_parser = VERSIONS)]
+    pub tls_max_version: Option<String>,
+}
+
+impl Protocols {
+    /// Starts a server configuration with these restrictions.
+    ///
+    /// # Errors
+    /// They leave nothing to negotiate.
+    pub fn server(&self) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, String> {
+        let versions = match (self.tls_min_version.as_deref(), self.tls_max_version.as_deref()) {
+            (Some("TLS1.3"), Some("TLS1.2")) => return Err("--tls-min-version exceeds --tls-max-version".to_string()),
+            (Some("TLS1.3"), _) => vec![&TLS13],
+            (_, Some("TLS1.2")) => vec![&TLS12],
+            _ => vec![&TLS13, &TLS12],
+        };
+        ServerConfig::builder_with_provider(Arc::new(self.provider()?))
+            .with_protocol_versions(&versions)
+            .map_err(|why| format!("--cipher-suites: {why}"))
+    }
+
+    fn provider(&self) -> Result<CryptoProvider, String> {
+        let mut provider = ring::default_provider();
+        if !provider.cipher_suites.iter().any(|suite| self.allows(suite)) {
+            let names = Vec::from_iter(provider.cipher_suites.iter().map(name)).join(", ");
+            return Err(format!("--cipher-suites must include one of {names}"));
+        }
+        provider.cipher_suites.retain(|suite| suite.tls13().is_some() || self.allows(suite));
+        Ok(provider)
+    }
+
+    fn allows(&self, suite: &SupportedCipherSuite) -> bool {
+        let name = name(suite);
+        // Go also knows the ChaCha20 suites without their hash.
+        let names = [name.replace("POLY1305_SHA256", "POLY1305"), name];
+        let is_listed = |name: &String| self.cipher_suites.iter().any(|given| given.trim() == name);
+        self.cipher_suites.is_empty() || names.iter().any(is_listed)
+    }
+}
+
+fn name(suite: &SupportedCipherSuite) -> String {
+    suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_")
+}
