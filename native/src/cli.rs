@@ -487,11 +487,7 @@ fn answer<T>(
 ) -> Result<T, Failure> {
     let mut endpoints = reach.named()?.secured(&reach.tls)?;
     endpoints.credentials = access::credentials(reach.login.as_deref())?;
-    if let Some(range) = reach.range.as_ref().and_then(|name| name.parse().ok()) {
-        endpoints
-            .credentials
-            .insert(raftwerk_wire::ranges::HEADER_RANGE, range);
-    }
+    let endpoints = endpoints.in_range(reach.range.as_ref().and_then(|name| name.parse().ok()));
     runtime(Builder::new_current_thread())
         .map_err(|why| Failure::new("runtime", why))?
         .block_on(work(&endpoints))

@@ -5,11 +5,14 @@
 //!
 //! Guarantees: a write goes to a second node only if the first one certainly did not execute it. A
 //! request that certainly did nothing is repeated until the time limit. One that can never succeed
-//! fails at once. [`Endpoints::repeating`] treats writes like reads.
+//! fails at once. [`Endpoints::repeating`] also retries a write whose outcome is unknown; if it then
+//! fails, the outcome stays unknown.
 
+mod failures;
 mod probe;
 
 use super::output::{Failure, complain};
+use failures::Failures;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use raftwerk_api::limits::LEADERLESS;
@@ -18,6 +21,7 @@ use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_wire::client::{HEADER_CLUSTER, Problem};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -46,8 +50,8 @@ pub struct Endpoints {
     urls: Vec<String>,
     /// The one that gets the first attempt, without a probe.
     first: Option<String>,
-    /// Writes are repeated even if their outcome is unknown.
-    repeats: bool,
+    /// Applies to requests other than `GET`.
+    effect: Effect,
     client: Client,
     limits: Limits,
     /// Headers of every request.
@@ -56,13 +60,21 @@ pub struct Endpoints {
     cluster: Arc<OnceLock<HeaderValue>>,
 }
 
+/// What a request does, which determines whether it can be retried after a lost response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Effect {
+    Read,
+    IdempotentWrite,
+    Write,
+}
+
 /// How one attempt at one node ended.
 enum Attempt {
     Answered(Response),
     /// For good: it was refused, or its outcome is unknown.
     Failed(Failure),
-    /// Nothing was done, so it may be tried again anywhere.
-    NotExecuted(Failure),
+    /// It is safe to retry on any node.
+    Retry(Failure),
 }
 
 impl Endpoints {
@@ -90,7 +102,7 @@ impl Endpoints {
             credentials: HeaderMap::new(),
             cluster: Arc::default(),
             first: None,
-            repeats: false,
+            effect: Effect::Write,
             client: Client::default(),
             limits,
         })
@@ -115,7 +127,7 @@ impl Endpoints {
         Endpoints {
             urls: vec![url.to_string()],
             first: None,
-            repeats: false,
+            effect: Effect::Write,
             limits: Limits {
                 total,
                 ..self.limits
@@ -151,9 +163,32 @@ impl Endpoints {
     /// The same endpoints, for writes that do no harm if they are executed twice.
     pub fn repeating(&self) -> Endpoints {
         Endpoints {
-            repeats: true,
+            effect: Effect::IdempotentWrite,
             ..self.clone()
         }
+    }
+
+    /// The same endpoints, for a `POST` that changes nothing.
+    pub fn read_only(&self) -> Endpoints {
+        Endpoints {
+            effect: Effect::Read,
+            ..self.clone()
+        }
+    }
+
+    /// The selected range, if any.
+    pub fn range(&self) -> Option<&HeaderValue> {
+        self.credentials.get(HEADER_RANGE)
+    }
+
+    /// The same endpoints with another range selected. `None` routes by key.
+    pub fn in_range(&self, range: Option<HeaderValue>) -> Endpoints {
+        let mut to = self.clone();
+        match range {
+            Some(range) => to.credentials.insert(HEADER_RANGE, range),
+            None => to.credentials.remove(HEADER_RANGE),
+        };
+        to
     }
 
     /// Asks one URL, once.
@@ -177,36 +212,32 @@ impl Endpoints {
         let (start, total) = (Instant::now(), self.limits.total);
         // The outcome of a write that is sent at the last moment would only be unknown.
         let last_start = start + total.saturating_sub(LAST.min(total / 2));
-        let (mut refused, mut reported) = (None, false);
+        let (mut failures, mut reported) = (Failures::new(self, path), false);
         loop {
             let url = match (&self.urls[..], &self.first) {
                 ([only], _) => only,
-                (_, Some(first)) if refused.is_none() => first,
-                _ => match probe::choose(self, last(&refused), last_start).await {
+                (_, Some(first)) if failures.last_url.is_none() => first,
+                _ => match probe::choose(self, failures.last_url, last_start).await {
                     Ok(url) => url,
-                    Err(reasons) => return Err(gave_up(refused, &reasons, total)),
+                    Err(reasons) => return Err(failures.timed_out(Some(reasons))),
                 },
             };
             let full = format!("{url}{path}");
             let left = total.saturating_sub(start.elapsed());
             let failure = match self.attempt(&method, &full, body.clone(), left).await {
                 Attempt::Answered(answer) => return Ok((url, answer)),
-                Attempt::Failed(failure) => return Err(failure),
-                Attempt::NotExecuted(failure) => failure,
+                Attempt::Failed(failure) => return Err(failures.conclude(failure)),
+                Attempt::Retry(failure) => failure,
             };
-            if Instant::now() + PAUSE >= last_start {
-                // The time limit may have cut this attempt short. Then the one before says more.
-                let answered = |(_, earlier): &(&str, Failure)| {
-                    failure.answer.is_none() && earlier.answer.is_some()
-                };
-                let last = refused.filter(answered).unwrap_or((url, failure));
-                return Err(gave_up(Some(last), "", total));
-            }
-            if !reported && start.elapsed() > SILENCE && std::io::stderr().is_terminal() {
+            let is_last = Instant::now() + PAUSE >= last_start;
+            if !reported && !is_last && start.elapsed() > SILENCE && std::io::stderr().is_terminal() {
                 complain(&format!("still trying: {}", failure.detail));
                 reported = true;
             }
-            refused = Some((url, failure));
+            failures.add(url, failure);
+            if is_last {
+                return Err(failures.timed_out(None));
+            }
             sleep(PAUSE).await;
         }
     }
@@ -217,15 +248,16 @@ impl Endpoints {
     /// No endpoint answers within the time limit, or the request was refused for good.
     pub async fn open(&self, path: &str) -> Result<ResponseStream, Failure> {
         let until = Instant::now() + self.limits.total;
-        let mut refused = None;
+        let mut failures = Failures::new(self, path);
         loop {
             let url = match &self.urls[..] {
                 [only] => only.as_str(),
-                _ => probe::choose(self, refused, until)
-                    .await
-                    .map_err(|reasons| Failure::new("unreachable", reasons))?,
+                _ => match probe::choose(self, failures.last_url, until).await {
+                    Ok(url) => url,
+                    Err(reasons) => return Err(failures.timed_out(Some(reasons))),
+                },
             };
-            let why = match begin(
+            let failure = match begin(
                 &self.client,
                 &format!("{url}{path}"),
                 self.headers(),
@@ -241,76 +273,60 @@ impl Endpoints {
                     if nothing_done(answer.status)
                         || answer.status == StatusCode::GATEWAY_TIMEOUT =>
                 {
-                    format!("{url}: {}", refusal(&answer).detail)
+                    refusal(&answer)
                 }
                 Ok(Err(answer)) => return Err(refusal(&answer)),
                 Err(ClientError::Invalid(why)) if self.urls.len() == 1 => {
                     return Err(Failure::new("bad_endpoint", why));
                 }
-                Err(why) => why.to_string(),
+                Err(why) => Failure::new("unreachable", why.to_string()),
             };
+            failures.add(url, failure);
             if Instant::now() + PAUSE >= until {
-                return Err(Failure::new("unreachable", why));
+                return Err(failures.timed_out(None));
             }
-            refused = Some(url);
             sleep(PAUSE).await;
         }
     }
 
     /// One attempt at one node.
     async fn attempt(&self, method: &Method, url: &str, body: Bytes, left: Duration) -> Attempt {
-        let harmless = method == Method::GET || self.repeats;
-        // It can be repeated: leave time to ask another node.
-        let left = if harmless && self.urls.len() > 1 {
-            left / 2
+        let effect = if method == Method::GET { Effect::Read } else { self.effect };
+        // Leave time for another node, but let this one report that it has no leader.
+        let left = if effect != Effect::Write && self.urls.len() > 1 {
+            (left / 2).max(LAST).min(left)
         } else {
             left
         };
-        match self.send(method.clone(), url, body, left).await {
+        let sent = self.send(method.clone(), url, body, left).await;
+        let (mut failure, may_have_executed, is_transient) = match sent {
             Ok(answer) if answer.status.is_success() => {
                 self.note_cluster(&answer.headers);
-                Attempt::Answered(answer)
+                return Attempt::Answered(answer);
             }
-            Ok(answer) => {
-                let problem = problem(&answer);
-                if !harmless && answer.status.is_server_error() && problem.is_none() {
-                    // A proxy may have forwarded the write before it gave up.
-                    let unknown =
-                        unanswered(url, &format!("the server returned {}", answer.status));
-                    return Attempt::Failed(Failure {
-                        answer: Some(ErrorKind::Unrecognized(answer.status.as_u16())),
-                        ..unknown
-                    });
-                }
-                let mut failure = refusal(&answer);
-                let is = |kinds: &[ErrorKind]| {
-                    problem
-                        .as_ref()
-                        .is_some_and(|problem| kinds.contains(&problem.error_kind()))
-                };
-                // A node may notice such an error only after the write was done.
-                failure.unknown |= !harmless && is(&[ErrorKind::Internal]);
-                let again = nothing_done(answer.status)
-                    || is(&[ErrorKind::ChangePending])
-                    || (harmless && answer.status == StatusCode::GATEWAY_TIMEOUT);
-                let lasts = is(&FINAL) || (self.urls.len() == 1 && is(&OUT));
-                if again && !lasts {
-                    Attempt::NotExecuted(failure)
-                } else {
-                    Attempt::Failed(failure)
-                }
-            }
-            Err(ClientError::NotSent(why)) => {
-                Attempt::NotExecuted(Failure::new("unreachable", why))
-            }
-            Err(ClientError::Invalid(why)) => Attempt::Failed(Failure::new("bad_answer", why)),
-            Err(why) if !harmless => Attempt::Failed(unanswered(url, &why.to_string())),
-            Err(ClientError::Unknown(why)) => {
-                Attempt::NotExecuted(Failure::new("unreachable", why))
-            }
+            Ok(answer) => (refusal(&answer), may_have_executed(&answer), self.is_transient(&answer)),
+            Err(ClientError::NotSent(why)) => (Failure::new("unreachable", why), false, true),
+            Err(ClientError::Unknown(why)) => (Failure::new("unreachable", why), true, true),
+            Err(ClientError::Invalid(why)) => (Failure::new("bad_answer", why), false, false),
             Err(why @ ClientError::TooLarge { .. }) => {
-                Attempt::Failed(Failure::new("bad_answer", why.to_string()))
+                (Failure::new("bad_answer", why.to_string()), true, false)
             }
+        };
+        failure.unknown = may_have_executed && effect != Effect::Read;
+        if is_transient && !(failure.unknown && effect == Effect::Write) {
+            Attempt::Retry(failure)
+        } else {
+            Attempt::Failed(failure)
+        }
+    }
+
+    /// Whether another attempt could succeed after this error response.
+    fn is_transient(&self, answer: &Response) -> bool {
+        match problem(answer).map(|problem| problem.error_kind()) {
+            Some(kind) if FINAL.contains(&kind) => false,
+            Some(kind) if OUT.contains(&kind) => self.urls.len() > 1,
+            Some(ErrorKind::ChangePending) => true,
+            _ => nothing_done(answer.status) || answer.status == StatusCode::GATEWAY_TIMEOUT,
         }
     }
 
@@ -345,11 +361,6 @@ impl Endpoints {
     }
 }
 
-/// The endpoint that refused last.
-fn last<'a>(refused: &Option<(&'a str, Failure)>) -> Option<&'a str> {
-    refused.as_ref().map(|(url, _)| *url)
-}
-
 /// Completes a URL: `host:port` and `:port` are enough.
 pub fn complete(text: &str) -> String {
     let is_end = |letter: char| letter == '/' || letter.is_whitespace();
@@ -377,35 +388,13 @@ fn nothing_done(status: StatusCode) -> bool {
     )
 }
 
-/// The error when the time is over. `refused` is the last refusal of the request itself; `silent`
-/// says why nodes did not even answer the probe.
-fn gave_up(refused: Option<(&str, Failure)>, silent: &str, total: Duration) -> Failure {
-    let seconds = total.as_secs();
-    match refused {
-        Some((url, failure))
-            if failure
-                .answer
-                .is_some_and(|kind| kind != ErrorKind::Unreachable) =>
-        {
-            Failure {
-                detail: format!("{} (tried for {seconds} s, last at {url})", failure.detail),
-                ..failure
-            }
-        }
-        refused => {
-            let last = refused.map(|(_, failure)| failure.detail);
-            let why = last.filter(|_| silent.is_empty());
-            Failure::new(
-                "unreachable",
-                format!(
-                    "{}\nNo node served the request within {seconds} s, and nothing was done. \
-                     Start a cluster with `raftwerk play`, or set --endpoint or RAFTWERK_ENDPOINT \
-                     to another node.",
-                    why.as_deref().unwrap_or(silent)
-                ),
-            )
-        }
-    }
+/// Whether a write may have taken effect despite this error response.
+fn may_have_executed(answer: &Response) -> bool {
+    // Only a node can rule it out. A proxy may have forwarded the write before it gave up.
+    let is_ruled_out = problem(answer).is_some_and(|problem| {
+        nothing_done(answer.status) || problem.error_kind() == ErrorKind::Timeout
+    });
+    answer.status.is_server_error() && !is_ruled_out
 }
 
 /// `None`: the error does not come from a node but from something else, such as a proxy.
@@ -422,23 +411,11 @@ fn refusal(answer: &Response) -> Failure {
     });
     let kind = problem.error_kind();
     Failure {
-        unknown: kind == ErrorKind::OutcomeUnknown,
+        unknown: false,
         answer: Some(kind),
         kind: problem.kind,
         detail: problem.detail,
     }
-}
-
-/// The error for a write, or a change of the cluster, that got no answer.
-fn unanswered(url: &str, why: &str) -> Failure {
-    let look = if url.contains("/v1/cluster/") {
-        "change may or may not happen. `raftwerk member list` shows whether it"
-    } else if url.ends_with("/v1/access") {
-        "change may or may not happen. `raftwerk access` shows whether it"
-    } else {
-        "write may or may not have happened. Read the key to find out whether it"
-    };
-    Failure::unknown(format!("outcome unknown: {why}, so the {look} did"))
 }
 
 /// The JSON of a successful answer.

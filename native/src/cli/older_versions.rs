@@ -8,15 +8,14 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_wire::client::{Item, Status};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN};
+use raftwerk_wire::ranges::{KeyRange, MAIN};
 
 /// The feature level from which a node heeds the range of a transfer; e3c4c09 has a lower one.
 const TRANSFERS_OF_RANGES: u8 = 6;
 
 /// For e3c4c09, which would transfer `main` whichever range is named.
 pub async fn check_transfer(to: &Endpoints) -> Result<(), Failure> {
-    let range = to.credentials.get(HEADER_RANGE);
-    if range.is_none_or(|name| name == MAIN) {
+    if to.range().is_none_or(|name| name == MAIN) {
         return Ok(());
     }
     let status: Status = read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;

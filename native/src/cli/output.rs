@@ -76,7 +76,20 @@ impl Failure {
         } else {
             "failed"
         };
-        json!({"outcome": outcome, "status": self.answer.map(ErrorKind::status), "kind": self.kind, "detail": self.detail})
+        json!({"outcome": outcome, "status": self.answer.map(ErrorKind::status), "kind": self.kind, "detail": self.message(kind)})
+    }
+
+    /// A node's "nothing was done" covers one request, and must not read as the command's outcome.
+    fn message(&self, kind: Kind) -> String {
+        let mut text = self.detail.clone();
+        if self.is_open(kind) {
+            for verb in ["done", "changed"] {
+                text = text
+                    .replace(&format!("Nothing was {verb}"), "That attempt had no effect")
+                    .replace(&format!("nothing was {verb}"), "that attempt had no effect");
+            }
+        }
+        text
     }
 
     /// Whether something may have been done. A question changes nothing.
@@ -138,7 +151,7 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
                 // If this fails, the exit status still reports the outcome.
                 let _ = write(&pretty(&failure.json(kind)));
             } else {
-                complain(&format!("raftwerk: {}", failure.detail));
+                complain(&format!("raftwerk: {}", failure.message(kind)));
             }
             code
         }

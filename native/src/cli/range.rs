@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use hand_over::HandOverFlags;
 use raftwerk_server::options::placement::{bounds, name};
 use raftwerk_wire::figures::RangeFigures;
-use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, REPLICAS, RangeChange, RangesView};
+use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeChange, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
 use tokio::time::{Instant, sleep};
@@ -192,9 +192,7 @@ pub async fn look(to: &Endpoints) -> Result<RangesView, Failure> {
 
 /// The same endpoints, for requests that name a range.
 pub fn naming(to: &Endpoints, name: &str) -> Result<Endpoints, Failure> {
-    let (mut to, name) = (to.clone(), name.parse().map_err(not_understood)?);
-    to.credentials.insert(HEADER_RANGE, name);
-    Ok(to)
+    Ok(to.in_range(Some(name.parse().map_err(not_understood)?)))
 }
 
 /// The advice for a range that this change would have to move, and that has lost its majority.

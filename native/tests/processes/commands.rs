@@ -9,6 +9,7 @@ mod health;
 mod lease;
 mod lock;
 mod manual;
+mod outcomes;
 mod reference;
 mod running;
 pub mod tls;
