@@ -28,6 +28,7 @@ mod reference;
 mod register;
 mod restore;
 mod status;
+mod terminal;
 mod txn;
 mod unused;
 mod variables;
@@ -125,7 +126,7 @@ enum Verb {
     #[command(after_help = lock::HELP)]
     Lock(lock::LockFlags),
     /// Campaign in a client leader election, or show its leader.
-    #[command(after_help = lock::HELP)]
+    #[command(after_help = elect::HELP)]
     Elect(elect::ElectFlags),
     /// Register a service in DNS while a command runs.
     #[command(after_help = register::HELP)]

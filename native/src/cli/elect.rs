@@ -12,6 +12,13 @@ use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
+pub const HELP: &str = "\
+Examples:
+  raftwerk elect scheduler 10.0.0.5 -- ./scheduler
+  raftwerk elect scheduler --listen
+
+An election is a lock with a value. See `raftwerk help lock` for signals, fencing and exit statuses.";
+
 /// Flags of `elect`.
 #[derive(Debug, Args)]
 #[command(group = campaign())]
@@ -39,27 +46,16 @@ pub async fn elect(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
     if let Some(value) = &flags.value {
         return lock(to, &flags.name, value.as_bytes(), &flags.hold).await;
     }
-    let queue = Queue::new(to, &flags.name)?;
-    let mut printed = None;
-    loop {
-        let (contenders, revision) = queue.contenders().await?;
-        let leader = contenders.into_iter().next();
-        if leader.is_none() && !flags.listen {
-            let why = format!(
-                "the election {} has no leader",
-                shown(flags.name.as_bytes())
-            );
-            return Err(Failure::new(ErrorKind::NotFound.name(), why));
-        }
-        if printed.as_ref() != Some(&leader) {
-            let is_read = emit(&line(leader.as_ref())?, flags.hold.reach.json)?;
-            if !is_read || !flags.listen {
-                return Ok(0);
-            }
-            printed = Some(leader);
-        }
-        queue.change(revision).await?;
+    let queue = Queue::open(to, &flags.name).await?;
+    let mut leader = queue.contenders().await?.into_iter().next();
+    if leader.is_none() && !flags.listen {
+        let why = format!("the election {} has no leader", shown(flags.name.as_bytes()));
+        return Err(Failure::new(ErrorKind::NotFound.name(), why));
     }
+    while emit(&line(leader.as_ref())?, flags.hold.reach.json)? && flags.listen {
+        leader = queue.next_owner(leader.as_ref()).await?;
+    }
+    Ok(0)
 }
 
 fn line(leader: Option<&Item>) -> Result<Output, Failure> {

@@ -94,12 +94,12 @@ pub fn run(what: What) -> ExitCode {
 }
 
 /// The route of a lease.
-pub fn path(id: i64) -> String {
+fn path(id: i64) -> String {
     format!("/v1/leases/{id}")
 }
 
 /// Grants a lease.
-pub async fn grant(to: &Endpoints, lease: &NewLease) -> Result<LeaseTime, Failure> {
+async fn grant(to: &Endpoints, lease: &NewLease) -> Result<LeaseTime, Failure> {
     let body = json!(lease).to_string();
     let (_, answer) = to.ask(Method::POST, "/v1/leases", body.into()).await?;
     read(&answer)

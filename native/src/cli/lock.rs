@@ -3,6 +3,7 @@
 //! Guarantees: the command starts only while this process owns the lock. If the lease cannot be
 //! renewed, the command is killed before the lease can expire, provided that this process runs.
 
+mod descendants;
 mod job;
 mod queue;
 
@@ -11,16 +12,14 @@ pub use queue::Queue;
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, PAUSE};
-use super::lease::{self, Keeper};
-use super::output::{Failure, Output, complain, emit};
+use super::lease::Keeper;
+use super::terminal;
+use super::output::{Failure, Output, emit};
 use super::words::shown;
 use clap::Args;
-use hyper::body::Bytes;
-use hyper::http::Method;
 use raftwerk_server::options::units;
 use raftwerk_server::signals::Signals;
 use raftwerk_wire::client::Item;
-use raftwerk_wire::lease::NewLease;
 use raftwerk_wire::problem::ErrorKind;
 use rustix::process::Signal;
 use serde_json::json;
@@ -34,19 +33,17 @@ pub const HELP: &str = "\
 Examples:
   raftwerk lock nightly -- ./backup.sh
   raftwerk lock nightly --wait 0 -- ./backup.sh    # skip if already locked
-  raftwerk elect scheduler 10.0.0.5 -- ./scheduler
-  raftwerk elect scheduler --listen
 
 Contenders are served in arrival order. As in etcd, each one creates the key NAME/LEASE, with its
-lease ID in hexadecimal, so do not store other keys or locks under NAME/. Without COMMAND, the key is
-printed once acquired and held until Ctrl-C or SIGTERM. With COMMAND, its output is passed through,
-and --json applies only to errors from raftwerk.
+lease ID in hexadecimal, so do not store other keys or locks under NAME/. Without COMMAND, raftwerk
+prints the key once it has the lock, and holds the lock until Ctrl-C or SIGTERM. With COMMAND, its
+output is passed through, and --json applies only to errors from raftwerk.
 
-The key is released once COMMAND and the rest of its process group have exited. Signals are forwarded.
-If the key is deleted or the lease is about to expire, COMMAND receives SIGTERM, then SIGKILL within
-2 seconds. Its children are also signaled, unless standard input is a terminal.
+The lock is released once COMMAND's whole process group has exited. Signals are forwarded to the
+group, and Ctrl-Z is ignored. If the key is deleted or the lease is about to expire, the group receives
+SIGTERM, then SIGKILL within 2 seconds.
 
-COMMAND keeps running if raftwerk is suspended or killed with SIGKILL. To fence its writes, use a
+COMMAND keeps running if raftwerk receives SIGSTOP or SIGKILL. To fence its writes, use a
 `txn` that requires the create_revision of $RAFTWERK_LOCK_KEY to equal $RAFTWERK_LOCK_REVISION. This
 fencing token increases with each holder.
 
@@ -96,27 +93,22 @@ pub async fn lock(
     value: &[u8],
     flags: &HoldFlags,
 ) -> Result<u8, Failure> {
-    // A second grant leaves an empty lease that expires. All other requests are idempotent.
-    let to = &to.repeating();
-    let queue = Queue::new(to, name)?;
-    let new = NewLease {
-        seconds: flags.ttl,
-        id: None,
-    };
-    let lease = lease::grant(to, &new).await.map_err(not_run)?.lease;
     let signals = Signals::catch().and_then(Signals::catch_hangup);
     let mut signals = signals.map_err(|why| Failure::new("runtime", why))?;
+    let mut lease = None;
     let acquired = tokio::select! {
-        acquired = acquire(to, &queue, lease, value, flags.wait) => acquired.map_err(not_run),
+        acquired = acquire(to, name, value, flags, &mut lease) => acquired.map_err(not_run),
         signal = signals.next() => Err(Failure::new("interrupted", format!("received {signal}"))),
     };
     let status = match acquired {
-        Ok((own, keeper)) => hold(&queue, &own, &keeper, flags, &mut signals).await,
+        Ok((queue, own, keeper)) => hold(&queue, &own, keeper, flags, &mut signals).await,
         Err(failure) => Err(failure),
     };
-    tokio::select! {
-        () = release(to, lease) => {}
-        _ = signals.next() => {}
+    if let Some(keeper) = lease {
+        tokio::select! {
+            () = keeper.release() => {}
+            _ = signals.next() => {}
+        }
     }
     status
 }
@@ -130,17 +122,18 @@ pub fn not_run(failure: Failure) -> Failure {
 }
 
 async fn acquire<'a>(
-    to: &'a Endpoints,
-    queue: &Queue<'_>,
-    lease: i64,
+    to: &Endpoints,
+    name: &OsString,
     value: &[u8],
-    wait: Option<u32>,
-) -> Result<(Item, Keeper<'a>), Failure> {
-    let keeper = Keeper::start(to, lease).await?;
+    flags: &HoldFlags,
+    lease: &'a mut Option<Keeper>,
+) -> Result<(Queue, Item, &'a Keeper), Failure> {
+    let queue = Queue::open(to, name).await?;
+    let key = queue.join(lease, flags.ttl, value).await?;
+    let keeper = lease.as_ref().expect("joining grants a lease");
     let taken = Notify::new();
     let turn = async {
-        let key = queue.join(lease, value).await?;
-        let own = queue.turn(&key, || taken.notify_one()).await?;
+        let own = queue.turn(&key, keeper, || taken.notify_one()).await?;
         // After an outage, the lease has to be renewed before anything relies on it.
         while keeper.time_until(TERM_AT / 2).is_none() {
             sleep(PAUSE).await;
@@ -149,7 +142,7 @@ async fn acquire<'a>(
     };
     let too_long = async {
         taken.notified().await;
-        let seconds = wait?;
+        let seconds = flags.wait?;
         sleep(Duration::from_secs(seconds.into())).await;
         Some(Failure {
             answer: Some(ErrorKind::PreconditionFailed),
@@ -164,16 +157,17 @@ async fn acquire<'a>(
         ended = keeper.keep() => Err(ended),
         Some(failure) = too_long => Err(failure),
     };
-    Ok((own?, keeper))
+    Ok((queue, own?, keeper))
 }
 
 async fn hold(
-    queue: &Queue<'_>,
+    queue: &Queue,
     own: &Item,
-    keeper: &Keeper<'_>,
+    keeper: &Keeper,
     flags: &HoldFlags,
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
+    terminal::prevent_suspension();
     let mut loss = std::pin::pin!(loss(queue, own, keeper));
     let Some((program, arguments)) = flags.command.split_first() else {
         let key = shown(&queue::key_of(own)?);
@@ -204,17 +198,16 @@ async fn hold(
     job.signal(Signal::TERM);
     let grace = keeper.time_until(KILL_AT).unwrap_or_default().min(GRACE);
     let _ = timeout(grace, job.end()).await;
-    job.signal(Signal::KILL);
     // Descendants that cannot be signaled must not hide the loss.
-    let _ = timeout(GRACE, job.end()).await;
+    let _ = timeout(GRACE, job.kill()).await;
     Err(failure)
 }
 
 /// Keeps the lock, and returns when it is lost or about to be.
-async fn loss(queue: &Queue<'_>, own: &Item, keeper: &Keeper<'_>) -> Failure {
+async fn loss(queue: &Queue, own: &Item, keeper: &Keeper) -> Failure {
     let deleted = async {
         // While no node answers, the lease decides.
-        while queue.departure(own).await.is_err() {
+        while queue.departure(own, keeper).await.is_err() {
             sleep(PAUSE).await;
         }
     };
@@ -227,22 +220,5 @@ async fn loss(queue: &Queue<'_>, own: &Item, keeper: &Keeper<'_>) -> Failure {
     Failure {
         unknown: true,
         ..Failure::new("lock_lost", detail)
-    }
-}
-
-/// Revokes a lease. If that fails, it expires.
-pub async fn release(to: &Endpoints, lease: i64) {
-    if let Err(failure) = to
-        .ask(Method::DELETE, &lease::path(lease), Bytes::new())
-        .await
-        && !matches!(
-            failure.answer,
-            Some(ErrorKind::UnknownLease | ErrorKind::OtherCluster)
-        )
-    {
-        let why = failure.detail;
-        complain(&format!(
-            "raftwerk: cannot revoke lease {lease}, which will expire: {why}"
-        ));
     }
 }

@@ -1,5 +1,7 @@
 //! What a command prints, and its exit status.
 
+use super::terminal;
+use std::os::fd::AsFd;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
 use std::io::{self, Write};
@@ -160,13 +162,12 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
 
 /// Prints one of many results; in JSON it is one line. Returns whether the reader is still there.
 pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
-    let mut out = io::stdout().lock();
     let written = if json {
-        writeln!(out, "{}", output.json)
+        write_to(io::stdout(), format!("{}\n", output.json).as_bytes())
     } else {
-        out.write_all(&output.plain)
+        write_to(io::stdout(), &output.plain)
     };
-    match written.and_then(|()| out.flush()) {
+    match written {
         Ok(()) => Ok(true),
         Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(why) => Err(Failure::new("output", format!("cannot print: {why}"))),
@@ -187,7 +188,14 @@ pub fn finish(result: Result<u8, Failure>, json: bool, kind: Kind) -> ExitCode {
 
 /// Prints a line to standard error. It does not matter if that fails.
 pub fn complain(text: &str) {
-    let _ = writeln!(io::stderr(), "{text}");
+    let _ = write_to(io::stderr(), format!("{text}\n").as_bytes());
+}
+
+fn write_to(mut out: impl Write + AsFd, bytes: &[u8]) -> io::Result<()> {
+    if terminal::rejects_output(&out) {
+        return Ok(());
+    }
+    out.write_all(bytes).and_then(|()| out.flush())
 }
 
 fn pretty(value: &Value) -> Vec<u8> {
@@ -198,8 +206,7 @@ fn pretty(value: &Value) -> Vec<u8> {
 
 /// Writes to standard output. It is not an error if the reader stops early, as `head` does.
 fn write(bytes: &[u8]) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    match out.write_all(bytes).and_then(|()| out.flush()) {
+    match write_to(io::stdout(), bytes) {
         Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
     }

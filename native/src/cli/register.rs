@@ -1,12 +1,13 @@
 //! `register`: keeps the DNS record of a service under a lease while its program runs.
 //!
 //! Unlike a lock, a lost record harms no other process. So the program keeps running, and the record
-//! is made again.
+//! is made again. DNS records never leave `main`, so range operations do not affect them.
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode};
-use super::lease::{self, Keeper};
-use super::lock::{Job, not_run, release};
+use super::lease::Keeper;
+use super::lock::{Job, not_run};
+use super::terminal;
 use super::output::{Failure, Output, complain, emit};
 use clap::{Args, value_parser};
 use hyper::body::Bytes;
@@ -16,9 +17,9 @@ use raftwerk_disk::identity::new_id;
 use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
 use raftwerk_server::signals::Signals;
-use raftwerk_wire::lease::NewLease;
 use serde_json::json;
-use std::cell::Cell;
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -107,7 +108,6 @@ fn host(text: &str) -> Result<String, String> {
 
 /// Registers a service, runs it and removes the record. Returns the exit status.
 pub async fn register(to: &Endpoints, flags: &RegisterFlags) -> Result<u8, Failure> {
-    // A second grant leaves an empty lease that expires. All other requests are idempotent.
     let to = &to.repeating();
     let record = Registration::new(to, flags).await?;
     let signals = Signals::catch().and_then(Signals::catch_hangup);
@@ -123,9 +123,9 @@ pub async fn register(to: &Endpoints, flags: &RegisterFlags) -> Result<u8, Failu
         },
         Err(failure) => Err(failure),
     };
-    if let Some(lease) = record.lease.get() {
+    if let Some(keeper) = record.lease.take() {
         tokio::select! {
-            () = release(to, lease) => {}
+            () = keeper.release() => {}
             _ = signals.next() => {}
         }
     }
@@ -133,6 +133,7 @@ pub async fn register(to: &Endpoints, flags: &RegisterFlags) -> Result<u8, Failu
 }
 
 async fn run(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Result<u8, Failure> {
+    terminal::prevent_suspension();
     let Some((program, arguments)) = flags.command.split_first() else {
         emit(
             &Output::line(json!({ "key": key }), key.to_string()),
@@ -157,7 +158,7 @@ struct Registration<'a> {
     value: Bytes,
     seconds: u64,
     /// The newest lease.
-    lease: Cell<Option<i64>>,
+    lease: RefCell<Option<Rc<Keeper>>>,
 }
 
 impl<'a> Registration<'a> {
@@ -189,24 +190,21 @@ impl<'a> Registration<'a> {
             key,
             value,
             seconds: flags.ttl,
-            lease: Cell::default(),
+            lease: RefCell::default(),
         })
     }
 
     /// Puts the record under a new lease.
-    async fn publish(&self) -> Result<Keeper<'a>, Failure> {
-        let new = NewLease {
-            seconds: self.seconds,
-            id: None,
-        };
-        let lease = lease::grant(self.to, &new).await?.lease;
-        self.lease.set(Some(lease));
+    async fn publish(&self) -> Result<Rc<Keeper>, Failure> {
+        let keeper = Rc::new(Keeper::grant(self.to, self.seconds).await?);
+        self.lease.replace(Some(Rc::clone(&keeper)));
+        let lease = keeper.lease.lease;
         let path = format!("/v1/kv/{}?lease={lease}", encode(self.key.as_bytes()));
         self.to.ask(Method::PUT, &path, self.value.clone()).await?;
-        Keeper::start(self.to, lease).await
+        Ok(keeper)
     }
 
-    async fn keep(&self, mut keeper: Keeper<'a>) -> Infallible {
+    async fn keep(&self, mut keeper: Rc<Keeper>) -> Infallible {
         loop {
             let (mut failure, mut reported) = (keeper.keep().await, String::new());
             keeper = loop {

@@ -2,8 +2,7 @@
 
 mod feed;
 
-pub use feed::Feed;
-
+use feed::Feed;
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode};
 use super::output::{Failure, Output, emit};

@@ -3,17 +3,19 @@
 //! That time counts from the moment when a request was sent, since the leader begins to count
 //! later. The clock is the one that continues while the machine sleeps.
 
-use super::path;
-use crate::cli::endpoints::{Endpoints, PAUSE, read};
+use super::{grant, path};
+use crate::cli::endpoints::{Endpoints, PAUSE, encode, read};
 use crate::cli::older_versions;
-use crate::cli::output::Failure;
+use crate::cli::output::{Failure, complain};
 use hyper::body::Bytes;
-use hyper::http::Method;
+use hyper::http::{HeaderValue, Method};
 use raftwerk_channels::clock;
 use raftwerk_core::Time;
-use raftwerk_wire::lease::LeaseTime;
+use raftwerk_net::client::Response;
+use raftwerk_wire::lease::{LeaseTime, NewLease};
+use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::problem::ErrorKind;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -25,53 +27,113 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(250);
 
 /// A lease that this process keeps alive.
-pub struct Keeper<'a> {
-    to: &'a Endpoints,
-    /// The lease, with its whole time.
+pub struct Keeper {
+    to: Endpoints,
+    /// The lease, with its granted TTL.
     pub lease: LeaseTime,
+    /// The range that lease requests select.
+    range: RefCell<Option<HeaderValue>>,
+    /// An attached key. When it migrates, lease requests follow it.
+    key: Option<Vec<u8>>,
     /// When the last successful renewal was sent.
     renewed: Cell<Time>,
 }
 
-impl<'a> Keeper<'a> {
-    /// Renews a lease once.
-    pub async fn start(to: &'a Endpoints, id: i64) -> Result<Keeper<'a>, Failure> {
-        let (repeating, path) = (to.repeating(), path(id));
+impl Keeper {
+    fn new(to: &Endpoints, lease: LeaseTime, renewed: Time) -> Keeper {
+        Keeper {
+            to: to.repeating().in_range(None),
+            lease,
+            range: RefCell::new(to.range().cloned()),
+            key: None,
+            renewed: Cell::new(renewed),
+        }
+    }
+
+    /// Grants a lease. A retry may leave another, empty lease, which expires.
+    pub async fn grant(to: &Endpoints, seconds: u64) -> Result<Keeper, Failure> {
+        let sent = clock::now();
+        let lease = grant(&to.repeating(), &NewLease { seconds, id: None }).await?;
+        Ok(Keeper::new(to, lease, sent))
+    }
+
+    /// Renews an existing lease once.
+    pub async fn start(to: &Endpoints, lease: i64) -> Result<Keeper, Failure> {
+        let mut keeper = Keeper::new(to, LeaseTime { lease, seconds: 0 }, clock::now());
+        keeper.lease = keeper.renew().await?;
+        Ok(keeper)
+    }
+
+    /// Sends lease requests to whichever range owns this key.
+    pub fn follow(&mut self, key: &[u8]) {
+        self.key = Some(key.to_vec());
+    }
+
+    /// Looks up the range of the followed key. Unlike the range map, this needs no `root` role.
+    pub async fn locate(&self) -> Result<(), Failure> {
+        let Some(key) = &self.key else {
+            return Ok(());
+        };
+        let path = format!("/v1/kv/{}", encode(key));
+        match self.to.ask(Method::GET, &path, Bytes::new()).await {
+            Ok((_, found)) => *self.range.borrow_mut() = found.headers.get(HEADER_RANGE).cloned(),
+            Err(failure) if failure.answer == Some(ErrorKind::NotFound) => {}
+            Err(failure) => return Err(failure),
+        }
+        Ok(())
+    }
+
+    /// Sends a lease request. The lease counts as gone only if its key has not moved.
+    async fn ask(&self, method: Method) -> Result<Response, Failure> {
+        let path = path(self.lease.lease);
         loop {
-            let renewed = Cell::new(clock::now());
-            match repeating.ask(Method::POST, &path, Bytes::new()).await {
-                Ok((_, answer)) => {
-                    let lease = read(&answer)?;
-                    return Ok(Keeper { to, lease, renewed });
-                }
-                Err(failure)
-                    if older_versions::lease_still_exists(&repeating, &path, &failure).await =>
-                {
-                    sleep(PAUSE).await;
-                }
+            let to = self.to.in_range(self.range.borrow().clone());
+            let failure = match to.ask(method.clone(), &path, Bytes::new()).await {
+                Ok((_, response)) => return Ok(response),
+                Err(failure) if is_gone(&failure) => failure,
                 Err(failure) => return Err(failure),
+            };
+            self.locate().await?;
+            if self.range.borrow().as_ref() == to.range() {
+                if !older_versions::lease_still_exists(&to, &path, &failure).await {
+                    return Err(failure);
+                }
+                sleep(PAUSE).await;
             }
         }
     }
 
-    /// Renews the lease until it has ended. Other errors are no reason to stop: time without a
-    /// leader does not count.
+    async fn renew(&self) -> Result<LeaseTime, Failure> {
+        let sent = clock::now();
+        let lease = read(&self.ask(Method::POST).await?)?;
+        self.renewed.set(sent);
+        Ok(lease)
+    }
+
+    /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
+    /// while there is no leader.
     pub async fn keep(&self) -> Failure {
+        let limit = self.share(20).max(ATTEMPT);
         loop {
             self.elapsed(20).await;
-            let attempt = Keeper::start(self.to, self.lease.lease);
-            match timeout(self.share(20).max(ATTEMPT), attempt).await {
-                Ok(Ok(kept)) => self.renewed.set(kept.renewed.get()),
-                Ok(Err(failure))
-                    if matches!(
-                        failure.answer,
-                        Some(ErrorKind::UnknownLease | ErrorKind::OtherCluster)
-                    ) =>
-                {
-                    return failure;
-                }
-                _ => sleep(PAUSE).await,
+            match timeout(limit, self.renew()).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(failure)) if is_gone(&failure) => return failure,
+                // The key may have left an unavailable range.
+                _ => drop(tokio::join!(timeout(ATTEMPT / 2, self.locate()), sleep(PAUSE))),
             }
+        }
+    }
+
+    /// Revokes the lease. If that fails, it expires.
+    pub async fn release(&self) {
+        if let Err(failure) = self.ask(Method::DELETE).await
+            && !is_gone(&failure)
+        {
+            complain(&format!(
+                "raftwerk: cannot revoke lease {}, which will expire: {}",
+                self.lease.lease, failure.detail
+            ));
         }
     }
 
@@ -92,4 +154,10 @@ impl<'a> Keeper<'a> {
     fn share(&self, percent: u32) -> Duration {
         Duration::from_secs(self.lease.seconds) / 100 * percent
     }
+}
+
+/// Whether the selected range no longer has the lease.
+fn is_gone(failure: &Failure) -> bool {
+    use ErrorKind::{NoSuchRange, OtherCluster, UnknownLease};
+    matches!(failure.answer, Some(NoSuchRange | OtherCluster | UnknownLease))
 }

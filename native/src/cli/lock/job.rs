@@ -2,39 +2,46 @@
 //!
 //! It gets its own process group, so that signals reach its descendants, and it is finished only when
 //! that group is empty. On a terminal it shares this process's group, because only the foreground group
-//! can read from the terminal.
+//! can read from the terminal. Its processes are then signaled one by one.
 
+use super::descendants;
 use crate::cli::output::Failure;
+use crate::cli::terminal::{STOP_SIGNALS, is_background};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use rustix::io::Errno;
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use std::ffi::{OsStr, OsString};
-use std::io::IsTerminal;
+use std::io::{IsTerminal, stdin};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Group members that are not children of this process exit without a SIGCHLD.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Gives a program that handles SIGTSTP time to stop itself before it is resumed.
+const RESUME_DELAY: Duration = Duration::from_millis(200);
 
 /// `SIGRTMAX` on Linux.
 const LAST_SIGNAL: i32 = 64;
 
 /// Signals that the caller handles, that do not terminate a process, or that recur if a handler returns.
 #[rustfmt::skip]
-const NOT_CAUGHT: [Signal; 10] = [
+const NOT_CAUGHT: [Signal; 8] = [
     Signal::HUP, Signal::INT, Signal::TERM,
     Signal::CONT, Signal::PIPE, Signal::URG, Signal::WINCH,
-    Signal::BUS, Signal::TTIN, Signal::TTOU,
+    Signal::BUS,
 ];
 
 /// A running command.
 pub struct Job {
     child: Pid,
     has_own_group: bool,
+    /// The terminal may have stopped the job. The shell will not resume it, because this process still runs.
+    is_suspended: bool,
     /// The child's exit status, once it has been reaped.
     status: Option<u8>,
     signals: BoxStream<'static, Signal>,
@@ -49,14 +56,14 @@ impl Job {
     ) -> Result<Job, Failure> {
         let mut command = Command::new(program);
         command.args(arguments).envs(environment);
-        let has_own_group = !std::io::stdin().is_terminal();
+        let has_own_group = !stdin().is_terminal();
         if has_own_group {
             command.process_group(0);
         }
         // Adopt orphans: a container's init process may never reap them, and zombies stay in the group.
         #[cfg(target_os = "linux")]
         let _ = process::set_child_subreaper(Some(process::getpid()));
-        let signals = catch_signals(has_own_group);
+        let signals = catch_signals();
         let child = command.spawn().map_err(|why| {
             Failure::new(
                 "command",
@@ -66,6 +73,7 @@ impl Job {
         Ok(Job {
             child: Pid::from_child(&child),
             has_own_group,
+            is_suspended: false,
             status: None,
             signals,
         })
@@ -75,19 +83,41 @@ impl Job {
     pub fn pass_on(&self, name: &str) {
         match name {
             // The terminal has sent Ctrl-C to the whole group.
-            "SIGINT" if !self.has_own_group => {}
+            "SIGINT" if !self.has_own_group && !is_background(stdin()) => {}
             "SIGINT" => self.signal(Signal::INT),
             "SIGHUP" => self.signal(Signal::HUP),
             _ => self.signal(Signal::TERM),
         }
     }
 
-    /// Sends a signal, unless the command has exited.
+    /// Sends a signal to all processes of the job.
     pub fn signal(&self, signal: Signal) {
+        self.send(signal);
+        if self.is_suspended {
+            // A stopped process cannot act on the signal.
+            self.send(Signal::CONT);
+        }
+    }
+
+    fn send(&self, signal: Signal) {
         if self.has_own_group {
             let _ = process::kill_process_group(self.child, signal);
-        } else if self.status.is_none() {
-            let _ = process::kill_process(self.child, signal);
+            return;
+        }
+        let mut all = descendants::in_own_group();
+        if self.status.is_none() && !all.contains(&self.child) {
+            all.push(self.child);
+        }
+        for id in all {
+            let _ = process::kill_process(id, signal);
+        }
+    }
+
+    /// Kills the job, including processes that it forks in the meantime.
+    pub async fn kill(&mut self) {
+        self.send(Signal::KILL);
+        while timeout(POLL_INTERVAL, self.end()).await.is_err() {
+            self.send(Signal::KILL);
         }
     }
 
@@ -98,13 +128,21 @@ impl Job {
             if let Some(status) = self.status.filter(|_| !self.has_descendants()) {
                 return status;
             }
+            let pause = if self.is_suspended { RESUME_DELAY } else { POLL_INTERVAL };
             tokio::select! {
                 Some(signal) = self.signals.next() => {
-                    if ![Signal::CHILD, Signal::TSTP].contains(&signal) {
+                    if STOP_SIGNALS.contains(&signal) {
+                        self.is_suspended = !self.has_own_group;
+                    } else if signal != Signal::CHILD {
                         self.signal(signal);
                     }
                 }
-                () = sleep(POLL_INTERVAL), if self.status.is_some() => {}
+                () = sleep(pause), if self.is_suspended || self.status.is_some() => {
+                    if self.is_suspended && !is_background(stdin()) {
+                        self.is_suspended = false;
+                        self.send(Signal::CONT);
+                    }
+                }
             }
         }
     }
@@ -129,12 +167,10 @@ impl Job {
 
 /// Catches SIGCHLD, and every signal that would stop lease renewal while the command keeps running.
 /// Real-time signals are reported as SIGTERM.
-fn catch_signals(has_own_group: bool) -> BoxStream<'static, Signal> {
+fn catch_signals() -> BoxStream<'static, Signal> {
     let caught = (1..=LAST_SIGNAL).filter_map(|number| {
         let reported = match Signal::from_named_raw(number) {
             Some(named) if NOT_CAUGHT.contains(&named) => return None,
-            // Ctrl-Z suspends the command too, and the shell expects both to stop.
-            Some(Signal::TSTP) if !has_own_group => return None,
             named => named.unwrap_or(Signal::TERM),
         };
         // This fails for signals that do not exist or cannot be caught.

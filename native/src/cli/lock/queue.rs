@@ -3,14 +3,22 @@
 //! Each contender puts `NAME/<its lease in hexadecimal>` under its lease. The key with the lowest
 //! create revision owns the lock. Every other contender watches only the key before its own, so a
 //! release wakes one of them.
+//!
+//! A split can divide the queue between ranges. New contenders then join only the last of them, whose
+//! revision is above that of every earlier contender, so create revisions still give the arrival order.
 
-use crate::cli::endpoints::{Endpoints, encode, read};
+use crate::cli::endpoints::{Endpoints, PAUSE, encode, not_understood, read};
+use crate::cli::lease::Keeper;
 use crate::cli::output::Failure;
-use crate::cli::watch::Feed;
 use crate::cli::words::from_json;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_api::limits::LIST_MAX;
+use raftwerk_net::client::events::{EventReader, WatchEvent};
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use raftwerk_api::limits::{LIST_MAX, WATCH_SILENCE};
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::client::{Item, ListPage};
 use raftwerk_wire::problem::ErrorKind;
@@ -20,35 +28,103 @@ use std::os::unix::ffi::OsStrExt;
 /// A slash and up to 16 digits follow a name.
 const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - 17;
 
+/// Sorts after the hexadecimal digits.
+const TAIL: u8 = b'~';
+
 /// The contenders for one name.
-pub struct Queue<'a> {
-    to: &'a Endpoints,
+pub struct Queue {
+    /// Selects a range only if it is used as a separate store, whose keys never migrate.
+    to: Endpoints,
     prefix: Vec<u8>,
 }
 
-impl<'a> Queue<'a> {
-    /// The queue of this name.
-    pub fn new(to: &'a Endpoints, name: &OsStr) -> Result<Queue<'a>, Failure> {
+impl Queue {
+    /// Finds the queue of this name.
+    pub async fn open(to: &Endpoints, name: &OsStr) -> Result<Queue, Failure> {
         if !(1..=MAX_NAME_BYTES).contains(&name.len()) {
             let why = format!("a name must have 1 to {MAX_NAME_BYTES} bytes");
             return Err(Failure::new("bad_key", why));
         }
-        let prefix = [name.as_bytes(), b"/"].concat();
-        Ok(Queue { to, prefix })
+        let mut queue = Queue {
+            to: to.repeating().in_range(None),
+            prefix: [name.as_bytes(), b"/"].concat(),
+        };
+        if queue.is_in_separate_store(to).await? {
+            queue.to = to.repeating();
+        }
+        Ok(queue)
     }
 
-    /// Joins the queue, and returns the new key. Doing it twice keeps the place.
-    pub async fn join(&self, lease: i64, value: &[u8]) -> Result<Vec<u8>, Failure> {
-        let key = [&self.prefix, format!("{lease:x}").as_bytes()].concat();
-        let path = format!("/v1/kv/{}?lease={lease}", encode(&key));
-        self.to
-            .ask(Method::PUT, &path, Bytes::copy_from_slice(value))
-            .await?;
+    /// Whether the selected range accepts the queue's keys although they are outside its bounds.
+    async fn is_in_separate_store(&self, selected: &Endpoints) -> Result<bool, Failure> {
+        if selected.range().is_none_or(|range| range == MAIN) {
+            return Ok(false);
+        }
+        let path = format!("/v1/kv/{}{}", encode(&self.prefix), char::from(TAIL));
+        match selected.ask(Method::GET, &path, Bytes::new()).await {
+            Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => Ok(false),
+            Err(failure) if failure.answer != Some(ErrorKind::NotFound) => Err(failure),
+            // The selected range has just responded, so an unavailable owner is another range.
+            _ => Ok(!self.tail().await.is_ok_and(|(owner, _)| owner.range() == selected.range())),
+        }
+    }
+
+    /// The range that new contenders join, and a prefix for their keys that lies entirely within it.
+    async fn tail(&self) -> Result<(Endpoints, Vec<u8>), Failure> {
+        let mut prefix = self.prefix.clone();
+        loop {
+            let path = format!("/v1/kv?prefix={}&limit=1", encode(&prefix));
+            let (_, response) = self.to.ask(Method::GET, &path, Bytes::new()).await?;
+            if read::<ListPage>(&response)?.revisions.is_empty() {
+                let range = self.to.range().or(response.headers.get(HEADER_RANGE));
+                return Ok((self.to.in_range(range.cloned()), prefix));
+            }
+            prefix.push(TAIL);
+        }
+    }
+
+    /// Joins the queue and returns the new key. The lease is stored in `lease` as soon as it is
+    /// granted, so that the caller can release it after an error or a cancellation.
+    pub async fn join(&self, lease: &mut Option<Keeper>, ttl: u64, value: &[u8]) -> Result<Vec<u8>, Failure> {
+        use ErrorKind::{AcrossRanges, NoSuchRange, UnknownLease, WrongRange};
+        let deadline = Instant::now() + self.to.patience();
+        loop {
+            let failure = match self.try_join(lease, ttl, value).await {
+                Ok(key) => return Ok(key),
+                Err(failure) => failure,
+            };
+            let has_moved = matches!(failure.answer, Some(AcrossRanges | NoSuchRange | UnknownLease | WrongRange));
+            if !has_moved || self.to.range().is_some() || Instant::now() >= deadline {
+                return Err(failure);
+            }
+            if let Some(unused) = lease.take() {
+                unused.release().await;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn try_join(&self, lease: &mut Option<Keeper>, ttl: u64, value: &[u8]) -> Result<Vec<u8>, Failure> {
+        let (range, prefix) = self.tail().await?;
+        let keeper = lease.insert(Keeper::grant(&range, ttl).await?);
+        let id = keeper.lease.lease;
+        let key = [&prefix, format!("{id:x}").as_bytes()].concat();
+        if self.to.range().is_none() {
+            keeper.follow(&key);
+        }
+        let base64 = |bytes: &[u8]| BASE64_STANDARD.encode(bytes);
+        // The list makes the transaction fail if a split has divided the prefix in the meantime.
+        let txn = json!({"then": [
+            {"do": "list", "prefix_base64": base64(&prefix), "limit": 1},
+            {"do": "put", "key_base64": base64(&key), "value_base64": base64(value), "lease": id},
+        ]});
+        range.ask(Method::POST, "/v1/txn", txn.to_string().into()).await?;
         Ok(key)
     }
 
-    /// The contenders, the owner first, and the revision at which they were read.
-    pub async fn contenders(&self) -> Result<(Vec<Item>, u64), Failure> {
+    /// The contenders, starting with the owner. Pages need no common revision, because a contender that
+    /// joins during the read comes after all others.
+    pub async fn contenders(&self) -> Result<Vec<Item>, Failure> {
         let first = format!("/v1/kv?prefix={}&limit={LIST_MAX}", encode(&self.prefix));
         let (mut items, mut path) = (Vec::new(), first.clone());
         loop {
@@ -57,16 +133,16 @@ impl<'a> Queue<'a> {
             items.extend(page.items);
             let Some(next) = page.next else {
                 items.sort_by_key(|item| item.create_revision);
-                return Ok((items, page.revision));
+                return Ok(items);
             };
-            path = format!("{first}&revision={}&next={next}", page.revision);
+            path = format!("{first}&next={next}");
         }
     }
 
     /// Waits until a key owns the lock, and returns its item. `waits` is called before each wait.
-    pub async fn turn(&self, key: &[u8], waits: impl Fn()) -> Result<Item, Failure> {
+    pub async fn turn(&self, key: &[u8], keeper: &Keeper, waits: impl Fn()) -> Result<Item, Failure> {
+        let mut items = self.contenders().await?;
         loop {
-            let (mut items, revision) = self.contenders().await?;
             let place = items
                 .iter()
                 .position(|item| key_of(item).is_ok_and(|other| other == key));
@@ -77,47 +153,61 @@ impl<'a> Queue<'a> {
                 return Ok(items.swap_remove(0));
             };
             waits();
-            self.deletion(before, revision).await?;
+            items = self.departure(before, keeper).await?;
         }
     }
 
-    /// Waits until a contender has left the queue.
-    pub async fn departure(&self, own: &Item) -> Result<(), Failure> {
+    /// Waits until a contender has left the queue, and returns the rest.
+    pub async fn departure(&self, contender: &Item, keeper: &Keeper) -> Result<Vec<Item>, Failure> {
+        let query = format!("key={}&only=delete", encode(&key_of(contender)?));
+        let is_same = |item: &Item| item.key == contender.key && item.create_revision == contender.create_revision;
         loop {
-            let (items, revision) = self.contenders().await?;
-            if !items
-                .iter()
-                .any(|item| item.create_revision == own.create_revision)
-            {
-                return Ok(());
+            if let Some(rest) = self.watch(&query, |items| !items.iter().any(is_same)).await? {
+                return Ok(rest);
             }
-            self.deletion(own, revision).await?;
+            // A migration may have ended the watch. If this lookup fails, a failed renewal repeats it.
+            let _ = keeper.locate().await;
         }
     }
 
-    /// Waits until the queue may have changed after a revision.
-    pub async fn change(&self, after: u64) -> Result<(), Failure> {
-        self.event(format!("prefix={}", encode(&self.prefix)), after)
-            .await
-    }
-
-    async fn deletion(&self, item: &Item, after: u64) -> Result<(), Failure> {
-        self.event(format!("key={}&only=delete", encode(&key_of(item)?)), after)
-            .await
-    }
-
-    async fn event(&self, query: String, after: u64) -> Result<(), Failure> {
-        let mut feed = Feed::new(self.to, query, after.saturating_add(1));
+    /// Waits until the owner differs from `known`, and returns it.
+    pub async fn next_owner(&self, known: Option<&Item>) -> Result<Option<Item>, Failure> {
+        let query = format!("prefix={}", encode(&self.prefix));
         loop {
-            match feed.next().await {
-                Ok(update) if update.changes.is_empty() => {}
-                Err(failure) if failure.answer != Some(ErrorKind::Compacted) => {
-                    return Err(failure);
+            if let Some(items) = self.watch(&query, |items| items.first() != known).await? {
+                return Ok(items.into_iter().next());
+            }
+        }
+    }
+
+    /// Returns the contenders if they meet a condition, or else `None` once they may have changed.
+    async fn watch(&self, query: &str, condition: impl Fn(&[Item]) -> bool) -> Result<Option<Vec<Item>>, Failure> {
+        // Watching before reading misses no change, and needs no revision, which is specific to a range.
+        let opened = async {
+            let stream = self.to.open(&format!("/v1/watch?{query}")).await?;
+            Ok::<_, Failure>((stream, self.contenders().await?))
+        };
+        match opened.await {
+            Ok((_, items)) if condition(&items) => return Ok(Some(items)),
+            Ok((mut stream, _)) => {
+                stream.allow_silence(WATCH_SILENCE);
+                let mut reader = EventReader::default();
+                let is_change = |event: &WatchEvent| matches!(event, WatchEvent::Update(update) if !update.changes.is_empty());
+                while let Ok(Some(piece)) = stream.next().await {
+                    if reader.feed(&piece).map_err(not_understood)?.iter().any(is_change) {
+                        return Ok(None);
+                    }
                 }
-                // A compaction may hide the event. The caller reads the queue again in any case.
-                _ => return Ok(()),
             }
+            // A migration may outlast --timeout.
+            Err(failure) => match failure.answer {
+                Some(ErrorKind::OldMap | ErrorKind::Compacted) => {}
+                Some(ErrorKind::NoSuchRange) if self.to.range().is_none() => {}
+                _ => return Err(failure),
+            },
         }
+        sleep(PAUSE).await;
+        Ok(None)
     }
 }
 

@@ -2,10 +2,12 @@
 
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
-use crate::rig::Fleet;
+use crate::rig::{Fleet, until};
+use std::fs::File;
+use std::os::unix::process::CommandExt;
 use rustix::process::{Pid, Signal, kill_process};
 
-fn started(nodes: usize) -> Fleet {
+pub fn started(nodes: usize) -> Fleet {
     let fleet = Fleet::start(nodes, &[]);
     said(&fleet, &["list", "--timeout", "60"]);
     fleet
@@ -163,4 +165,103 @@ fn the_lease_is_held_until_the_whole_process_group_has_exited() {
         assert_eq!(job.end(), Some(128 + signal.as_raw()));
         assert_eq!(said(&fleet, &["lease", "list"]), "");
     }
+}
+
+#[test]
+fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holder() {
+    let fleet = started(1);
+    let script = "(while kill -0 $$ 2>&-; do sleep 0.05; done; echo $RAFTWERK_LOCK_KEY; exec sleep 600) &";
+    for is_lost in [false, true] {
+        let mut lock = command(&fleet, &[1], &["lock", "job", "--", "sh", "-c", script]);
+        // The kernel discards job control signals for an orphaned process group.
+        lock.process_group(0);
+        let job = Running::with_input(lock, File::open("/dev/ptmx").unwrap().into());
+        let key = job.line();
+        for signal in [Signal::TTIN, Signal::TTOU, Signal::TSTP] {
+            job.signal(signal);
+        }
+        match is_lost {
+            true => drop(said(&fleet, &["del", &key])),
+            false => job.signal(Signal::TERM),
+        }
+        assert_eq!(job.end(), Some(if is_lost { 2 } else { 0 }));
+    }
+}
+
+/// Runs a command that must succeed, and returns its output.
+pub fn output_of(fleet: &Fleet, line: &str) -> String {
+    said(fleet, &Vec::from_iter(line.split(' ').chain(["--timeout", "60"])))
+}
+
+fn await_contenders(fleet: &Fleet, count: usize) {
+    until("the queue has the expected length", || {
+        (output_of(fleet, "list job/").lines().count() == count).then_some(())
+    });
+}
+
+#[test]
+fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
+    let fleet = started(1);
+    let listener = start(&fleet, "elect job --listen", "");
+    assert_eq!(listener.line(), "");
+    let service = start(&fleet, "register web --port 80 --ttl 5", "");
+    let record = service.line();
+    let registered = output_of(&fleet, &format!("list {record}"));
+    output_of(&fleet, "range add all ..");
+    let ada = start(&fleet, "elect job ada --ttl 5 --range all", "");
+    ada.line();
+    assert_eq!(listener.line(), "ada");
+    let bob = start(&fleet, "elect job bob --ttl 5", "");
+    await_contenders(&fleet, 2);
+    for (change, range) in [
+        ("split all j --new top", "all"),
+        ("merge top all", "main"),
+        ("remove all", "main"),
+        ("add jobs j..k", "jobs"),
+    ] {
+        output_of(&fleet, &format!("range {change}"));
+        let late = start(&fleet, &format!("lock job --wait 0 --range {range}"), "echo ran");
+        assert_eq!(late.end(), Some(3), "{change}");
+    }
+    // This outlasts the TTL, so the others must have renewed their leases.
+    assert_eq!(start(&fleet, "lock job --wait 6", "echo ran").end(), Some(3));
+    assert_eq!(output_of(&fleet, &format!("list {record}")), registered);
+    ada.signal(Signal::TERM);
+    assert_eq!(ada.end(), Some(0));
+    bob.line();
+    assert_eq!(listener.line(), "bob");
+    for holder in [bob, service] {
+        holder.signal(Signal::TERM);
+        assert_eq!(holder.end(), Some(0));
+    }
+    assert_eq!(output_of(&fleet, "list"), "");
+}
+
+#[test]
+fn a_split_inside_the_queue_keeps_one_holder_and_increasing_fencing_tokens() {
+    let fleet = started(1);
+    let contend = || start(&fleet, "lock job", "echo $RAFTWERK_LOCK_REVISION; read end");
+    let mut holder = contend();
+    let mut token: u64 = holder.line().parse().unwrap();
+    for change in ["add low job/0..job/g", "add top job/~0..", "remove top", "remove low"] {
+        output_of(&fleet, &format!("range {change}"));
+        assert_eq!(start(&fleet, "lock job --wait 0", "echo ran").end(), Some(3), "{change}");
+        let next = contend();
+        await_contenders(&fleet, 2);
+        holder.signal(Signal::TERM);
+        assert_eq!(holder.end(), Some(128 + 15));
+        let next_token = next.line().parse().unwrap();
+        assert!(next_token > token, "{change}");
+        (holder, token) = (next, next_token);
+    }
+}
+
+#[test]
+fn a_range_used_as_a_separate_store_has_its_own_locks() {
+    let fleet = started(1);
+    output_of(&fleet, "range add app x..y");
+    let holder = start(&fleet, "lock job --range app", "");
+    holder.line();
+    assert_eq!(start(&fleet, "lock job --wait 0", "true").end(), Some(0));
+    assert_eq!(start(&fleet, "lock job --wait 0 --range app", "true").end(), Some(3));
 }

@@ -13,9 +13,13 @@ pub struct Running {
 }
 
 impl Running {
-    pub fn start(mut command: Command) -> Running {
+    pub fn start(command: Command) -> Running {
+        Running::with_input(command, Stdio::piped())
+    }
+
+    pub fn with_input(mut command: Command, input: Stdio) -> Running {
         let mut child = command
-            .stdin(Stdio::piped())
+            .stdin(input)
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();

@@ -1,0 +1,34 @@
+//! Job control for commands that must keep renewing a lease.
+
+use rustix::process::{Signal, getpgrp};
+use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp};
+use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// The catchable signals that suspend a process.
+pub const STOP_SIGNALS: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
+
+static CATCHES_STOP_SIGNALS: AtomicBool = AtomicBool::new(false);
+
+/// Catches [`STOP_SIGNALS`] until the process exits.
+pub fn prevent_suspension() {
+    CATCHES_STOP_SIGNALS.store(true, Relaxed);
+    for stop in STOP_SIGNALS {
+        // Tokio keeps the handler installed after the listener is dropped.
+        let _ = signal(SignalKind::from_raw(stop.as_raw()));
+    }
+}
+
+/// Whether this is the controlling terminal, and another process group is in its foreground.
+pub fn is_background(terminal: impl AsFd) -> bool {
+    tcgetpgrp(terminal).is_ok_and(|foreground| foreground != getpgrp())
+}
+
+/// Whether output must be dropped. Under `stty tostop`, a background write raises SIGTTOU, and the
+/// kernel restarts it forever if that signal is caught.
+pub fn rejects_output(output: &impl AsFd) -> bool {
+    CATCHES_STOP_SIGNALS.load(Relaxed)
+        && is_background(output)
+        && tcgetattr(output).is_ok_and(|settings| settings.local_modes.contains(LocalModes::TOSTOP))
+}
