@@ -3,7 +3,7 @@
 
 mod advice;
 
-pub use advice::{LARGE_MOVE, size};
+pub use advice::{LARGE_MOVE, counted, size};
 
 use serde::{Deserialize, Serialize};
 

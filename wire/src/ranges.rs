@@ -15,6 +15,7 @@ mod hand_over;
 mod health;
 mod keys;
 mod placement;
+mod plan;
 mod recovery;
 mod requests;
 mod scaling;
@@ -29,6 +30,7 @@ pub use gathering::{Donor, Gathering, without};
 pub use hand_over::{HandOver, Phase, Progress};
 pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};
+pub use plan::{Migration, MigrationSize, RangePlan};
 pub use requests::check_name;
 pub use steps::{LeaderReport, Step};
 

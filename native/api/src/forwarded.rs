@@ -10,7 +10,7 @@ use super::forwarding::stream::StreamError;
 use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply, StreamOperation};
 use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, responses_of, store_of};
 use super::groups::Groups;
-use super::ranges::middle;
+use super::ranges::{middle, usage};
 use super::{Api, ApiCall, backup, browse, etcd, members, room, watch};
 use crate::limits::{
     EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
@@ -225,6 +225,10 @@ async fn perform(
         Operation::Middle(keys) => {
             check_root()?;
             json(middle(group, origin, keys).await?).await
+        }
+        Operation::Usage(parts) => {
+            check_root()?;
+            json(usage(group, origin, parts).await?).await
         }
         Operation::Transfer(to) => {
             check_root()?;

@@ -16,7 +16,7 @@
 //! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
 //! | `/v1/compact`, `/v1/alarms`         | `maintenance` |
-//! | `/v1/ranges`                        | `ranges`   |
+//! | `/v1/ranges`, `/v1/ranges/plan`     | `ranges`   |
 //! | `/v1/tokens`, `/v1/access`          | `users`    |
 //! | `/poll`                             | `poll`     |
 //! | `/v1/observe`                       | `observe`  |
@@ -229,6 +229,7 @@ fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
         ("/v1/cluster/members/{id}", delete(members::remove)),
         ("/v1/cluster/transfer", post(members::transfer)),
         ("/v1/ranges", get(ranges::list).post(ranges::change)),
+        ("/v1/ranges/plan", post(ranges::preview)),
         ("/v1/observe", get(observe::observe)),
         ("/v1/past", get(past::past)),
         ("/v1/figures", get(figures::figures)),

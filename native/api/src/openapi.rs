@@ -29,7 +29,7 @@ use raftwerk_wire::figures::Figures;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
-use raftwerk_wire::ranges::{RangeChange, RangesView};
+use raftwerk_wire::ranges::{RangeChange, RangePlan, RangesView};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
@@ -72,6 +72,7 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     NewLease,
     Problem,
     RangeChange,
+    RangePlan,
     RangesView,
     ReadMode,
     SessionOpened,
@@ -383,6 +384,7 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/cluster/transfer", "Transfer leadership", &[LED], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
     ("get", "/v1/ranges", "List ranges, their leaders and recent placement decisions", &[], None, 200, Some(Type("RangesView"))),
     ("post", "/v1/ranges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges/plan", "Validate a range change without applying it", &[], Some(Type("RangeChange")), 200, Some(Type("RangePlan"))),
     ("get", "/v1/past", "Download a recording of the last ten minutes", PAST, None, 200, Some(Type("ClusterPast"))),
     ("get", "/v1/figures", "Get the statistics shown in the console", FIGURES, None, 200, Some(Type("Figures"))),
     ("post", "/v1/chaos", "Inject a fault (requires `--enable-chaos`)", &[EVERYWHERE], Some(Type("Chaos")), 204, None),

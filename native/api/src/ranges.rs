@@ -2,10 +2,12 @@
 
 mod handle;
 mod middle;
+mod plan;
 mod transfer;
 
 pub use handle::Ranges;
 pub(crate) use middle::middle;
+pub(crate) use plan::usage;
 pub(crate) use transfer::successor;
 
 use super::local_node::LocalNode;
@@ -18,7 +20,7 @@ use raftwerk_channels::metrics::RangeScrape;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, RangeChange};
+use raftwerk_wire::ranges::{KeyRange, RangeChange, RangePlan};
 use std::sync::Arc;
 
 /// `GET /v1/ranges`.
@@ -26,8 +28,8 @@ pub async fn list(State(ranges): State<Arc<Ranges>>) -> Answer {
     Ok(json(StatusCode::OK, &ranges.view().await?))
 }
 
-/// `POST /v1/ranges`.
-pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
+/// Reads a change, and chooses the split key if it is omitted.
+async fn requested(ranges: &Ranges, request: Request<Body>) -> Result<RangeChange, ApiError> {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let mut change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
@@ -50,6 +52,28 @@ pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -
     {
         *at = Some(middle::border(&ranges.groups, name, new).await?);
     }
+    // Consecutive adds must not be rejected because the previous one is still finishing.
+    if matches!(change, RangeChange::Add { .. }) {
+        ranges.await_hand_over().await;
+    }
+    Ok(change)
+}
+
+/// `POST /v1/ranges/plan`.
+pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
+    let change = requested(&ranges, request).await?;
+    let migration = plan::plan(&ranges, &change).await?;
+    Ok(json(StatusCode::OK, &RangePlan { migration }))
+}
+
+/// `POST /v1/ranges`.
+pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
+    let change = requested(&ranges, request).await?;
+    // The migration itself checks everything except the quota.
+    let is_merge = matches!(change, RangeChange::Merge { .. } | RangeChange::Remove { .. });
+    if is_merge && ranges.node.quota_bytes.is_some() {
+        plan::plan(&ranges, &change).await?;
+    }
     ranges.change(change.clone()).await?;
     // The client may want to write to it next.
     if matches!(change, RangeChange::Add { .. }) {
@@ -62,7 +86,11 @@ pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -
         let _ =
             tokio::time::timeout(REQUEST / 2, raftwerk_channels::leadership::any(&mut news)).await;
     }
-    list(State(ranges)).await
+    list(State(ranges)).await.map_err(|_| {
+        let why = "the change has started, but this node cannot report its progress; see \
+                   `raftwerk range list`";
+        ApiError::new(ErrorKind::OutcomeUnknown, why)
+    })
 }
 
 /// A removed node takes its replicas with it for good, so two removals could destroy a majority.

@@ -8,10 +8,50 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_wire::client::{Item, Status};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, MAIN};
+use raftwerk_wire::ranges::{KeyRange, MAIN, Migration, RangeChange, RangesView};
+use raftwerk_net::client::Response;
+use std::time::Duration;
 
 /// The feature level from which a node heeds the range of a transfer; e3c4c09 has a lower one.
 const TRANSFERS_OF_RANGES: u8 = 6;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// For d4c2f89d, which lacks some routes: falls back to an endpoint that has this one.
+pub async fn ask_upgraded(to: &Endpoints, method: Method, path: &str, body: Bytes) -> Result<Response, Failure> {
+    let mut failure = match to.ask(method.clone(), path, body.clone()).await {
+        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) && !failure.unknown => failure,
+        result => return Ok(result?.1),
+    };
+    for url in to.urls() {
+        let probe = to.ask_one(&format!("{url}{path}"), PROBE_TIMEOUT).await;
+        if probe.is_ok_and(|response| response.status != 404) {
+            return Ok(to.first(url).ask(method, path, body).await?.1);
+        }
+    }
+    failure.detail = "no endpoint's version supports this command. Nothing was done; set --endpoint \
+                      to an upgraded node"
+        .into();
+    Err(failure)
+}
+
+/// For d4c2f89d, which cannot plan a range change. The bounds are empty if it has to find the midpoint.
+pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>, String> {
+    let mut change = change.clone();
+    let RangeChange::Split { name, at: at @ None, .. } = &mut change else {
+        return view.plan(&change);
+    };
+    // Any key inside the source gives the same nodes and rejections.
+    *at = match view.map.named(name) {
+        Some(range) => Some(format!("{}\0", range.from)),
+        None => {
+            let mut starts = view.map.ranges.iter().map(|range| &*range.to).chain([""]);
+            starts.find(|key| view.map.range_of(key.as_bytes()).is_none()).map(String::from)
+        }
+    };
+    let (from, to) = Default::default();
+    Ok(view.plan(&change)?.map(|plan| Migration { from, to, ..plan }))
+}
 
 /// For e3c4c09, which would transfer `main` whichever range is named.
 pub async fn check_transfer(to: &Endpoints) -> Result<(), Failure> {

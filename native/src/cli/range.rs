@@ -2,6 +2,7 @@
 
 mod hand_over;
 mod list;
+mod plan;
 mod recover;
 
 use super::ClientFlags;

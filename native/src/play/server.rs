@@ -54,6 +54,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/versions", any(forward))
         .route("/v1/openapi.json", any(forward))
         .route("/v1/ranges", get(signed).post(forward))
+        .route("/v1/ranges/plan", any(forward))
         .route("/v1/figures", get(signed))
         .route("/readyz", get(forward))
         .route("/v1/restore", any(forward))

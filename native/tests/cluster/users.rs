@@ -110,6 +110,7 @@ async fn every_route_is_guarded_at_every_node() {
             "DELETE /v1/leases/7",
             "GET /v1/backup",
             "POST /v1/compact",
+            "POST /v1/ranges/plan",
             "DELETE /v1/alarms",
             "POST /v1/restore?do=abort",
             "GET /v1/observe",

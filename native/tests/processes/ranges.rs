@@ -7,6 +7,7 @@ mod hand_over;
 mod interrupted;
 mod leases;
 mod moving;
+mod plan;
 mod recovery;
 mod released;
 mod routing;

@@ -24,6 +24,14 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
+/// A number and a regular noun, such as "1 key" or "2 keys".
+#[must_use]
+pub fn counted(number: impl ToString, noun: &str) -> String {
+    let number = number.to_string();
+    let plural = if number == "1" { "" } else { "s" };
+    format!("{number} {noun}{plural}")
+}
+
 impl Figures {
     /// Fills in the gravest trouble of each range. No store can have more than `most_bytes`.
     pub fn advise(&mut self, view: &RangesView, most_bytes: u64) {

@@ -104,6 +104,8 @@ pub enum Operation {
     Backup(u64, Step),
     /// Finds the key in the middle of these, by size.
     Middle(raftwerk_kv::Keys),
+    /// Measures these intervals and the whole store.
+    Usage(Vec<raftwerk_kv::Keys>),
 }
 
 /// What the other node does for a stream. These answers have no bound, so that node words them, and the

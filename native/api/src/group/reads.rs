@@ -126,6 +126,23 @@ impl Group {
         self.retry(origin, Kind::Read, |_| pending(), there).await
     }
 
+    /// Runs a function on an up-to-date copy of the store, off the event loop. A node without a replica
+    /// forwards `operation`, which must compute the same result.
+    pub async fn compute<T: DeserializeOwned + Send + 'static>(
+        &self,
+        origin: Origin<'_>,
+        operation: &Operation,
+        function: impl FnOnce(&raftwerk_kv::Store) -> T + Send + 'static,
+    ) -> Result<Served<T>, ApiError> {
+        if !self.has_store() {
+            return self.ask_elsewhere(origin, operation).await;
+        }
+        let found = self.read(origin, Some(ReadPath::Follower), Query::All);
+        let found = found.await?.try_map(store_of)?;
+        let done = background::run(move || found.map(|store| function(&store)));
+        done.await.map_err(|_| ApiError::stopping())
+    }
+
     /// Reads an interval in a copy of the store, beside the event loop.
     async fn read_past(
         &self,

@@ -1,12 +1,9 @@
 //! Finds the key at which a range is split if the operator names none.
 
 use crate::forwarding::Operation;
-use crate::group::{Group, Origin, Served, store_of};
+use crate::group::{Group, Origin, Served};
 use crate::groups::Groups;
-use raftwerk_channels::inbox::Query;
-use raftwerk_core::ReadPath;
 use raftwerk_kv::{KeyValue, Keys, MAX_SHORT_KEY_BYTES, Range, Store};
-use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{DNS_PREFIX, KeyRange, MAIN};
@@ -46,13 +43,8 @@ pub async fn middle(
     origin: Origin<'_>,
     keys: Keys,
 ) -> Result<Served<Option<String>>, ApiError> {
-    if !group.has_store() {
-        return group.ask_elsewhere(origin, &Operation::Middle(keys)).await;
-    }
-    let found = group.read(origin, Some(ReadPath::Follower), Query::All);
-    let found = found.await?.try_map(store_of)?;
-    let done = background::run(move || found.map(|store| middle_of(&store, keys)));
-    done.await.map_err(|_| ApiError::stopping())
+    let operation = Operation::Middle(keys.clone());
+    group.compute(origin, &operation, |store| middle_of(store, keys)).await
 }
 
 fn middle_of(store: &Store, keys: Keys) -> Option<String> {

@@ -1,0 +1,114 @@
+//! Validates a range change against the data that it would move.
+
+use super::Ranges;
+use crate::forwarding::Operation;
+use crate::group::{Group, Origin, Served};
+use raftwerk_kv::{Keys, Range, Store};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::figures::{counted, size};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{Migration, MigrationSize, RangeChange, range_keys};
+use serde::{Deserialize, Serialize};
+
+/// The current keys of a group, inside some intervals and in total.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Usage {
+    inside: Amount,
+    total: Amount,
+    /// The quota of the node that measured them.
+    quota: Option<u64>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Amount {
+    keys: u64,
+    bytes: u64,
+}
+
+impl Amount {
+    fn of(store: &Store, parts: Vec<Keys>) -> Amount {
+        let mut amount = Amount::default();
+        for part in parts {
+            for length in store.lengths_read(&Range::of(part)) {
+                amount.keys += 1;
+                amount.bytes += length as u64;
+            }
+        }
+        amount
+    }
+}
+
+/// Measures a group on one of its replicas.
+pub async fn usage(group: &Group, origin: Origin<'_>, parts: Vec<Keys>) -> Result<Served<Usage>, ApiError> {
+    let (operation, quota) = (Operation::Usage(parts.clone()), group.node.quota_bytes);
+    let measure = move |store: &Store| Usage {
+        inside: Amount::of(store, parts),
+        total: Amount::of(store, vec![Keys::all()]),
+        quota,
+    };
+    group.compute(origin, &operation, measure).await
+}
+
+/// The migration that a change would start.
+pub async fn plan(ranges: &Ranges, change: &RangeChange) -> Result<Option<Migration>, ApiError> {
+    ranges.groups.main.refresh_settings(true).await?;
+    let Some(mut migration) = ranges.view().await?.plan(change).map_err(impossible)? else {
+        return Ok(None);
+    };
+    migration.size = match checked_size(ranges, &migration).await {
+        Err(error) if error.kind() == ErrorKind::TooOld => None,
+        size => Some(size?),
+    };
+    Ok(Some(migration))
+}
+
+async fn checked_size(ranges: &Ranges, migration: &Migration) -> Result<MigrationSize, ApiError> {
+    let source = usage_of(ranges, &migration.source, migration).await?;
+    let mut target = Usage::default();
+    if migration.is_merge() {
+        target = usage_of(ranges, &migration.target, migration).await?;
+        target.quota = target.quota.into_iter().chain(ranges.node.quota_bytes).min();
+        check_merge(migration, &source, &target).map_err(impossible)?;
+    }
+    Ok(MigrationSize {
+        keys: source.inside.keys,
+        bytes: source.inside.bytes,
+        target_bytes: target.total.bytes + source.inside.bytes,
+    })
+}
+
+async fn usage_of(ranges: &Ranges, name: &str, migration: &Migration) -> Result<Usage, ApiError> {
+    let group = ranges.groups.named(name.as_bytes(), false).await?;
+    let parts = range_keys(&migration.from, &migration.to);
+    Ok(usage(&group, Origin::NODE, parts).await?.result)
+}
+
+fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<(), String> {
+    for (name, blocking) in [
+        (&migration.source, source.total.keys - source.inside.keys),
+        (&migration.target, target.inside.keys),
+    ] {
+        if blocking > 0 {
+            return Err(format!(
+                "{name} has keys outside its bounds, and the merge would lose {}; review them with \
+                 `raftwerk list --range {name}`",
+                counted(blocking, "key")
+            ));
+        }
+    }
+    let merged = target.total.bytes + source.inside.bytes;
+    match target.quota {
+        Some(quota) if merged >= quota && source.inside.keys > 0 => Err(format!(
+            "{} would hold {} with a quota of {}, so the whole cluster would reject new data; \
+             delete keys or raise --quota-bytes first",
+            migration.target,
+            size(merged),
+            size(quota)
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn impossible(why: String) -> ApiError {
+    ApiError::new(ErrorKind::NotPossible, format!("{why}. Nothing was changed"))
+}

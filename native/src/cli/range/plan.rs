@@ -1,0 +1,167 @@
+//! Validates a range change, and describes its plan and its impact on clients.
+
+use super::list::figures;
+use crate::cli::endpoints::{Endpoints, read};
+use crate::cli::older_versions;
+use crate::cli::output::Failure;
+use hyper::http::Method;
+use raftwerk_wire::figures::{Figures, LARGE_MOVE, counted, size};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{MAIN, Migration, RangeChange, RangeMap, RangePlan, RangesView};
+use serde_json::json;
+
+/// The migration that a change would start, or `None` if it has already started or finished.
+pub async fn validate(to: &Endpoints, view: &RangesView, change: &RangeChange) -> Result<Option<Migration>, Failure> {
+    check(view, change)?;
+    let (to, body) = (to.read_only(), json!(change).to_string().into());
+    match older_versions::ask_upgraded(&to, Method::POST, "/v1/ranges/plan", body).await {
+        Ok(response) => Ok(read::<RangePlan>(&response)?.migration),
+        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) => {
+            older_versions::plan(view, change).map_err(|why| rejected("not_possible", why))
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Refuses what the server would take for a repeated request, and what could not end.
+fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
+    let (names, new) = match change {
+        RangeChange::Split { name, new, .. } => (vec![name], Some(new)),
+        RangeChange::Merge { name, into } => (vec![name, into], None),
+        RangeChange::Remove { name } => (vec![name], None),
+        _ => return Ok(()),
+    };
+    if let Some(new) = new.filter(|new| view.map.named(new).is_some()) {
+        return Err(rejected(
+            "not_possible",
+            format!("the name {new} is taken; choose another"),
+        ));
+    }
+    for name in names.into_iter().filter(|name| *name != MAIN) {
+        let Some(range) = view.map.named(name) else {
+            return Err(rejected("no_such_range", format!("there is no range {name}")));
+        };
+        if let Some(advice) = view.advice(range) {
+            return Err(rejected("no_majority", advice));
+        }
+    }
+    Ok(())
+}
+
+fn rejected(kind: &str, why: String) -> Failure {
+    Failure::new(kind, format!("{why}. Nothing was changed"))
+}
+
+/// The text that precedes a change, or that `--dry-run` prints.
+pub async fn notice(to: &Endpoints, map: &RangeMap, plan: Option<&Migration>) -> String {
+    let Some(plan) = plan else {
+        return "The range exists or its migration has started, so nothing changes.".into();
+    };
+    let warnings = warnings(plan, &figures(to).await);
+    [summary(plan), impact(plan, map), warnings].concat().join("\n")
+}
+
+fn summary(plan: &Migration) -> Vec<String> {
+    let Migration { source, target, from, to, .. } = plan;
+    let mut lines = vec![format!("Keys move from {source} to {target}.")];
+    if !(from.is_empty() && to.is_empty() && plan.size.is_none()) {
+        lines.push(format!("  Interval: {}..{}", from.escape_debug(), to.escape_debug()));
+    }
+    lines.push(match &plan.size {
+        Some(moved) if moved.keys == 0 => "  Data:     the interval is empty, so no keys move".into(),
+        Some(moved) => format!("  Data:     {}, {}", counted(moved.keys, "key"), size(moved.bytes)),
+        None => "  Data:     unknown until all nodes are upgraded".into(),
+    });
+    if !plan.is_merge() {
+        let nodes = Vec::from_iter(plan.new_replicas.iter().map(u64::to_string));
+        lines.push(format!("  Nodes:    {}", nodes.join(", ")));
+    } else if let Some(moved) = &plan.size {
+        lines.push(format!("  Result:   {target} holds {}", size(moved.target_bytes)));
+    }
+    lines
+}
+
+fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
+    let Migration { source, target, .. } = plan;
+    let mut lines = vec![
+        "Clients will notice the following:\n\
+         - Requests for these keys block during the copy. HTTP requests fail if it takes over 5 seconds.\n\
+         - Watches on these keys end with a compaction error, and both groups lose their past revisions.\n\
+         - `raftwerk lock` and `raftwerk elect` follow their keys."
+            .to_string(),
+    ];
+    lines.push(if plan.is_merge() {
+        format!(
+            "- {source} and its sessions are removed. Clients and --etcd-range ports that use it \
+             must switch to {target}.\n\
+             - Leases move from {source} to {target} and must be renewed there."
+        )
+    } else {
+        format!(
+            "- Transactions cannot cross the new boundary.\n\
+             - Clients must select {target} to use these keys with a session or lease. Existing \
+             leases remain valid and are renewed as before.\n\
+             - etcd clients of {source} can no longer access these keys. They need a port for \
+             {target} (--etcd-range) or the range header."
+        )
+    });
+    if map.ranges.is_empty() {
+        lines.push(
+            "- `etcdctl snapshot save` fails on a cluster with ranges unless it selects one. Use \
+             `raftwerk backup`."
+                .to_string(),
+        );
+    }
+    lines
+}
+
+fn warnings(plan: &Migration, figures: &Figures) -> Vec<String> {
+    let Migration { source, target, .. } = plan;
+    let whole = |name: &str| {
+        let group = figures.ranges.iter().find(|group| group.name == name);
+        group.map_or(0, |group| group.bytes)
+    };
+    let (moved, result) = match &plan.size {
+        Some(size) => (size.bytes, size.target_bytes),
+        None => (whole(source), whole(source) + whole(target)),
+    };
+    let mut lines = Vec::new();
+    if moved > LARGE_MOVE {
+        lines.push(format!(
+            "Warning: up to {} will move. Copying more than about {} takes over 5 seconds, so \
+             requests for these keys get 503. To avoid this, move smaller intervals one at a time \
+             with `raftwerk range split {source} AT`.",
+            size(moved),
+            size(LARGE_MOVE)
+        ));
+    }
+    let quotas = figures.nodes.iter().map(|node| node.quota);
+    if let Some(quota) = quotas.filter(|quota| *quota > 0).min()
+        && result > quota / 5 * 4
+    {
+        lines.push(format!(
+            "Warning: {target} will hold up to {}. At the quota of {}, the whole cluster rejects new data.",
+            size(result),
+            size(quota)
+        ));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_notice_warns_of_a_large_interval() {
+        let warning = |mebibytes: u64| {
+            let size = json!({"keys": 1, "bytes": mebibytes << 20, "target_bytes": 0});
+            let plan = json!({"source": "low", "target": "main", "from": "", "to": "",
+                "new_replicas": [], "size": size});
+            warnings(&serde_json::from_value(plan).unwrap(), &Figures::default()).concat()
+        };
+        assert_eq!(warning(200), "");
+        let said = warning(300);
+        assert!(said.contains("up to 300 MiB") && said.contains("range split low AT"));
+    }
+}

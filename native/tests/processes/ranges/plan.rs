@@ -1,0 +1,58 @@
+//! Range changes are validated and measured before they are announced.
+
+use super::outsider;
+use crate::rig::{Fleet, problem};
+use axum::http::Method;
+use serde_json::{Value, json};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rejected_change_prints_no_notice() {
+    let fleet = Fleet::start(1, &["--quota-bytes=100000"]);
+    let run = |line: &str| fleet.run(1, line).unwrap();
+    let put = |key, bytes| run(&format!("put {key} {}", "x".repeat(bytes)));
+    for line in ["range add low m..t", "range add top t..", "range add app c..d", "put a 1 --range app"] {
+        run(line);
+    }
+    for key in ["a", "m", "t"] {
+        put(key, 55_000);
+    }
+    for (change, why) in [
+        ("add inner n..o", "overlaps"),
+        ("remove main", "cannot be removed"),
+        ("split low", "midpoint"),
+        ("remove app", "outside its bounds"),
+        ("merge top low", "--quota-bytes"),
+        ("remove top", "--quota-bytes"),
+    ] {
+        for flag in ["", " --dry-run"] {
+            let error = fleet.run(1, &format!("range {change}{flag}")).unwrap_err();
+            assert!(error.contains(why) && error.lines().count() == 1, "{error}");
+        }
+    }
+    let direct = fleet.send(1, Method::POST, "/v1/ranges", &[], r#"{"do":"remove","name":"top"}"#);
+    assert!(problem(&direct.await.unwrap()).detail.contains("--quota-bytes"));
+    put("t", 30_000);
+    assert!(run("range merge top low --dry-run").contains("Warning: low will hold"));
+    run("range merge top low");
+    run("put n 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_replica_plans_and_compacts() {
+    let (fleet, view) = Fleet::partitioned().await;
+    let run = |line: &str| fleet.run(outsider(&view, "low"), line);
+    for key in ["b", "c", "d", "e"] {
+        run(&format!("put {key} 1234")).unwrap();
+    }
+    let text = run("range split low --dry-run").unwrap();
+    assert!(text.contains("d..f") && text.contains("2 keys, 10 B"), "{text}");
+    let json = |line| serde_json::from_str::<Value>(&run(line).unwrap()).unwrap();
+    let planned = json("range split low e --dry-run --json");
+    assert_eq!(planned["plan"]["size"], json!({"keys": 1, "bytes": 5, "target_bytes": 5}));
+    assert!(!run("range list").unwrap().contains("low-2"));
+
+    let read_past = format!("get b --revision {}", json("get b --json")["revision"]);
+    run(&read_past).unwrap();
+    run("compact --range low").unwrap();
+    assert!(run(&read_past).unwrap_err().contains("compacted"));
+}
