@@ -56,6 +56,14 @@ groups:
           summary: "{{ $labels.instance }} reports a NOSPACE or CORRUPT alarm."
           runbook_url: "docs/operate/runbook.md#raftwerkalarm"
 
+      - alert: RaftwerkCriticalProblem
+        expr: raftwerk_problems_critical > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem that makes requests fail."
+          runbook_url: "docs/operate/runbook.md#raftwerkcriticalproblem"
+
       # Only nodes with --backup-dir have this metric. Adjust the threshold to --backup-interval.
       - alert: RaftwerkOldBackup
         expr: raftwerk_backup_age_seconds > 3 * 3600

@@ -36,7 +36,7 @@ impl Connections {
             Some(Range { long: false, .. }) => &self.short,
             // Not behind the writes that it holds back.
             Some(Backup(..)) => &self.long_reads,
-            Some(Operation::Usage(_)) => &self.long_reads,
+            Some(Operation::Usage(_) | Operation::CompactionSteps(_)) => &self.long_reads,
             Some(Write { paged: true }) => &self.paged_writes,
             Some(
                 Range { .. } | Lease(_) | LeasesAfter(_) | Browse(_) | Versions(_) | Middle(_),

@@ -11,7 +11,7 @@ use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply, StreamOp
 use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, responses_of, store_of};
 use super::groups::Groups;
 use super::ranges::{middle, usage};
-use super::{Api, ApiCall, backup, browse, etcd, members, room, watch};
+use super::{Api, ApiCall, backup, browse, etcd, maintenance, members, room, watch};
 use crate::limits::{
     EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
     LIST_DEFAULT, REQUEST,
@@ -229,6 +229,10 @@ async fn perform(
         Operation::Usage(parts) => {
             check_root()?;
             json(usage(group, origin, parts).await?).await
+        }
+        Operation::CompactionSteps(revision) => {
+            check_root()?;
+            json(maintenance::compaction_steps(group, origin, revision).await?).await
         }
         Operation::Transfer(to) => {
             check_root()?;

@@ -81,27 +81,15 @@ fn detect(main: &Group) -> Vec<HealthProblem> {
 
 fn of_alarm((node, alarm): &(u64, Alarm)) -> HealthProblem {
     match alarm {
-        Alarm::NoSpace => Critical.problem(
-            "alarm_nospace",
-            &format!("The NOSPACE alarm is active for node {node}, so new data is rejected"),
-            "Delete keys, run `raftwerk compact` (with --range for a range), then `raftwerk alarm disarm`.",
-        ),
-        Alarm::Corrupt => Critical.problem(
-            "alarm_corrupt",
-            &format!("The CORRUPT alarm is active for node {node}, so writes are rejected"),
-            "Replace any node with corrupt data, then run `raftwerk alarm disarm`.",
-        ),
+        Alarm::NoSpace => HealthProblem::nospace_alarm(Some(*node)),
+        Alarm::Corrupt => HealthProblem::corrupt_alarm(Some(*node)),
     }
 }
 
 fn of_store(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProblem> {
     // A follower may not have applied the end of the restore yet.
     let problem = if store.is_restoring() && store.leads() {
-        Critical.problem(
-            "restore_unfinished",
-            &format!("an unfinished restore blocks writes to {name}"),
-            "If it was interrupted, run it again or run `raftwerk restore --abort`.",
-        )
+        HealthProblem::unfinished_restore(name)
     } else if node.quota_bytes.is_some_and(|quota| store.bytes() >= quota) {
         Critical.problem(
             "quota_exceeded",

@@ -1,6 +1,7 @@
 //! `/v1/compact` and `/v1/alarms`: what an operator needs to recover from a full store.
 
-use crate::group::Group;
+use crate::forwarding::Operation;
+use crate::group::{Group, Origin, Served};
 use crate::groups::Groups;
 use crate::limits::JSON_BODY_BYTES;
 use crate::{Answer, ApiCall, json, txn};
@@ -8,7 +9,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::{Answer as Stored, COMPACTION_STEP, Command, Store, StoreError};
-use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::client::health::{ActiveAlarm, AlarmList, Compaction};
@@ -18,40 +18,41 @@ use std::sync::Arc;
 /// `POST /v1/compact?revision=`.
 pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    groups
-        .serve_named(&call, |group| compact_in(group, &call))
-        .await
-}
-
-async fn compact_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let requested = call.parameters()?.number("revision")?;
-    // Dividing the work into steps requires the store.
-    if !group.has_store() {
-        let leader = group.leader.borrow().leader;
-        let url = leader
-            .and_then(|id| group.node.url(id))
-            .ok_or_else(ApiError::no_leader)?;
-        let why = format!("this node has no replica of the range. Nothing was done; use {url}");
-        return Err(ApiError::new(ErrorKind::WrongNode, why));
-    }
-    let store = group.store(true).await?;
+    let group = groups.route(&call, Vec::new).await?;
+    let steps = compaction_steps(&group, call.origin(), requested).await?;
     group.node.authorize(&call.caller, |rights| rights.root())?;
-    let compacted = requested.unwrap_or(store.revision());
-    let steps = background::run(move || steps_before(&store, compacted)).await;
-    for revision in steps
-        .map_err(|_| ApiError::stopping())?
-        .into_iter()
-        .chain([compacted])
-    {
-        let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
-        match group.write(call.origin(), command.into()).await?.answer {
-            // Automatic compaction may have got there first.
-            Stored::Compacted { .. } | Stored::Refused(StoreError::Compacted { .. }) => {}
-            Stored::Refused(error) => return Err(txn::refused(error)),
-            _ => return Err(ApiError::wrong_result()),
+    let mut compacted = 0;
+    for revision in steps.result {
+        match compact_to(&group, &call, revision).await {
+            Ok(()) => compacted = revision,
+            Err(error) if compacted == 0 => return Err(error),
+            Err(_) => {
+                let why = format!("the compaction was interrupted after revision {compacted}; run it again");
+                return Err(ApiError::new(ErrorKind::OutcomeUnknown, why));
+            }
         }
     }
-    Ok(json(StatusCode::OK, &Compaction { compacted }))
+    group.with_range(Ok(json(StatusCode::OK, &Compaction { compacted })))
+}
+
+async fn compact_to(group: &Group, call: &ApiCall, revision: u64) -> Result<(), ApiError> {
+    let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
+    match group.write(call.origin(), command.into()).await?.answer {
+        // Automatic compaction may have got there first.
+        Stored::Compacted { .. } | Stored::Refused(StoreError::Compacted { .. }) => Ok(()),
+        Stored::Refused(error) => Err(txn::refused(error)),
+        _ => Err(ApiError::wrong_result()),
+    }
+}
+
+/// All revisions at which to compact, ending with the requested or the current one.
+pub async fn compaction_steps(group: &Group, origin: Origin<'_>, requested: Option<u64>) -> Result<Served<Vec<u64>>, ApiError> {
+    let divide = move |store: &Store| {
+        let last = requested.unwrap_or(store.revision());
+        [steps_before(store, last), vec![last]].concat()
+    };
+    group.compute(origin, &Operation::CompactionSteps(requested), divide).await
 }
 
 /// The revisions at which to compact before this one, so that no entry holds up the nodes for long.
@@ -68,15 +69,23 @@ pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
     std::iter::successors(next(&store.oldest_revision()), next).collect()
 }
 
-/// `GET /v1/alarms` lists the active alarms, and `DELETE` also disarms them.
+/// `GET /v1/alarms` lists the active alarms, and `DELETE /v1/alarms?alarm=` also disarms one type.
 pub async fn alarms(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let disarmed = match call.parameters()?.text("alarm")? {
+        _ if call.reads() => None,
+        None | Some("NOSPACE") => Some(Alarm::NoSpace),
+        Some("CORRUPT") => Some(Alarm::Corrupt),
+        Some(_) => {
+            let why = "alarm must be NOSPACE or CORRUPT";
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
+    };
     let active = main.change_settings(|settings: &mut Settings| {
         settings.access.rights(&call.caller)?.root()?;
-        Ok::<_, ApiError>(match call.reads() {
-            true => settings.alarms.clone(),
-            false => std::mem::take(&mut settings.alarms),
-        })
+        let active = settings.alarms.clone();
+        settings.alarms.retain(|(_, alarm)| Some(*alarm) != disarmed);
+        Ok::<_, ApiError>(active)
     });
     let alarms = active
         .await?

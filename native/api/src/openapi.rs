@@ -325,6 +325,8 @@ const COMPACT: &[Parameter] = &[(
     "Oldest revision to retain. Defaults to the current revision",
 )];
 
+const DISARM: &[Parameter] = &[("alarm", "query", OneOf(&["NOSPACE", "CORRUPT"]), "Defaults to `NOSPACE`")];
+
 const LEASES: &[Parameter] = &[("after", "query", Signed, "Start after this lease ID")];
 
 const PAST: &[Parameter] = &[(
@@ -371,7 +373,7 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/restore", "Run one step of a full restore", RESTORE, Some(Bytes), 204, None),
     ("post", "/v1/compact", "Discard the history before a revision", COMPACT, None, 200, Some(Type("Compaction"))),
     ("get", "/v1/alarms", "List active alarms", &[], None, 200, Some(Type("AlarmList"))),
-    ("delete", "/v1/alarms", "Disarm all alarms", &[], None, 200, Some(Type("AlarmList"))),
+    ("delete", "/v1/alarms", "Disarm alarms of one type", DISARM, None, 200, Some(Type("AlarmList"))),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
     ("post", "/v1/tokens", "Exchange a password for a token", &[], Some(Type("Login")), 200, Some(Type("Token"))),

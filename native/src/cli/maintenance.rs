@@ -2,11 +2,13 @@
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
+use super::older_versions::ask_upgraded;
 use super::output::{Failure, Kind, Output};
 use bytes::Bytes;
 use clap::Subcommand;
 use hyper::http::Method;
 use raftwerk_wire::client::health::{AlarmList, Compaction};
+use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::process::ExitCode;
 
@@ -24,45 +26,57 @@ After a compaction, earlier revisions can no longer be read or watched.";
 pub enum AlarmCommand {
     /// List active alarms with the ID of the node that raised each one.
     List(ClientFlags),
-    /// Disarm all alarms and print them. NOSPACE is raised again if its cause remains.
-    Disarm(ClientFlags),
+    /// Disarm alarms of one type and print them. NOSPACE is raised again if its cause remains.
+    Disarm {
+        /// Alarm type. Disarm CORRUPT only after replacing the corrupt node.
+        #[arg(default_value = "NOSPACE", value_parser = ["NOSPACE", "CORRUPT"], ignore_case = true)]
+        alarm: String,
+        #[command(flatten)]
+        reach: ClientFlags,
+    },
 }
 
 /// `alarm list` and `alarm disarm`.
 pub fn alarm(command: AlarmCommand) -> ExitCode {
-    let (reach, kind, method) = match command {
-        AlarmCommand::List(reach) => (reach, Kind::Question, Method::GET),
-        AlarmCommand::Disarm(reach) => (reach, Kind::Change, Method::DELETE),
-    };
-    super::ask(&reach, kind, async |to| {
-        let list: AlarmList = read(
-            &to.repeating()
-                .ask(method, "/v1/alarms", Bytes::new())
-                .await?
-                .1,
-        )?;
-        let lines = list
-            .alarms
-            .iter()
-            .map(|one| format!("{}\t{}\n", one.node, one.alarm));
-        Ok(Output {
-            json: json!(list),
-            plain: String::from_iter(lines).into_bytes(),
-            note: list.alarms.is_empty().then(|| "no active alarms".into()),
-        })
-    })
+    match command {
+        AlarmCommand::List(reach) => super::ask(&reach, Kind::Question, async |to| {
+            Ok(listed(&request(to, Method::GET, "/v1/alarms").await?))
+        }),
+        AlarmCommand::Disarm { alarm, reach } => super::ask(&reach, Kind::Change, async |to| {
+            disarm(to, &alarm.to_uppercase()).await
+        }),
+    }
+}
+
+async fn disarm(to: &Endpoints, alarm: &str) -> Result<Output, Failure> {
+    let before: AlarmList = request(to, Method::DELETE, &format!("/v1/alarms?alarm={alarm}")).await?;
+    let (alarms, remaining) = before.alarms.into_iter().partition(|one| one.alarm == alarm);
+    let mut output = listed(&AlarmList { alarms });
+    if let Some(other) = remaining.first() {
+        output.note = Some(format!("{} is still active; see `raftwerk status`", other.alarm));
+    }
+    output.json["remaining"] = json!(remaining);
+    Ok(output)
+}
+
+fn listed(list: &AlarmList) -> Output {
+    let lines = list.alarms.iter().map(|one| format!("{}\t{}\n", one.node, one.alarm));
+    Output {
+        json: json!(list),
+        plain: String::from_iter(lines).into_bytes(),
+        note: list.alarms.is_empty().then(|| "no active alarms".into()),
+    }
+}
+
+async fn request<T: DeserializeOwned>(to: &Endpoints, method: Method, path: &str) -> Result<T, Failure> {
+    read(&ask_upgraded(&to.repeating(), method, path, Bytes::new()).await?)
 }
 
 /// `compact [REVISION]`.
 pub async fn compact(to: &Endpoints, revision: Option<u64>) -> Result<Output, Failure> {
     let mut path = "/v1/compact".to_string();
     path.extend(revision.map(|revision| format!("?revision={revision}")));
-    let done: Compaction = read(
-        &to.repeating()
-            .ask(Method::POST, &path, Bytes::new())
-            .await?
-            .1,
-    )?;
+    let done: Compaction = request(to, Method::POST, &path).await?;
     Ok(Output::line(
         json!(done),
         format!("compacted to revision {}", done.compacted),

@@ -6,7 +6,9 @@ use super::endpoints::{Endpoints, read};
 use super::output::{Failure, complain};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_wire::client::{Item, Status};
+use raftwerk_wire::client::{HEADER_RESTORE, Item, Status};
+use raftwerk_wire::client::health::HealthProblem;
+use serde_json::Value;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, MAIN, Migration, RangeChange, RangesView};
 use raftwerk_net::client::Response;
@@ -51,6 +53,34 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
     };
     let (from, to) = Default::default();
     Ok(view.plan(&change)?.map(|plan| Migration { from, to, ..plan }))
+}
+
+/// For d4c2f89d, whose status omits alarms and unfinished restores: asks the node at `url` for them.
+pub async fn unreported_problems(to: &Endpoints, url: &str, status: &Status) -> Vec<HealthProblem> {
+    let mut all = Vec::new();
+    if status.version == super::VERSION || !status.problems.is_empty() {
+        return all;
+    }
+    for (other, problem) in [
+        ("CORRUPT", HealthProblem::nospace_alarm(None)),
+        ("NOSPACE", HealthProblem::corrupt_alarm(None)),
+    ] {
+        let probe = format!("{url}/health?serializable=true&exclude={other}");
+        let response = to.ask_one(&probe, PROBE_TIMEOUT).await.ok();
+        let body: Value = response.and_then(|it| read(&it).ok()).unwrap_or_default();
+        // With --etcd-version 3.4, there is no reason.
+        if body["health"] == "false" && body["reason"].as_str().is_none_or(|why| why.starts_with("ALARM")) {
+            all.push(problem);
+        }
+    }
+    let node = to.only(url, PROBE_TIMEOUT);
+    if status.leader.is_some()
+        && let Ok((_, found)) = node.ask(Method::POST, "/v1/restore?do=find", Bytes::new()).await
+        && found.headers.contains_key(HEADER_RESTORE)
+    {
+        all.push(HealthProblem::unfinished_restore(MAIN));
+    }
+    all
 }
 
 /// For e3c4c09, which would transfer `main` whichever range is named.

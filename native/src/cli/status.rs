@@ -7,6 +7,7 @@
 mod table;
 
 use super::endpoints::Endpoints;
+use super::older_versions::unreported_problems;
 use super::output::{Failure, Output};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{MemberStatus, Status};
@@ -60,7 +61,9 @@ struct Overview {
 
 /// `status`. Also returns whether the cluster has no problems other than warnings.
 pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
-    let overview = Overview::from(to, endpoints(to).await?).await;
+    let mut overview = Overview::from(to, endpoints(to).await?).await;
+    let unreported = unreported_problems(to, &overview.from, &overview.best).await;
+    overview.best.problems.extend(unreported);
     let mut output = Output {
         json: overview.json(),
         plain: overview.words().into_bytes(),
@@ -254,15 +257,6 @@ impl Overview {
         for (url, why) in &self.strangers {
             all.push(Severity::Degraded.problem("wrong_endpoint", &format!("{url}: {why}"), ""));
         }
-        // An older leader does not report alarms, but upgraded followers do.
-        let reports = self.rows.iter().flat_map(|row| &row.report);
-        let current = reports.filter(|report| report.applied >= self.best.applied);
-        let problems = current.flat_map(|report| &report.problems);
-        all.extend(
-            problems
-                .filter(|one| one.kind.starts_with("alarm_"))
-                .cloned(),
-        );
         all.sort();
         all.dedup();
         all

@@ -75,7 +75,42 @@ impl Severity {
     }
 }
 
+fn raised_by(node: Option<u64>) -> String {
+    node.map_or(String::new(), |node| format!(" for node {node}"))
+}
+
 impl HealthProblem {
+    /// The NOSPACE alarm, with the node that raised it if that is known.
+    #[must_use]
+    pub fn nospace_alarm(node: Option<u64>) -> HealthProblem {
+        Severity::Critical.problem(
+            "alarm_nospace",
+            &format!("The NOSPACE alarm is active{}, so new data is rejected", raised_by(node)),
+            "Delete keys, run `raftwerk compact` (with --range for a range), then `raftwerk alarm disarm`.",
+        )
+    }
+
+    /// The CORRUPT alarm, with the node that raised it if that is known.
+    #[must_use]
+    pub fn corrupt_alarm(node: Option<u64>) -> HealthProblem {
+        Severity::Critical.problem(
+            "alarm_corrupt",
+            &format!("The CORRUPT alarm is active{}, so writes are rejected", raised_by(node)),
+            "Replace any node with corrupt data, then run `raftwerk alarm disarm CORRUPT`.",
+        )
+    }
+
+    /// A restore of `main` or a range that has begun but not finished.
+    #[must_use]
+    pub fn unfinished_restore(group: &str) -> HealthProblem {
+        Severity::Critical.problem(
+            "restore_unfinished",
+            &format!("an unfinished restore blocks writes to {group}"),
+            "If it was interrupted, run it again or run `raftwerk restore --abort`. To resume a \
+             `range recover`, pass its saved file with --from.",
+        )
+    }
+
     /// Attributes the problem to one node.
     #[must_use]
     pub fn on(mut self, node: u64) -> HealthProblem {

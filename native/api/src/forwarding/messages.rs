@@ -106,6 +106,8 @@ pub enum Operation {
     Middle(raftwerk_kv::Keys),
     /// Measures these intervals and the whole store.
     Usage(Vec<raftwerk_kv::Keys>),
+    /// Divides a compaction up to this revision, or the current one, into steps.
+    CompactionSteps(Option<u64>),
 }
 
 /// What the other node does for a stream. These answers have no bound, so that node words them, and the

@@ -11,7 +11,7 @@ const FULL: &str = "the store has reached --quota-bytes, or a node is near its m
                     `raftwerk alarm disarm`";
 
 const CORRUPT: &str = "the CORRUPT alarm is active. Nothing was done. Replace any node with \
-                       corrupt data, then run `raftwerk alarm disarm`";
+                       corrupt data, then run `raftwerk alarm disarm CORRUPT`";
 
 impl Group {
     /// Checks an encoded request, and raises the alarm if it would exceed the quota.

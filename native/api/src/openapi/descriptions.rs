@@ -175,5 +175,4 @@ Returns 200 if the node has a leader and has caught up. Returns 503 otherwise, a
 alarm is active.";
 
 const COMPACT: &str = "\
-Compacts `main`, or the range in `Raftwerk-Range`. Succeeds if the revision is already compacted. A node
-without a replica of the range returns `wrong_node` with the URL to use.";
+Compacts `main`, or the range in `Raftwerk-Range`. Succeeds if the revision is already compacted.";

@@ -1,6 +1,9 @@
 //! Health problems appear in every report, and the remedies that they suggest work.
 
+use super::outcomes::run_against;
 use super::tls::site::Site;
+use raftwerk_wire::client::Status;
+use serde_json::json;
 
 const ALONE: &str = "--listen @1 --initial-cluster 1=@1";
 const CHECK: &str = "status --check --endpoint @1";
@@ -64,7 +67,10 @@ fn corruption_and_unfinished_restores_are_critical() {
     raise(&site, "CORRUPT", 1);
     assert_reported(&site, "alarm_corrupt", "critical", "CORRUPT");
     site.answers("@1/readyz", "503 Service");
-    site.says("alarm disarm --endpoint @1", DONE);
+    raise(&site, "NOSPACE", 1);
+    site.says("alarm disarm --endpoint @1", "1\tNOSPACE\nCORRUPT is still active");
+    site.says("alarm list --endpoint @1", "1\tCORRUPT");
+    site.says("alarm disarm corrupt --endpoint @1", DONE);
     site.answers("-X POST @1/v1/restore?do=begin&id=1", "204 No");
     assert_reported(
         &site,
@@ -99,4 +105,16 @@ fn a_nospace_alarm_leaves_with_its_member() {
     site.says("alarm list --endpoint @1", "2\tNOSPACE");
     site.says("member remove 2 --endpoint @1", DONE);
     site.says("put a 1 --endpoint @1", DONE);
+}
+
+#[test]
+fn an_alarm_is_found_under_a_leader_whose_status_omits_it() {
+    let (_, text) = run_against("status --json", |request| {
+        let leader = Status { node: 1, leader: Some(1), ..Status::default() };
+        Some(match request.contains("exclude=CORRUPT") {
+            true => (503, json!({"health": "false", "reason": "ALARM NOSPACE"}).to_string()),
+            false => (200, json!(leader).to_string()),
+        })
+    });
+    assert!(text.contains("alarm_nospace") && !text.contains("alarm_corrupt"), "{text}");
 }
