@@ -18,6 +18,18 @@ pub enum Right {
     ReadWrite,
 }
 
+impl Right {
+    /// Its name in JSON and on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Right::Read => "read",
+            Right::Write => "write",
+            Right::ReadWrite => "readwrite",
+        }
+    }
+}
+
 /// Body of `POST /v1/tokens`.
 #[derive(Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -99,6 +111,7 @@ pub enum AccessChange {
         /// Role name.
         role: String,
         /// Permission type.
+        #[cfg_attr(feature = "clap", arg(value_name = "PERMISSION"))]
         right: Right,
         /// The key.
         key: String,
@@ -152,7 +165,7 @@ pub struct KeyPermission {
 pub const NAME_BYTES: usize = 256;
 
 /// Why a caller or a change is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessError {
     /// The request names no user.
     Anonymous,
@@ -160,8 +173,8 @@ pub enum AccessError {
     BadToken,
     /// The name or the password is wrong.
     BadPassword,
-    /// The user lacks the right.
-    Denied,
+    /// Permission is denied for this reason.
+    Denied(String),
     /// Too many passwords are being hashed.
     Busy,
     /// There are no tokens while users are not enabled.

@@ -261,7 +261,7 @@ impl Call {
             match keys.iter().try_for_each(|keys| store.check_keys(keys)) {
                 Ok(()) => return Ok(store),
                 Err(StoreError::Sealed) if rerouting.wait(&self.group).await => {}
-                Err(_) if self.is_probe(&keys[0]) => return Err(AccessError::Denied.into()),
+                Err(_) if self.is_probe(&keys[0]) => return Err(AccessError::Denied(String::new()).into()),
                 Err(why) => return Err(errors::refused(why)),
             }
         }

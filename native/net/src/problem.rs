@@ -198,8 +198,8 @@ impl From<AccessError> for ApiError {
             }
             AccessError::BadToken => unknown("the token is invalid or has expired; log in again"),
             AccessError::BadPassword => unknown("invalid user name or password"),
-            AccessError::Denied => {
-                let why = "permission denied. Nothing was done";
+            AccessError::Denied(why) => {
+                let why = format!("permission denied: {why}. Nothing was done");
                 ApiError::new(ErrorKind::Denied, why)
             }
             AccessError::Busy => ApiError::new(

@@ -133,7 +133,7 @@ async fn list(to: &Endpoints) -> Result<Output, Failure> {
                 "\0" => format!("from {}", text(key)),
                 end => format!("from {} below {}", text(key), text(end)),
             };
-            lines.push(format!("  {} {keys}", format!("{right:?}").to_lowercase()));
+            lines.push(format!("  {} {keys}", right.name()));
         }
     }
     Ok(Output::line(json!(list), lines.join("\n")))

@@ -1,10 +1,11 @@
 //! What a caller may do. A [`Caller`] holds no rights: each check looks them up again, so a stream
 //! that is open for long loses them as soon as its user does.
 
-use super::{Access, ROOT, require};
+use super::{Access, ROOT};
 use raftwerk_kv::{Command, Keys, Operation, Payload, Store, Transaction};
 use raftwerk_wire::access::{AccessError, Right};
 use serde::{Deserialize, Serialize};
+use std::fmt::Display;
 
 /// Who has sent a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,8 +42,8 @@ pub struct Permission {
 pub enum Rights<'a> {
     /// It has the role `root`, or users are not enabled.
     All,
-    /// The permissions of all its roles, in the order of their keys.
-    Only(Vec<&'a Permission>),
+    /// The user's name, and the permissions of all its roles in key order.
+    Only(&'a str, Vec<&'a Permission>),
 }
 
 type Checked = Result<(), AccessError>;
@@ -57,9 +58,10 @@ impl Access {
             _ if !self.enabled => return Ok(Rights::All),
             Caller::Supervisor => return Ok(Rights::All),
             Caller::Anonymous => return Err(AccessError::Anonymous),
-            Caller::User(name, since) => self.users.get(name).filter(|user| user.since == *since),
+            Caller::User(name, since) => self.users.get_key_value(name).filter(|(_, user)| user.since == *since),
         };
-        let roles = &user.ok_or(AccessError::BadToken)?.roles;
+        let (name, user) = user.ok_or(AccessError::BadToken)?;
+        let roles = &user.roles;
         if roles.contains(ROOT) {
             return Ok(Rights::All);
         }
@@ -69,14 +71,22 @@ impl Access {
             .flatten()
             .collect();
         all.sort_by_key(|permission| &permission.key);
-        Ok(Rights::Only(all))
+        Ok(Rights::Only(name, all))
     }
 }
 
 impl Rights<'_> {
     /// Checks for the role `root`.
     pub fn root(&self) -> Checked {
-        require(matches!(self, Rights::All), AccessError::Denied)
+        self.require(false, "the root role")
+    }
+
+    /// Fails with the missing permission, unless it is granted or the caller is unrestricted.
+    fn require(&self, is_granted: bool, permission: impl Display) -> Checked {
+        match self {
+            Rights::Only(user, _) if !is_granted => Err(AccessError::Denied(format!("user {user:?} lacks {permission}"))),
+            _ => Ok(()),
+        }
     }
 
     /// Checks a right for all keys of an interval. Several permissions may cover it together.
@@ -89,12 +99,12 @@ impl Rights<'_> {
             Keys::Between(first, end) => denied[..] > first[..] && denied[..] >= end[..],
             Keys::From(_) => false,
         };
-        require(is_after, AccessError::Denied)
+        self.require(is_after, format_args!("{} permission on {keys}", right.name()))
     }
 
     /// The first key from this one on for which the caller lacks a right.
     fn first_denied(&self, right: Right, from: &[u8]) -> Option<Vec<u8>> {
-        let Rights::Only(permissions) = self else {
+        let Rights::Only(_, permissions) = self else {
             return None;
         };
         if right == Right::ReadWrite {
@@ -121,7 +131,7 @@ impl Rights<'_> {
     /// The parts of an interval that may be read, in order and without overlaps.
     #[must_use]
     pub fn readable(&self, keys: &Keys) -> Vec<Keys> {
-        let Rights::Only(permissions) = self else {
+        let Rights::Only(_, permissions) = self else {
             return vec![keys.clone()];
         };
         // The first key that no part has reached yet.
@@ -165,7 +175,8 @@ impl Rights<'_> {
         while let Some(key) = next(&from)
             && let Some(denied) = self.first_denied(right, key)
         {
-            require(denied[..] > key[..], AccessError::Denied)?;
+            // The caller may not be allowed to know the key's name.
+            self.require(denied[..] > key[..], format_args!("{} permission on a key of the lease", right.name()))?;
             from = denied;
         }
         Ok(())
@@ -250,7 +261,7 @@ mod tests {
         assert_eq!(store.keys_of_lease(lease).count(), 0);
         let leases = vec![lease];
         let revoke = Command::RevokeLeases { leases };
-        assert!(Rights::Only(Vec::new()).command(&revoke, &store).is_err());
+        assert!(Rights::Only("ada", Vec::new()).command(&revoke, &store).is_err());
         assert!(Rights::All.command(&revoke, &store).is_ok());
     }
 
@@ -270,14 +281,14 @@ mod tests {
         ) {
             granted.sort_unstable();
             let permissions = Vec::from_iter(granted.iter().map(|(key, end)| may_write(*key, *end)));
-            let rights = Rights::Only(permissions.iter().collect());
+            let rights = Rights::Only("ada", permissions.iter().collect());
             let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
             let searches = std::cell::Cell::new(0);
             let all = rights.each_key(Right::Write, |from| {
                 searches.set(searches.get() + 1);
                 keys.iter().find(|key| key[..] >= *from)
             });
-            prop_assert_eq!(all, keys.iter().try_for_each(|key| rights.key(Right::Write, key)));
+            prop_assert_eq!(all.is_ok(), keys.iter().all(|key| rights.key(Right::Write, key).is_ok()));
             prop_assert!(searches.get() <= permissions.len() + 1);
         }
 
@@ -297,7 +308,7 @@ mod tests {
                 *reads && *key <= byte && end.is_some_and(|end| end == 0 || byte < end)
             });
             let keys = Keys::Between([first].into(), [first + length].into());
-            let allowed = Rights::Only(permissions.iter().collect()).keys(Right::Read, &keys);
+            let allowed = Rights::Only("ada", permissions.iter().collect()).keys(Right::Read, &keys);
             prop_assert_eq!(allowed.is_ok(), (first..first + length).all(covered));
         }
     }

@@ -47,7 +47,7 @@ impl Call {
         }
         match self.group.check_claims(|| vec![keys.clone()]) {
             // The probe counts this one refusal as healthy. An empty answer would hide a real key.
-            Err(_) if self.is_probe(keys) => Err(AccessError::Denied.into()),
+            Err(_) if self.is_probe(keys) => Err(AccessError::Denied(String::new()).into()),
             checked => Ok(checked?),
         }
     }
