@@ -11,6 +11,8 @@ mod check;
 mod config;
 mod elect;
 mod endpoints;
+mod help;
+mod hints;
 mod inspect;
 mod kv;
 mod lease;
@@ -102,13 +104,13 @@ enum Verb {
     #[command(after_help = config::HELP)]
     Config(config::ConfigFlags),
     /// Set a key.
-    #[command(after_help = WRITE_HELP)]
+    #[command(after_help = examples(&["put city Basel", "put config - < config.json", "put city Bern --if-value Basel"]) + WRITE_HELP)]
     Put(Box<kv::PutFlags>),
     /// Print a key's value. A newline is appended only on a terminal.
     #[command(after_help = examples(&["get city", "get city --revision 2 --json", "get city --read stale"]))]
     Get(kv::GetFlags),
     /// Delete a key, or all keys with a prefix. Succeeds even if the key does not exist.
-    #[command(after_help = WRITE_HELP)]
+    #[command(after_help = examples(&["del city", "del cache/ --prefix --dry-run"]) + WRITE_HELP)]
     Del(Box<kv::DelFlags>),
     /// List keys and values, sorted by key, one per line.
     #[command(after_help = examples(&["list user/", "list --keys --limit 1000"]))]
@@ -146,7 +148,7 @@ enum Verb {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Discard the history of main, or of --range, to free space.
+    /// Discard past revisions to free space.
     #[command(after_help = maintenance::HELP)]
     Compact {
         /// Oldest revision to retain [default: the current revision].
@@ -158,7 +160,7 @@ enum Verb {
     #[command(subcommand, after_help = maintenance::HELP)]
     Alarm(maintenance::AlarmCommand),
     /// Manage cluster membership.
-    #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4"]))]
+    #[command(after_help = examples(&["member list", "member add 4 host4:7001", "member promote 4", "member replace 3 4"]))]
     Member {
         #[command(subcommand)]
         what: member::What,
@@ -167,6 +169,7 @@ enum Verb {
     #[command(subcommand, after_help = examples(&["range add users u..v", "range split users --dry-run"]))]
     Range(range::What),
     /// Move all range replicas off a node to prepare it for removal.
+    #[command(after_help = examples(&["drain 2", "drain 2 --undo"]))]
     Drain(range::DrainFlags),
     /// Manage authentication, users and roles.
     #[command(after_help = access::HELP)]
@@ -188,9 +191,11 @@ enum Verb {
     /// Recover from quorum loss by creating a single-node cluster from a surviving data directory.
     #[command(after_help = recover::HELP)]
     Recover(recover::RecoverFlags),
-    /// Transfer leadership of main, or of --range, to another voter.
+    /// Transfer leadership to another voter.
+    #[command(after_help = examples(&["transfer", "transfer 4 --range users"]))]
     Transfer {
-        /// Node ID of the new leader [default: the most up-to-date voter].
+        /// Node ID of the new leader. With --range, this pins the leader
+        /// [default: the most up-to-date voter].
         to: Option<u64>,
         #[command(flatten)]
         reach: ClientFlags,
@@ -215,16 +220,10 @@ fn examples(commands: &[&str]) -> String {
     format!("Examples:\n  raftwerk {}", commands.join("\n  raftwerk "))
 }
 
-const WRITE_HELP: &str = "\
-Examples:
-  raftwerk put city Basel
-  raftwerk put config - < config.json
-  raftwerk put city Bern --if-value Basel    # compare-and-swap
-  raftwerk del city
-  raftwerk del cache/ --prefix --dry-run
+const WRITE_HELP: &str = "
 
-Exit status 2 means that the request was sent but its outcome is unknown. It is not retried
-automatically. Read the key to check, or rerun the command if the write is idempotent.";
+Exit status 2 means that the request was sent but its outcome is unknown. The write may still be
+applied later, so a read cannot prove that it failed. To make a write safe to retry, use --if-revision.";
 
 const HEALTH_HELP: &str = "\
 Intended for liveness probes, such as a container health check. With several endpoints, one live node
@@ -245,8 +244,8 @@ struct ClientFlags {
     /// arguments [env: RAFTWERK_USER]
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     login: Option<String>,
-    /// Range to operate on, or `main`. Required for a range's leases, locks and backups [default:
-    /// route by key]
+    /// Range to operate on, or `main`. Required for leases in a range. Limits a backup to that range
+    /// [default: route by key]
     #[arg(long, value_name = "NAME", value_parser = raftwerk_server::options::placement::name)]
     range: Option<String>,
     /// Print JSON.
@@ -281,13 +280,20 @@ fn read_mode(name: &str) -> Result<ReadMode, String> {
 /// The definition of all subcommands and flags.
 #[must_use]
 pub fn program() -> Command {
-    unused::explained(Cli::command(), "")
+    help::organized(unused::explained(Cli::command(), ""))
 }
 
 /// The command that these words describe, if it uses all of them.
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Verb, clap::Error> {
     let mut program = program();
-    let given = program.try_get_matches_from_mut(words)?;
+    let mut words = Vec::from_iter(words);
+    if let [_, only] = &mut words[..]
+        && only == "version"
+    {
+        *only = "--version".into();
+    }
+    let given = program.try_get_matches_from_mut(&words);
+    let given = given.map_err(|error| hints::add(error, &words))?;
     unused::check(&program, &given).map_err(invalid)?;
     Ok(Cli::from_arg_matches(&given)?.command)
 }

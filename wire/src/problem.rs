@@ -181,8 +181,9 @@ kinds! {
          retrying.",
     Corrupt = 503 "corrupt": "The CORRUPT alarm is active. Writes fail until it is disarmed.",
     Restoring = 503 "restoring":
-        "A restore or range recovery is in progress. Wait for it, or cancel an interrupted \
-         restore with `raftwerk restore --abort`.",
+        "A restore or range recovery is in progress. If it was interrupted, rerun the restore or \
+         cancel it with `raftwerk restore --abort`; rerun a range recovery with `--from` and its \
+         saved file.",
     Fenced = 503 "fenced": "The node has stopped after a fatal error. Use another node.",
     Stopping = 503 "stopping": "The node is shutting down. Use another node.",
     Removed = 503 "removed": "The node was removed from the cluster. Use another node.",

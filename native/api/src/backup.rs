@@ -311,6 +311,7 @@ fn head_of(group: &Group) -> Head {
         cluster: group.node.cluster.clone(),
         node: group.node.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
+        created: std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
         range: range.unwrap_or_default(),
         ..Head::default()
     }

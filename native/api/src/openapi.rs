@@ -415,6 +415,7 @@ fn document(lease_reads: bool) -> Value {
     {
         change["additionalProperties"] = json!(false);
         change["properties"]["force"] = Flag.schema();
+        change["properties"]["force"]["description"] = json!(FORCE.3);
     }
     for name in ["AccessChange", "Chaos", "RangeChange"] {
         for change in types[name]["oneOf"].as_array_mut().into_iter().flatten() {

@@ -114,6 +114,9 @@ pub struct Head {
     pub keys: u64,
     /// The version of the program.
     pub version: String,
+    /// Creation time in Unix seconds, or 0 if it was not recorded.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub created: u64,
     /// For a stale backup: the entries in the log of the node that it lacks ([`Unapplied`]).
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_entries: u64,

@@ -150,8 +150,7 @@ impl DataDir {
                 lock,
             }),
             Err(std::fs::TryLockError::WouldBlock) => Err(DataError::Unusable(format!(
-                "another process is using {}. Stop it first, or choose another directory with \
-                 --data",
+                "another process is using {}. Stop it first, or choose another directory",
                 path.display()
             ))),
             Err(std::fs::TryLockError::Error(error)) => Err(failed("cannot lock", error)),

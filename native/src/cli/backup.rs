@@ -14,6 +14,7 @@ use hyper::http::{HeaderValue, header};
 use raftwerk_disk::backup::{Head, MEDIA_TYPE, Partial, SaveError};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_OMITTED;
+use raftwerk_wire::figures::counted;
 use serde_json::json;
 use std::ffi::OsString;
 use std::io::Write;
@@ -83,8 +84,7 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
     let (keys, revision) = (head.all_keys(), head.revision);
     let of = match head.ranges.len() {
         0 => format!("of revision {revision}"),
-        1 => "in main and 1 range".to_string(),
-        ranges => format!("in main and {ranges} ranges"),
+        ranges => format!("in main and {}", counted(ranges, "range")),
     };
     let omitted = omitted(&answer, flags);
     let log = match (head.last_term, head.last_index) {
@@ -97,7 +97,7 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
         json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
             "cluster": head.cluster, "node": head.node, "omitted_entries": omitted,
             "last_term": head.last_term, "last_index": head.last_index, "ranges": head.ranges }),
-        format!("{place}: {keys} keys {of}, {bytes} bytes{log}"),
+        format!("{place}: {} {of}, {bytes} bytes{log}", counted(keys, "key")),
     );
     Ok(Output {
         note: warning(omitted),

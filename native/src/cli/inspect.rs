@@ -5,6 +5,8 @@ use super::output::{Failure, Output};
 use clap::Args;
 use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Replica, Shared, Snapshot};
 use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::figures::counted;
+use std::time::{Duration, UNIX_EPOCH};
 use serde_json::json;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
@@ -14,6 +16,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Args)]
 pub struct InspectFlags {
     /// Data directory or backup file. `-` reads a backup from standard input.
+    #[arg(value_name = "PATH")]
     dir: PathBuf,
     /// Show the log entries in this inclusive interval, such as 17..20, 17.. or ..20.
     #[arg(long, value_name = "FROM..TO", value_parser = range)]
@@ -76,10 +79,9 @@ fn backup(file: &BackupFile) -> Output {
             head.node, head.cluster, head.version
         ));
     }
-    lines.push(format!(
-        "revision {}: {} keys, {leases} leases",
-        head.revision, head.keys
-    ));
+    let contents = |keys: u64, leases: usize| format!("{}, {}", counted(keys, "key"), counted(leases, "lease"));
+    let group = if head.ranges.is_empty() { "" } else { " in main" };
+    lines.push(format!("revision {}: {}{group}", head.revision, contents(head.keys, leases)));
     if !head.range.is_empty() {
         lines.push(format!("only the range {}", head.range));
     }
@@ -87,17 +89,22 @@ fn backup(file: &BackupFile) -> Output {
         let (from, to) = (range.from.escape_debug(), range.to.escape_debug());
         let leases = store.preamble.leases.len();
         lines.push(format!(
-            "range {}, {from}..{to}, revision {}: {} keys, {leases} leases",
-            range.name, range.revision, range.keys
+            "range {}, {from}..{to}, revision {}: {}",
+            range.name, range.revision, contents(range.keys, leases)
         ));
+    }
+    if !head.ranges.is_empty() {
+        lines.push(format!("total: {}", counted(head.all_keys(), "key")));
     }
     if !head.prefix.is_empty() {
         lines.push(format!("only keys with the prefix {:?}", head.prefix));
     }
     let enabled = if access.enabled { "" } else { "not " };
     lines.push(format!(
-        "{users} users, {roles} roles; users are {enabled}enabled"
+        "{}, {}; users are {enabled}enabled", counted(users, "user"), counted(roles, "role")
     ));
+    let created = date(head.created);
+    lines.extend(created.iter().map(|date| format!("created {date}")));
     lines.extend(file.warnings());
     lines.push("no damage found".to_string());
     Output::line(
@@ -105,9 +112,16 @@ fn backup(file: &BackupFile) -> Output {
             "version": head.version, "revision": head.revision, "prefix": head.prefix,
             "keys": head.keys, "leases": leases, "users": users, "roles": roles,
             "users_enabled": access.enabled, "omitted_entries": head.omitted_entries,
-            "range": head.range, "ranges": head.ranges }),
+            "range": head.range, "ranges": head.ranges, "total_keys": head.all_keys(),
+            "created": created }),
         lines.join("\n"),
     )
+}
+
+/// Formats a recorded Unix time as RFC 3339, which ends with the year 9999.
+fn date(seconds: u64) -> Option<String> {
+    let time = (1..253_402_300_800).contains(&seconds).then(|| UNIX_EPOCH + Duration::from_secs(seconds))?;
+    Some(humantime::format_rfc3339_seconds(time).to_string())
 }
 
 fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
@@ -193,11 +207,11 @@ fn log(found: &Inspected) -> String {
             log.first, log.last, log.last_term
         )
     };
-    let files = log.files.len();
+    let files = counted(log.files.len(), "file");
     let _ = write!(
         line,
-        "; {} records, {files} files, {bytes} bytes",
-        log.records
+        "; {}, {files}, {bytes} bytes",
+        counted(log.records, "record")
     );
     line
 }
@@ -205,9 +219,9 @@ fn log(found: &Inspected) -> String {
 fn shared(log: &Shared) -> Vec<String> {
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let main = if log.holds_main { "with" } else { "without" };
-    let files = log.files.len();
+    let files = counted(log.files.len(), "file");
     let mut lines = vec![format!(
-        "shared log, {main} main: {files} files, {bytes} bytes"
+        "shared log, {main} main: {files}, {bytes} bytes"
     )];
     lines.extend(log.replicas.iter().flat_map(replica));
     lines
@@ -238,8 +252,8 @@ fn replica(one: &Replica) -> Vec<String> {
 
 fn snapshot(one: &Snapshot) -> String {
     format!(
-        "snapshot {}: up to entry {} of term {}, {} bytes, {} keys, revision {}",
-        one.name, one.last, one.term, one.bytes, one.keys, one.revision
+        "snapshot {}: up to entry {} of term {}, {} bytes, {}, revision {}",
+        one.name, one.last, one.term, one.bytes, counted(one.keys, "key"), one.revision
     )
 }
 

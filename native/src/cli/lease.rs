@@ -7,7 +7,7 @@ pub use keeper::Keeper;
 use super::endpoints::{Endpoints, read};
 use super::output::{Failure, Kind, Output, emit};
 use super::words::{from_json, shown};
-use super::{ClientFlags, ask, follow};
+use super::{ClientFlags, ask, follow, range};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -49,7 +49,7 @@ pub enum What {
     Revoke(LeaseFlags),
     /// Show a lease's remaining TTL and attached keys.
     Show(LeaseFlags),
-    /// List all leases with their remaining TTL in seconds.
+    /// List the leases of main, or of --range, with their remaining TTL in seconds.
     List(ClientFlags),
 }
 
@@ -136,6 +136,16 @@ async fn list(to: &Endpoints) -> Result<Output, Failure> {
     Ok(Output {
         plain: lines.collect::<String>().into_bytes(),
         json: json!({ "leases": leases }),
-        note: None,
+        note: unlisted_ranges(to).await,
     })
+}
+
+/// Other subcommands cannot use a range's lease without `--range`, so the lists are not combined.
+async fn unlisted_ranges(to: &Endpoints) -> Option<String> {
+    if to.range().is_some() {
+        return None;
+    }
+    let ranges = range::look(to).await.ok()?.map.ranges;
+    let names = Vec::from_iter(ranges.into_iter().map(|range| range.name)).join(", ");
+    (!names.is_empty()).then(|| format!("only the leases of main are listed; use --range for: {names}"))
 }

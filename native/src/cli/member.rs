@@ -1,7 +1,7 @@
 //! `member` and `transfer`: the members of the cluster, and its leader.
 
 use super::endpoints::{Endpoints, read, url};
-use super::output::{Failure, Output};
+use super::output::{Failure, Output, table};
 use super::{ClientFlags, older_versions};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
@@ -10,6 +10,7 @@ use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
 use serde_json::json;
+use std::io::{IsTerminal, stdout};
 
 /// Subcommands of `member`.
 #[derive(Debug, Subcommand)]
@@ -61,8 +62,10 @@ pub enum What {
     /// Promote a learner and remove a voter in one change.
     Replace {
         /// ID of the voter to remove.
+        #[arg(value_name = "OLD")]
         id: u64,
         /// ID of the learner to promote.
+        #[arg(value_name = "NEW")]
         by: u64,
         #[command(flatten)]
         flags: ChangeFlags,
@@ -115,7 +118,7 @@ pub async fn member(to: &Endpoints, change: Option<ChangeRequest>) -> Result<Out
     };
     let (_, answer) = asked?;
     let list: MemberList = read(&answer)?;
-    let lines = list.members.iter().map(|member| {
+    let rows = list.members.iter().map(|member| {
         let leads = if list.leader == Some(member.id) {
             ", leads"
         } else {
@@ -123,15 +126,15 @@ pub async fn member(to: &Endpoints, change: Option<ChangeRequest>) -> Result<Out
         };
         let trouble = member.trouble.as_deref().map(|why| format!("  ({why})"));
         let (id, kind, url) = (member.id, &member.kind, &member.url);
-        format!(
-            "{id}\t{kind}{leads}\t{url}{}\n",
-            trouble.unwrap_or_default()
-        )
+        vec![id.to_string(), format!("{kind}{leads}"), format!("{url}{}", trouble.unwrap_or_default())]
     });
-    let plain = lines.collect::<String>().into_bytes();
+    let plain = match stdout().is_terminal() {
+        true => table(&["node", "role", "url"], rows),
+        false => rows.map(|row| row.join("\t") + "\n").collect(),
+    };
     Ok(Output {
         json: json!(list),
-        plain,
+        plain: plain.into_bytes(),
         note: None,
     })
 }

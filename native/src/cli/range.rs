@@ -4,8 +4,9 @@ mod hand_over;
 mod list;
 mod plan;
 mod recover;
+mod rows;
 
-use super::ClientFlags;
+use super::{ClientFlags, examples};
 use super::endpoints::{Endpoints, PAUSE, not_understood, read};
 use super::output::{Failure, Kind, Output};
 use axum::http::Method;
@@ -30,17 +31,22 @@ pub enum What {
         reach: ClientFlags,
     },
     /// Create a range with its own Raft group. Existing keys in the interval migrate to it.
+    #[command(after_help = examples(&["range add users u..v", "range add users --prefix user/ --dry-run"]))]
     Add {
         /// Range name.
         #[arg(value_parser = name)]
         name: String,
         /// Start key (inclusive) and end key (exclusive). Either may be omitted.
-        #[arg(value_name = "FROM..TO", value_parser = bounds)]
-        bounds: (String, String),
+        #[arg(value_name = "FROM..TO", value_parser = bounds, required_unless_present = "prefix")]
+        bounds: Option<(String, String)>,
+        /// Cover all keys with this prefix, instead of FROM..TO.
+        #[arg(long, value_parser = prefix_bounds, conflicts_with = "bounds")]
+        prefix: Option<(String, String)>,
         #[command(flatten)]
         flags: HandOverFlags,
     },
     /// Split a range, migrating its upper part to a new range.
+    #[command(after_help = examples(&["range split users --dry-run", "range split users user/5 --new late"]))]
     Split {
         /// Range to split, or main.
         name: String,
@@ -53,6 +59,7 @@ pub enum What {
         flags: HandOverFlags,
     },
     /// Merge a range into an adjacent range.
+    #[command(after_help = examples(&["range merge users-2 users --dry-run"]))]
     Merge {
         /// Range to merge and remove.
         name: String,
@@ -62,6 +69,7 @@ pub enum What {
         flags: HandOverFlags,
     },
     /// Remove a range, migrating its keys back to main.
+    #[command(after_help = examples(&["range remove users --dry-run"]))]
     Remove {
         /// Range name.
         name: String,
@@ -74,6 +82,7 @@ pub enum What {
         reach: ClientFlags,
     },
     /// Move a replica. This pins the range to its nodes until one of them is drained or dies.
+    #[command(after_help = examples(&["range move users 1 4"]))]
     Move {
         /// Range name.
         name: String,
@@ -107,9 +116,13 @@ pub fn run(what: What) -> ExitCode {
         What::List { reach } => super::ask(&reach, Kind::Question, list::list),
         What::Add {
             name,
-            bounds: (from, to),
+            bounds,
+ prefix,
             flags,
-        } => hand_over::run(&flags, |_| RangeChange::Add { name, from, to }),
+        } => {
+let (from, to) = bounds.or(prefix).expect("clap requires one of them");
+hand_over::run(&flags, |_| RangeChange::Add { name, from, to })
+}
         What::Split {
             name,
             at,
@@ -136,6 +149,14 @@ pub fn run(what: What) -> ExitCode {
             recover::recover(to, &flags).await
         }),
     }
+}
+
+/// Bounds are text, so the end key increments the prefix's last character rather than its last byte.
+fn prefix_bounds(prefix: &str) -> Result<(String, String), &'static str> {
+    let mut end = prefix.to_string();
+    let last = end.pop().ok_or("an empty prefix matches every key; use the bounds .. if that is intended")?;
+    end.push((last..=char::MAX).nth(1).ok_or("this prefix has no end key; use FROM..TO")?);
+    Ok((prefix.to_string(), end))
 }
 
 /// `drain`.
@@ -220,7 +241,6 @@ fn is_done(view: &RangesView, change: &RangeChange) -> bool {
 
 fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
     let ranges = &view.map.ranges;
-    let lines = ranges.iter().map(|range| line(view, range, measured));
     let note = match ranges
         .iter()
         .filter(|range| range.replicas.len() < REPLICAS)
@@ -240,34 +260,7 @@ fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
     );
     Output {
         json: json!(view),
-        plain: lines.collect::<String>().into_bytes(),
+        plain: rows::render(view, measured).into_bytes(),
         note: (!notes.is_empty()).then(|| notes.join("\n")),
     }
-}
-
-fn line(view: &RangesView, range: &KeyRange, measured: &[RangeFigures]) -> String {
-    let nodes = range.replicas.iter().map(|replica| match replica.node {
-        node if replica.arriving => format!("+{node}"),
-        node if replica.leaving => format!("-{node}"),
-        node => node.to_string(),
-    });
-    let state = view.report(range.group).and_then(|report| {
-        let leader = range.node_of(report.replica)?;
-        Some(format!(
-            "leader {leader}\trevision {}\tkeys {}",
-            report.revision, report.keys
-        ))
-    });
-    let (nodes, state) = (
-        nodes.collect::<Vec<_>>().join(","),
-        state.unwrap_or("no leader".into()),
-    );
-    let figures = measured.iter().find(|figures| figures.name == range.name);
-    let load = figures.map(list::load).unwrap_or_default();
-    format!(
-        "{}\t{}..{}\tnodes {nodes}\t{state}{load}\n",
-        range.name,
-        range.from.escape_debug(),
-        range.to.escape_debug()
-    )
 }

@@ -8,6 +8,7 @@ use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::new_id;
 use raftwerk_disk::recover::{Survivor, switch};
 use raftwerk_server::options::DEFAULT_LISTEN;
+use raftwerk_wire::figures::counted;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdin};
@@ -21,8 +22,8 @@ Examples:
   raftwerk recover n1 --ranges-from n2
 
 Use this only after permanent quorum loss. If a majority is still alive, remove the failed nodes with
-`raftwerk member remove` instead. Stop the node first, and choose the data directory with the most
-recent log entry, as shown by `raftwerk inspect`.
+`raftwerk member remove` instead. Stop all surviving nodes, and choose the data directory whose last
+entry has the highest term, then the highest index, as shown by `raftwerk inspect`.
 
 The new cluster has a new ID, so nodes from the old cluster cannot join it. The revision jumps
 forward, so watchers must list their keys again.
@@ -111,12 +112,11 @@ fn done(dir: &Path, node: u64, cluster: ClusterId, held: Option<(usize, u64)>) -
     let start = start_command(dir);
     let (keys, revision) = held.unzip();
     let text = format!(
-        "Node {node} is the only member of the new cluster {:x}. Start it with\n\n    \
+        "Node {node} is the only member of the new cluster {cluster}. Start it with\n\n    \
          {start}\n\nFor remote access, replace 127.0.0.1 with the host's address. If the cluster \
          used TLS, add https:// and keep the certificate flags. Then add nodes with new IDs and \
          empty directories. The old files are in {} (or its highest-numbered sibling). Delete \
          them once the new cluster is healthy.\n",
-        cluster.0,
         dir.join("before-recovery").display()
     );
     Output {
@@ -138,8 +138,8 @@ fn report(found: &Survivor) -> String {
     let (node, cluster) = (found.identity.node, &found.identity.cluster);
     let (keys, revision) = (found.main.store.keys(), found.main.store.revision());
     let mut text = format!(
-        "Node {node} of cluster {}: {keys} keys, revision {revision}, last entry {}.\n",
-        cluster.trim_start_matches('0'),
+        "Node {node} of cluster {cluster}: {}, revision {revision}, last entry {}.\n",
+        counted(keys, "key"),
         found.main.last
     );
     let mut say = |line: String| {
@@ -185,8 +185,8 @@ fn report(found: &Survivor) -> String {
         let name = &range.name;
         say(match found.replicas.get(&range.group) {
             Some(state) => format!(
-                "Range {name}: {} keys, revision {}, last entry {}.",
-                state.store.keys(),
+                "Range {name}: {}, revision {}, last entry {}.",
+counted(state.store.keys(), "key"),
                 state.store.revision(),
                 state.last
             ),

@@ -26,19 +26,20 @@ fn without_range(verb: &str) -> Option<&'static str> {
         _ if OF_A_STORE.contains(&verb) => None,
         "register" => Some("DNS records are served only from main"),
         "access" => Some("users and permissions apply to all ranges"),
-        _ => Some("it applies to the whole cluster; `raftwerk range list` shows each range"),
+        "range" => Some("its subcommands take range names as arguments"),
+        _ => Some("it is not specific to a range"),
     }
 }
 
 /// A command whose help says where `--range` is refused. `verb`: the first word that leads to it.
 pub fn explained(command: Command, verb: &str) -> Command {
-    let help = without_range(verb).map(|why| match OF_MAIN.contains(&verb) {
-        true => format!("This command accepts only `main`: {why}"),
-        false => format!("Not supported by this command: {why}"),
+    let help = without_range(verb).map(|_| match OF_MAIN.contains(&verb) {
+        true => "Only `main` is accepted",
+        false => "Not used by this command",
     });
     command
-        .mut_args(|flag| match &help {
-            Some(help) if flag.get_long() == Some("range") => flag.help(help.clone()),
+        .mut_args(|flag| match help {
+            Some(help) if flag.get_long() == Some("range") => flag.help(help).hide_short_help(true),
             _ => flag,
         })
         .mut_subcommands(|inner| {

@@ -15,6 +15,7 @@ mod running;
 pub mod tls;
 mod txn;
 mod unused;
+mod usability;
 mod watch;
 
 use crate::rig::{BOUND, Fleet, PROGRAM, wait_for};
@@ -250,7 +251,7 @@ async fn keys_that_are_not_text_are_written_listed_and_deleted() {
     let file = place.path().join("some").display().to_string();
     let prefix = ["--base64", "--prefix", &STANDARD.encode(b"\xff")];
     let made = said(&fleet, &[&["backup", &file], &prefix[..]].concat());
-    assert!(made.contains(" 1 keys"), "{made}");
+    assert!(made.contains(" 1 key "), "{made}");
     let mut restore = command(&fleet, &[1], &["restore", &file, "--below"]);
     let restored = restore.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
     assert_eq!(code(&restored), 0, "{restored:?}");

@@ -221,7 +221,7 @@ fn record_flags(fleet: &Fleet, command: &str, all: &mut Contract) {
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     for line in listed.map_while(|line| line.strip_prefix("  ")) {
         let name = line.split(' ').next().unwrap();
-        if !["", "help"].contains(&name) {
+        if name.starts_with(char::is_lowercase) && name != "help" {
             record_flags(fleet, &format!("{command} {name}"), all);
         }
     }

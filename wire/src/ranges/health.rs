@@ -3,7 +3,8 @@
 use raftwerk_core::{Span, Time};
 use serde::{Deserialize, Serialize};
 
-/// Node liveness, from best to worst.
+/// Node liveness. A responsive node is `alive`, and becomes `steady` once it can be assigned replicas.
+/// An unresponsive node is `silent`, and becomes `dead` once it is due for replacement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]

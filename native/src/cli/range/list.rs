@@ -5,8 +5,8 @@ use crate::cli::endpoints::{Endpoints, read};
 use crate::cli::output::{Failure, Output};
 use axum::http::Method;
 use bytes::Bytes;
-use raftwerk_wire::figures::{Figures, NodeFigures, RangeFigures, size};
-use raftwerk_wire::ranges::{MAIN, RangesView};
+use raftwerk_wire::figures::{Figures, NodeFigures, RangeFigures};
+use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
 
 /// See the module.
@@ -14,15 +14,6 @@ pub async fn list(to: &Endpoints) -> Result<Output, Failure> {
     let view = look(to).await?;
     let measured = measured(&view, figures(to).await);
     let mut output = table(&view, &measured);
-    if let Some(main) = measured.iter().find(|range| range.name == MAIN) {
-        let state = match main.leader {
-            0 => "no leader".to_string(),
-            node => format!("leader {node}"),
-        };
-        let (keys, load) = (main.keys, load(main));
-        let line = format!("{MAIN}\tall other keys\tall nodes\t{state}\tkeys {keys}{load}\n");
-        output.plain.extend(line.bytes());
-    }
     // The table has the advice for ranges that are stopped.
     let troubled = measured
         .iter()
@@ -54,10 +45,4 @@ fn measured(
         nodes.any(|node| range.is_none_or(|range| range.on(node.id).is_some()))
     });
     ranges
-}
-
-/// The last columns of a line.
-pub fn load(figures: &RangeFigures) -> String {
-    let (size, writes, reads) = (size(figures.bytes), figures.writes, figures.reads);
-    format!("\tsize {size}\twrites/s {writes}\treads/s {reads}")
 }

@@ -6,6 +6,8 @@
 mod leases;
 mod stores;
 
+use raftwerk_wire::figures::counted;
+use super::list::figures;
 use super::{look, naming};
 use crate::cli::ClientFlags;
 use crate::cli::backup::{BackupFile, accepting_all, begin, save};
@@ -20,7 +22,7 @@ use raftwerk_disk::backup::{Head, best_survivor};
 use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::ranges::{HandOver, KeyRange, RangesView};
+use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use stores::{Stores, is_sealed};
@@ -31,11 +33,13 @@ Examples:
   raftwerk range recover users --from monday.backup
 
 Use this only if the failed nodes are permanently lost. If they can be restarted, the range recovers
-automatically. Other ranges stay available during recovery.
+automatically. Otherwise, make sure that they are stopped and cannot restart until recovery finishes.
+Other ranges stay available.
 
 Each surviving replica is first saved to a file. Without --from, the most up-to-date one is restored,
 and writes that reached only the failed nodes are lost. New replicas are placed on reachable nodes.
-The revision jumps forward, so watchers must list their keys again.
+The revision jumps forward, so watchers must list their keys again. If recovery is interrupted, rerun
+it with --from and the saved file, which is then the only copy.
 
 Keys within the range's current bounds are restored, even from a cluster backup that predates a split
 or merge. Keys that are migrating into the range are taken from the source range.";
@@ -72,6 +76,10 @@ pub struct RecoverFlags {
 /// `range recover NAME`.
 pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
     let name = &flags.name;
+    if name == MAIN {
+        let why = "main is recovered offline with `raftwerk recover DIR`; see `raftwerk help recover`";
+        return Err(refused(why.to_string()));
+    }
     let given = flags.from.as_deref().map(BackupFile::open).transpose()?;
     let view = look(to).await?;
     let range = range_of(&view, name)?;
@@ -91,15 +99,8 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         }
     };
     complain(&format!("Range {name} will be recreated with {source}."));
-    let main = status(to).await?;
-    if let Some(file) = &given {
-        let theirs = &file.preamble.head.cluster;
-        if !theirs.is_empty() && *theirs != main.cluster {
-            warn(&format!(
-                "{} is from a different cluster, {theirs}; this cluster is {}",
-                file.name, main.cluster
-            ));
-        }
+    if let (Some(file), Some(stores)) = (&given, &chosen) {
+        compare_backup(to, name, file, stores, !survivors.is_empty()).await?;
     }
     if !flags.yes {
         confirm("Are its failed nodes permanently lost?")?;
@@ -135,6 +136,25 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     let mut output = replace(to, range, arriving, &store, file).await?;
     output.json["file"] = file.into();
     Ok(output)
+}
+
+/// Shows what would reveal a wrong backup: its key count next to the survivor's, and its cluster.
+async fn compare_backup(to: &Endpoints, name: &str, file: &BackupFile, stores: &Stores<'_>, has_survivor: bool) -> Result<(), Failure> {
+    let keys = counted(stores.gather(&[])?.0.preamble.head.keys, "key");
+    let mut line = format!("{} has {keys} for this range.", file.name);
+    if has_survivor
+        && let Some(range) = figures(to).await.ranges.iter().find(|range| range.name == name)
+        // A replica that has not reported yet also counts as 0.
+        && range.keys > 0
+    {
+        line += &format!(" The surviving replica has {}.", counted(range.keys, "key"));
+    }
+    complain(&line);
+    let (theirs, ours) = (&file.preamble.head.cluster, status(to).await?.cluster);
+    if !theirs.is_empty() && *theirs != ours {
+        warn(&format!("{} is from a different cluster, {theirs}; this cluster is {ours}", file.name));
+    }
+    Ok(())
 }
 
 /// Gives the range a new group, and restores this store there. `file` is the one to name in another attempt.
@@ -271,9 +291,9 @@ async fn save_source(
         let file = file_for(name, node, flags)?;
         match save_one(&to.only(url, to.patience()), node, &query, file).await {
             Ok((head, file)) if is_sealed(&head) => {
-                let (keys, from, to) = (state.keys, &state.from, &state.to);
+                let (keys, from, to) = (counted(state.keys, "key"), &state.from, &state.to);
                 complain(&format!(
-                    "The {keys} keys in {from}..{to} come from {name}, which has sealed them."
+                    "The keys in {from}..{to} come from {name}, which has sealed {keys}."
                 ));
                 return BackupFile::open(&file).map(Some);
             }
@@ -315,8 +335,8 @@ async fn save_one(
         let _ = std::fs::remove_file(file);
         return Err(format!("the response came from node {}", head.node));
     }
-    let (keys, place) = (head.keys, file.display());
-    complain(&format!("Saved {keys} keys of node {node} to {place}."));
+    let (keys, place) = (counted(head.keys, "key"), file.display());
+    complain(&format!("Saved {keys} of node {node} to {place}."));
     Ok((head, file))
 }
 

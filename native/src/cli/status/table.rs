@@ -1,6 +1,7 @@
 //! The text of `status`: a sentence about the cluster, and a line for each member.
 
 use super::{Overview, Row};
+use crate::cli::output;
 use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use serde_json::{Value, json};
@@ -167,16 +168,5 @@ impl Row {
 }
 
 pub(super) fn table(rows: &[Row]) -> String {
-    let mut lines = vec![HEAD.map(str::to_string).to_vec()];
-    lines.extend(rows.iter().map(Row::cells));
-    let width = |column: usize| lines.iter().map(|line| line[column].len()).max();
-    let widths: Vec<usize> = (0..HEAD.len()).filter_map(width).collect();
-    let mut text = String::new();
-    for line in &lines {
-        let cells = line.iter().zip(&widths);
-        let cells = cells.map(|(cell, width)| format!("{cell:<width$}"));
-        text.push_str(cells.collect::<Vec<_>>().join("  ").trim_end());
-        text.push('\n');
-    }
-    text
+    output::table(&HEAD, rows.iter().map(Row::cells))
 }

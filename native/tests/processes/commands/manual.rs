@@ -78,7 +78,7 @@ fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
     assert!(output.status.success(), "{output:?}");
     let said = String::from_utf8_lossy(&output.stdout);
     for part in [
-        "2 users, 1 roles; users are enabled",
+        "2 users, 1 role; users are enabled",
         "raftwerk_backup_age_seconds",
         "\nyes",
         "permission denied",

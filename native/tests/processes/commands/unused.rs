@@ -29,7 +29,7 @@ fn with_range(verb: &str) -> Vec<String> {
     let listed = text.lines().skip_while(|line| *line != "Commands:").skip(1);
     let names = listed.take_while(|line| !line.is_empty());
     let names = names.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    let below = names.filter(|name| !["", "help"].contains(name));
+    let below = names.filter(|name| name.starts_with(char::is_lowercase) && *name != "help");
     let mut all = Vec::from_iter(text.contains(" --range <").then(|| verb.to_string()));
     all.extend(below.flat_map(|name| with_range(format!("{verb} {name}").trim())));
     all

@@ -49,7 +49,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         .args(["inspect", &file])
         .output();
     let inspected = String::from_utf8(inspected.unwrap().stdout).unwrap();
-    assert!(inspected.contains("range low, b..f, revision 6: 4 keys, 1 leases"));
+    assert!(inspected.contains("range low, b..f, revision 6: 4 keys, 1 lease\n"));
 
     // It has one of the ranges already, and an interrupted restore.
     let new = Fleet::start(4, &[]);
@@ -145,7 +145,7 @@ fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
     for id in [1, 2] {
         site.says(
             &format!("backup copy{id} {}", root(id)),
-            "1 keys in main and 1 range",
+            "1 key in main and 1 range",
         );
         crate::rig::until("a scheduled backup has the users and the range", || {
             let files = std::fs::read_dir(site.path().join(format!("saved{id}"))).ok()?;

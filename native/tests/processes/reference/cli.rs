@@ -2,16 +2,18 @@
 
 use super::table;
 use clap::{Arg, Command};
+use std::collections::BTreeSet;
+
+const CLIENT: &str = "Client options";
 
 pub fn page() -> String {
     let mut program = raftwerk_native::cli::program();
     program.build();
-    let options = |name| arguments(program.find_subcommand(name).unwrap());
-    // `transfer` has one positional argument, and no options other than the shared ones.
-    let client = options("transfer").split_off(1);
-    let mut page = section(&program, &client);
-    page += "## Client options\n\nThese apply to every subcommand that connects to a cluster.\n\n";
-    page += &table(["Argument", "Description"], client.iter().cloned());
+    let options = |name| arguments(program.find_subcommand(name).unwrap(), Some(CLIENT));
+    let client = options("get");
+    let mut page = section(&program);
+    page += "## Client options\n\nThese apply to every subcommand that connects to a cluster. `--range` is rejected where it has no effect.\n\n";
+    page += &table(["Argument", "Description"], client.into_iter());
     for command in subcommands(&program) {
         page += &format!("## {}\n\n", name(command));
         page += &match command.get_name() {
@@ -19,10 +21,10 @@ pub fn page() -> String {
                 "{}. Accepts `--json` and the options of [`raftwerk node`](#raftwerk-node).\n\n",
                 command.get_about().unwrap()
             ),
-            _ => section(command, &client),
+            _ => section(command),
         };
         for nested in subcommands(command) {
-            page += &format!("### {}\n\n{}", name(nested), section(nested, &client));
+            page += &format!("### {}\n\n{}", name(nested), section(nested));
         }
     }
     page
@@ -38,7 +40,7 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
         .filter(|nested| nested.get_name() != "help")
 }
 
-fn section(command: &Command, client: &[[String; 2]]) -> String {
+fn section(command: &Command) -> String {
     let about = command
         .get_long_about()
         .or(command.get_about())
@@ -58,12 +60,14 @@ fn section(command: &Command, client: &[[String; 2]]) -> String {
         [link, nested.get_about().unwrap().to_string()]
     });
     text += &table(["Subcommand", "Description"], links);
-    let mut rows = arguments(command);
-    if rows.contains(&client[0]) {
-        rows.retain(|row| !client.contains(row));
-        text += "Accepts the [client options](#client-options).\n\n";
+    for heading in BTreeSet::from_iter(command.get_arguments().map(Arg::get_help_heading)) {
+        if heading == Some(CLIENT) {
+            text += "Accepts the [client options](#client-options).\n\n";
+            continue;
+        }
+        text.extend(heading.map(|heading| format!("### {heading}\n\n")));
+        text += &table(["Argument", "Description"], arguments(command, heading).into_iter());
     }
-    text += &table(["Argument", "Description"], rows.into_iter());
     text.extend(
         command
             .get_after_help()
@@ -72,8 +76,8 @@ fn section(command: &Command, client: &[[String; 2]]) -> String {
     text
 }
 
-fn arguments(command: &Command) -> Vec<[String; 2]> {
-    let is_listed = |arg: &&Arg| !arg.is_hide_set() && arg.get_id() != "help";
+fn arguments(command: &Command, heading: Option<&str>) -> Vec<[String; 2]> {
+    let is_listed = |arg: &&Arg| !arg.is_hide_set() && arg.get_id() != "help" && arg.get_help_heading() == heading;
     command.get_arguments().filter(is_listed).map(row).collect()
 }
 

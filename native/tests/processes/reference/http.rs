@@ -21,7 +21,7 @@ pub fn page(document: &Value) -> String {
     for (name, schema) in entries(&document["components"]["schemas"]) {
         page += &format!("### {name}\n\n{}", definition(schema));
     }
-    page
+    page.replace("docs/internals/protocols.md", "[Protocols](../internals/protocols.md)")
 }
 
 fn route(operation: &Value) -> String {
@@ -71,7 +71,8 @@ fn definition(schema: &Value) -> String {
     section.extend(
         items(&schema["oneOf"])
             .chain(items(&schema["allOf"]))
-            .map(definition),
+            // The parts of a flattened variant repeat its description.
+            .map(|part| definition(part).trim_start_matches(&paragraph(schema)).to_string()),
     );
     section
 }

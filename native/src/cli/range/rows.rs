@@ -1,0 +1,68 @@
+//! One row per range: an aligned table on a terminal, and labeled, tab-separated fields in a pipe.
+
+use crate::cli::output::table;
+use raftwerk_wire::figures::{RangeFigures, size};
+use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
+use std::io::{IsTerminal, stdout};
+
+#[rustfmt::skip]
+const HEAD: [&str; 9] = ["range", "interval", "nodes", "leader", "revision", "keys", "size", "writes/s", "reads/s"];
+
+/// The columns that do not depend on statistics.
+const BASIC_COLUMNS: usize = 6;
+
+/// A cell is `None` if its value is unknown.
+type Row = [Option<String>; HEAD.len()];
+
+/// The rows of all ranges, and of `main` if it has statistics.
+pub fn render(view: &RangesView, measured: &[RangeFigures]) -> String {
+    let figures = |name: &str| measured.iter().find(|figures| figures.name == name);
+    let ranges = view.map.ranges.iter().map(|range| range_row(view, range, figures(&range.name)));
+    let rows = Vec::from_iter(ranges.chain(figures(MAIN).map(main_row)));
+    if rows.is_empty() || !stdout().is_terminal() {
+        return rows.into_iter().map(labeled).collect();
+    }
+    let head = if measured.is_empty() { &HEAD[..BASIC_COLUMNS] } else { &HEAD[..] };
+    let filled = |row: Row| row.map(|cell| cell.unwrap_or("-".into())).to_vec();
+    table(head, rows.into_iter().map(filled))
+}
+
+/// Scripts depend on this format.
+fn labeled(row: Row) -> String {
+    let fields = HEAD.into_iter().zip(row).filter_map(|field| match field {
+        ("range" | "interval", cell) => cell,
+        ("nodes", Some(nodes)) if nodes == "all" => Some("all nodes".into()),
+        ("leader", None) => Some("no leader".into()),
+        (label, cell) => Some(format!("{label} {}", cell?)),
+    });
+    Vec::from_iter(fields).join("\t") + "\n"
+}
+
+fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeFigures>) -> Row {
+    let nodes = range.replicas.iter().map(|replica| match replica.node {
+        node if replica.arriving => format!("+{node}"),
+        node if replica.leaving => format!("-{node}"),
+        node => node.to_string(),
+    });
+    let state = view.report(range.group).and_then(|report| {
+        let leader = range.node_of(report.replica)?;
+        Some([leader.to_string(), report.revision.to_string(), report.keys.to_string()].map(Some))
+    });
+    let [leader, revision, keys] = state.unwrap_or_default();
+    let [size, writes, reads] = figures.map(load).unwrap_or_default();
+    let interval = format!("{}..{}", range.from.escape_debug(), range.to.escape_debug());
+    let [name, interval, nodes] = [range.name.clone(), interval, Vec::from_iter(nodes).join(",")].map(Some);
+    [name, interval, nodes, leader, revision, keys, size, writes, reads]
+}
+
+fn main_row(main: &RangeFigures) -> Row {
+    let [name, interval, nodes] = [MAIN, "all other keys", "all"].map(|text| Some(text.into()));
+    let leader = (main.leader != 0).then(|| main.leader.to_string());
+    let keys = Some(main.keys.to_string());
+    let [size, writes, reads] = load(main);
+    [name, interval, nodes, leader, None, keys, size, writes, reads]
+}
+
+fn load(figures: &RangeFigures) -> [Option<String>; 3] {
+    [size(figures.bytes), figures.writes.to_string(), figures.reads.to_string()].map(Some)
+}

@@ -1,0 +1,89 @@
+//! Help, hints and messages that lead the user to the next step.
+
+use crate::commands::lock::{output_of, started};
+use crate::commands::{PROGRAM, run, said};
+use crate::rig::Fleet;
+use std::process::Command;
+
+fn stderr(fleet: &Fleet, line: &str) -> String {
+    String::from_utf8(run(fleet, &Vec::from_iter(line.split(' '))).stderr).unwrap()
+}
+
+#[test]
+fn commands_from_other_tools_get_the_equivalent() {
+    let fleet = Fleet::down(1, &[]);
+    for (line, hint) in [
+        ("get a --prefix", "raftwerk list"),
+        ("snapshot save f", "raftwerk backup"),
+        ("user add ada", "access add-user"),
+        ("member list -o json", "--json"),
+        ("--write-out=json status", "--json"),
+        ("compaction 5", "raftwerk compact"),
+        ("lease timetolive 1", "lease show"),
+        ("range recover main", "raftwerk recover"),
+        ("range add all --prefix=", "every key"),
+    ] {
+        let text = stderr(&fleet, line);
+        assert!(text.contains(hint) && text.matches("tip:").count() <= 1, "{text}");
+    }
+    assert_eq!(said(&fleet, &["version"]), said(&fleet, &["--version"]));
+    assert!(said(&fleet, &["--help"]).contains("KEYS\n  put "));
+    let help = said(&fleet, &["range", "split", "-h"]);
+    assert!(help.contains("Examples:") && !help.contains("--range"), "{help}");
+}
+
+#[test]
+fn lists_are_tables_only_on_a_terminal() {
+    let fleet = started(1);
+    output_of(&fleet, "range add users --prefix user/");
+    for (list, piped, head) in [
+        ("range list", "users\tuser/..user0\tnodes 1\tleader 1\trevision ", "range  interval"),
+        ("member list", "1\tvoter, leads\thttp", "node  role"),
+    ] {
+        assert!(output_of(&fleet, list).starts_with(piped));
+        let line = format!("'{PROGRAM}' {list} --endpoint {}", fleet.url(1));
+        let output = Command::new("script").args(["-qec", &line, "/dev/null"]).output();
+        let text = String::from_utf8(output.unwrap().stdout).unwrap();
+        assert!(text.contains(head) && !text.contains('\t'), "{text}");
+    }
+}
+
+#[test]
+fn reports_account_for_ranges() {
+    let fleet = started(1);
+    assert_eq!(stderr(&fleet, "lease list"), "");
+    let file = fleet.data(9).display().to_string();
+    for line in ["range add users u..v", "put a 1", "put u 1", &format!("backup {file}")] {
+        output_of(&fleet, line);
+    }
+    assert!(stderr(&fleet, "lease list").contains("--range for: users"));
+    let text = said(&fleet, &["inspect", &file]);
+    for part in ["1 key, 0 leases in main", "total: 2 keys", "created 20"] {
+        assert!(text.contains(part), "{text}");
+    }
+    let text = stderr(&fleet, &format!("recover {}", fleet.data(1).display()));
+    assert!(text.contains("another process") && !text.contains("--data"), "{text}");
+}
+
+#[test]
+fn a_lock_needs_only_its_prefix_and_a_denial_names_the_missing_permission() {
+    let fleet = started(1);
+    output_of(&fleet, "range add jobs j..k");
+    let lease = output_of(&fleet, "lease grant 600").trim().to_string();
+    output_of(&fleet, &format!("put secret 1 --lease {lease}"));
+    let setup = "add-user root pw,grant root root,add-user ada pw,add-role jobs,grant ada jobs,\
+                 permit jobs readwrite job/ --prefix,enable";
+    for change in setup.split(',') {
+        output_of(&fleet, &format!("access {change}"));
+    }
+    said(&fleet, &["lock", "job", "--user", "ada:pw", "--", "true"]);
+    for (line, missing) in [
+        ("put city 1", "write permission on city"),
+        ("get joy", "read permission on joy"),
+        ("compact", "the root role"),
+        (&format!("lease revoke {lease}"), "write permission on a key of the lease"),
+    ] {
+        let text = stderr(&fleet, &format!("{line} --user ada:pw"));
+        assert!(text.contains(&format!("user \"ada\" lacks {missing}")), "{text}");
+    }
+}
