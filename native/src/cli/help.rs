@@ -7,7 +7,7 @@ type Group = (&'static str, &'static str);
 
 #[rustfmt::skip]
 const COMMANDS: [Group; 7] = [
-    ("RUN A CLUSTER", "play node config"),
+    ("RUN A CLUSTER", "play check node config"),
     ("KEYS", "put get del list txn watch"),
     ("COORDINATION", "lease lock elect register"),
     ("MONITORING", "status health alarm record"),
@@ -20,7 +20,7 @@ const COMMANDS: [Group; 7] = [
 const OTHER: &str = "TOOLS";
 
 #[rustfmt::skip]
-const CLIENT_FLAGS: [Group; 1] = [("Client options", "endpoint timeout user range json cacert cert cert-key")];
+const CLIENT_FLAGS: [Group; 1] = [("Client options", "endpoint timeout user range json cacert cert key")];
 
 #[rustfmt::skip]
 const NODE_FLAGS: [Group; 5] = [
@@ -28,7 +28,8 @@ const NODE_FLAGS: [Group; 5] = [
     ("Timeouts", "heartbeat-ms election-ms-min election-ms-max lease-reads clock-drift-ppm"),
     ("Storage", "snapshot-entries snapshot-bytes snapshot-keep disk-reserve quota-bytes memory-bytes history-seconds \
                  history-bytes backup-dir backup-interval backup-keep"),
-    ("TLS", "tls-dir tls-cert tls-key client-ca require-client-cert client-crl peer-cert peer-key peer-ca require-peer-cert"),
+    ("TLS", "tls-dir tls-cert tls-key client-ca require-client-cert client-crl peer-cert peer-key peer-ca require-peer-cert \
+             cipher-suites tls-min-version tls-max-version"),
     ("etcd API", "etcd-listen etcd-advertise etcd-range etcd-version name max-concurrent-streams max-request-bytes \
                   max-txn-ops watch-progress-notify-interval"),
 ];

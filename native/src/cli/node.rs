@@ -135,7 +135,8 @@ pub struct NodeFlags {
     /// Version reported to etcd clients [default: 3.5.24].
     #[arg(long, value_name = "VERSION", value_parser = version)]
     etcd_version: Option<String>,
-    /// Storage quota. New data is rejected once the store exceeds it [default: 0, no limit].
+    /// Storage quota per Raft group, including history. New data is rejected above it
+    /// [default: 0, no limit].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     quota_bytes: Option<u64>,
     /// Directory for scheduled backups, preferably on a different disk than --data.

@@ -17,6 +17,9 @@ use std::time::Duration;
 /// The feature level from which a node heeds the range of a transfer; e3c4c09 has a lower one.
 const TRANSFERS_OF_RANGES: u8 = 6;
 
+/// The feature level from which a status lists all problems; d4c2f89d has a lower one.
+const HEALTH_PROBLEMS: u8 = 7;
+
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For d4c2f89d, which lacks some routes: falls back to an endpoint that has this one.
@@ -58,7 +61,7 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
 /// For d4c2f89d, whose status omits alarms and unfinished restores: asks the node at `url` for them.
 pub async fn unreported_problems(to: &Endpoints, url: &str, status: &Status) -> Vec<HealthProblem> {
     let mut all = Vec::new();
-    if status.version == super::VERSION || !status.problems.is_empty() {
+    if status.level >= HEALTH_PROBLEMS || !status.problems.is_empty() {
         return all;
     }
     for (other, problem) in [

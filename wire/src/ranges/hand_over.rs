@@ -13,10 +13,8 @@ use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
 
-/// The beginning of every decision that records a step. Decisions are stored as sentences, also by
-/// e3c4c09, so they can only be found by their words.
-const STEP: &str = "The hand-over";
-/// The words in every decision that aborts a hand-over. No name of a range has a space.
+/// The words in every decision that aborts a hand-over. No name of a range has a space. Decisions are
+/// stored as sentences, also by e3c4c09, so they can only be found by their words.
 pub(super) const ABORTED: &str = "is aborted";
 
 /// A key migration in progress.
@@ -141,16 +139,8 @@ impl RangeMap {
         };
         let (source, target) = (name(state.source), name(state.target));
         let (from, to) = (&state.from, &state.to);
-        let reason = format!("{STEP} of {from}..{to} from {source} to {target} {what}.");
+        let reason = format!("The hand-over of {from}..{to} from {source} to {target} {what}.");
         Action::HandOverKeys(progress).because(reason)
-    }
-
-    /// The last decision that records a step of a hand-over.
-    #[must_use]
-    pub fn last_hand_over_step(&self) -> Option<&String> {
-        self.decisions
-            .iter()
-            .rfind(|reason| reason.starts_with(STEP))
     }
 
     /// The last decision that aborts a hand-over.

@@ -132,7 +132,7 @@ impl Group {
         &self,
         origin: Origin<'_>,
         operation: &Operation,
-        function: impl FnOnce(&raftwerk_kv::Store) -> T + Send + 'static,
+        function: impl FnOnce(&Store) -> T + Send + 'static,
     ) -> Result<Served<T>, ApiError> {
         if !self.has_store() {
             return self.ask_elsewhere(origin, operation).await;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct TlsOptions {
     /// Directory of the CA that signs this node's certificate when none is provided. Created on
-    /// first start; every node needs a copy of the same CA [default: tls in --data].
+    /// first start; every node needs a copy of the same CA [default: DATA/tls].
     #[arg(long, value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
     /// PEM certificate presented to clients on https:// addresses [default: the peer certificate].

@@ -19,7 +19,7 @@ pub struct BoundOptions {
     pub history_seconds: Option<u64>,
     /// Memory limit for the MVCC history of `main` and of each range. Older revisions are compacted
     /// early to stay within it. The limit shrinks as the store approaches --quota-bytes or 8GiB,
-    /// and as the node approaches --memory-bytes [default: 512MiB].
+    /// and as the node approaches --memory-bytes. At most 2GiB [default: 512MiB].
     // A snapshot has to hold the history beside the keys.
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,

@@ -17,8 +17,8 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default, Args)]
 pub struct PlacementOptions {
     /// With --join, bootstrap a cluster once this many nodes have discovered each other, unless one
-    /// already exists. Voters are then managed automatically, and dead nodes are removed down to
-    /// this size. Must be the same on all nodes.
+    /// already exists. Voters are then managed automatically, and dead nodes are removed, but the
+    /// cluster never shrinks below this size. Must be the same on all nodes.
     #[arg(long, value_name = "NODES", conflicts_with = "autopilot", value_parser = clap::value_parser!(u8).range(1..=7))]
     pub expect: Option<u8>,
     /// On shutdown, drain this node and leave the cluster, provided that at least --expect nodes

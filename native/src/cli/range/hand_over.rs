@@ -8,7 +8,8 @@ use axum::http::Method;
 use bytes::Bytes;
 use clap::Args;
 use raftwerk_wire::client::ListPage;
-use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
+use raftwerk_wire::figures::counted;
+use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
 use tokio::time::{Instant, sleep, timeout};
@@ -75,8 +76,15 @@ pub fn next_name(map: &RangeMap, name: &str) -> String {
 /// The hand-over in progress, as a line for people.
 pub fn describe(map: &RangeMap) -> Option<String> {
     let state = map.hand_over.as_ref()?;
-    let plain = || format!("The keys {}..{} are migrating.", state.from, state.to);
-    Some(map.last_hand_over_step().cloned().unwrap_or_else(plain))
+    let progress = match state.phase {
+        Phase::Copying if state.keys == 0 => "copying".to_string(),
+        Phase::Copying => format!("copied {} of {}", state.copied, counted(state.keys, "key")),
+        Phase::Switched => format!("copied {}, finishing", counted(state.keys, "key")),
+        Phase::Aborting => "aborting".to_string(),
+    };
+    let (source, target) = (map.name_of(state.source), map.name_of(state.target));
+    let (from, to) = (state.from.escape_debug(), state.to.escape_debug());
+    Some(format!("Migrating {from}..{to} from {source} to {target}: {progress}."))
 }
 
 /// Asks for a change, and shows its progress until it has ended. The time limit begins again with each step.

@@ -17,6 +17,7 @@ use raftwerk_kv::Lease;
 use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage, Status};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::figures::counted;
 use serde_json::json;
 
 /// Bytes of keys or leases in one piece, unless a single one has more. A node applies a piece in one go.
@@ -88,6 +89,10 @@ impl Restore {
                  first"
             }
             Some(ErrorKind::TooOld) => &failure.detail,
+            // This step creates the backup's ranges one by one.
+            Some(kind) if kind.status() >= 500 && !head.ranges.is_empty() => {
+                return Err(interrupted(failure, "Some ranges may have been created", AGAIN));
+            }
             _ => return Err(failure),
         };
         Ok(Err(Obstacle::TooOld(why.to_string())))
@@ -136,9 +141,9 @@ impl Restore {
             json!({ "written": keys, "kept": 0, "replaced": 0, "whole": true, "leases": leases,
                 "users": users, "ranges": head.ranges.len(), "new_revision": revision }),
             format!(
-                "wrote {keys} of {keys} keys (revision {}) with {leases} leases and {users} users; \
+                "wrote {keys} of {keys} keys (revision {}) with {} and {}; \
                  {goes_on} goes on at revision {revision}",
-                head.revision
+                head.revision, counted(leases, "lease"), counted(users, "user")
             ),
         );
         let is_longer = start == NextRevision::Clock && clock > RevisionClock::covering(head.revision);
@@ -235,7 +240,13 @@ fn piece(ranges: Vec<SavedRange>, users: Vec<u8>) -> Vec<u8> {
 pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
     let to = to.repeating();
     let path = "/v1/restore?do=abort";
-    to.ask(Method::POST, path, Bytes::new()).await?;
+    if let Err(mut failure) = to.ask(Method::POST, path, Bytes::new()).await {
+        // Ranges are aborted one by one, so some may have been.
+        if failure.answer.is_some_and(|kind| kind.status() >= 500) {
+            failure.unknown |= !range::look(&to).await.is_ok_and(|view| view.map.ranges.is_empty());
+        }
+        return Err(failure);
+    }
     let line = "no restore is in progress any more".to_string();
     Ok(Output::line(json!({ "restoring": false }), line))
 }

@@ -151,4 +151,5 @@ async fn range_recovery_warns_about_a_foreign_backup_before_asking() {
         output.contains("add --yes").then_some(output)
     });
     assert!(output.contains("different cluster"), "{output}");
+    assert!(output.contains("has 0 keys for this range"), "{output}");
 }
