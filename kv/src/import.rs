@@ -137,6 +137,11 @@ impl Store {
         self.imports.as_ref()?.staged.as_ref()
     }
 
+    /// Whether its most recent import has finished.
+    pub fn has_imported(&self) -> bool {
+        self.imports.as_ref().is_some_and(|imports| imports.id != 0) && !self.is_importing()
+    }
+
     /// The revision to which a restore, recovery or key migration last skipped; 0 if none has.
     pub fn origin(&self) -> u64 {
         self.imports.as_ref().map_or(0, |imports| imports.origin)

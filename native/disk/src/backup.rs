@@ -35,7 +35,7 @@ mod write;
 
 pub use leases::SavedLeases;
 pub use partial::{Partial, SaveError};
-pub use revisions::{RevisionClock, revision_after_loss_at};
+pub use revisions::{LOST_REVISIONS, RevisionClock, revision_after_loss_at};
 pub use write::{Copy, Writer};
 // For `tests/decoders`, which makes damaged backups with a valid checksum.
 #[doc(hidden)]

@@ -8,7 +8,7 @@
 
 use super::{Moment, copy_with, head_of, queued_permit};
 use crate::groups::Groups;
-use raftwerk_disk::backup::Partial;
+use raftwerk_disk::backup::{LOST_REVISIONS, Partial};
 use raftwerk_kv::Store;
 use raftwerk_net::problem::ApiError;
 use std::cmp::Ordering;
@@ -39,6 +39,14 @@ pub struct BackupSchedule {
     pub interval: u64,
     /// `--backup-keep`.
     pub keep: usize,
+}
+
+impl BackupSchedule {
+    /// The highest revision in the names of a directory's scheduled backups, or 0.
+    #[must_use]
+    pub fn highest_revision_in(dir: &Path) -> u64 {
+        files_in(dir).map(|file| file.revision).fold(0, u64::max)
+    }
 }
 
 /// The scheduled backups of one node.
@@ -109,7 +117,7 @@ impl Backups {
             // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
             // that it was once behind, which a replaced node never is.
             let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
-            revision < newest.revision || (is_new && !is_restored)
+            !is_restored && (is_new || revision < newest.revision)
         })
     }
 
@@ -255,13 +263,19 @@ async fn back_up(
     let said = |error: ApiError| error.problem().detail.clone();
     let permit = queued_permit().await.map_err(said)?;
     let store = groups.main.store(true).await.map_err(said)?;
-    let is_restored = store.origin() > 0;
+    let is_restored = is_restored(&store);
     let (content, revision) = content(groups, store).await.map_err(said)?;
     let saved = spawn_blocking(move || {
         let _permit = permit;
         backups.save(content, time, revision, is_restored)
     });
     saved.await.map_err(|why| why.to_string())?
+}
+
+/// Whether a store comes from a full restore or from `raftwerk recover`, which skips far more revisions
+/// than a key migration.
+fn is_restored(store: &Store) -> bool {
+    store.has_imported() || store.origin() > LOST_REVISIONS
 }
 
 /// A backup of the cluster, and the highest revision of its groups.
@@ -288,6 +302,7 @@ fn now() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_kv::{Command, HandOverStep, ImportStep, Keys, Request};
 
     #[test]
     fn surplus_backups_are_removed_even_if_the_new_one_fails() {
@@ -324,7 +339,7 @@ mod tests {
         assert_eq!(same.save(Box::new(|_| Ok(())), now(), 1, false), Ok(None));
         for new in [same, other] {
             assert!(new.would_shadow(2, false) && new.would_shadow(9, false));
-            assert!(!new.would_shadow(9, true));
+            assert!(!new.would_shadow(2, true));
         }
     }
 
@@ -344,5 +359,24 @@ mod tests {
         partial("d-node2-8-r2", SystemTime::now() + ABANDONED);
         partial("monday", SystemTime::UNIX_EPOCH);
         assert_eq!(backups.surplus(2), [abandoned]);
+    }
+
+    #[test]
+    fn imports_and_recoveries_count_as_restores_but_migrations_do_not() {
+        let after = |commands: [Command; 2]| {
+            let mut store = Store::new();
+            for (index, command) in (1..).zip(commands) {
+                store.apply(index, 0, &Request::from(command).encode());
+            }
+            store
+        };
+        let import = [ImportStep::Begin, ImportStep::Finish { keys: 0, revision: 5 }];
+        assert!(is_restored(&after(import.map(|step| Command::Import { id: 1, step }))));
+        let parts = vec![Keys::prefix(b"a")];
+        let migration = [HandOverStep::Receive { parts }, HandOverStep::Keep { revision: 5 }];
+        let mut store = after(migration.map(|step| Command::HandOver { id: 1, step }));
+        assert!(store.origin() > 0 && !is_restored(&store));
+        store.skip_to(store.revision() + LOST_REVISIONS);
+        assert!(is_restored(&store));
     }
 }

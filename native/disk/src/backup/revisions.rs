@@ -13,7 +13,7 @@ const ROUNDED_BY_LUA: u64 = 100_000_000_000_000;
 const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 
 /// The increment if the clock is behind the store, as etcd recommends.
-const LOST_REVISIONS: u64 = 1_000_000_000;
+pub const LOST_REVISIONS: u64 = 1_000_000_000;
 
 /// The clocks, in the order of their readings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

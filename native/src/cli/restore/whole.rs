@@ -11,6 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::{older_versions, range};
 use hyper::body::Bytes;
 use hyper::http::Method;
+use raftwerk_api::BackupSchedule;
 use raftwerk_disk::backup::{self, Bad, Head, Preamble, RevisionClock, SavedRange};
 use raftwerk_disk::identity::new_id;
 use raftwerk_kv::Lease;
@@ -19,6 +20,7 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::figures::counted;
 use serde_json::json;
+use std::path::Path;
 
 /// Bytes of keys or leases in one piece, unless a single one has more. A node applies a piece in one go.
 const PIECE_BYTES: u64 = 512 << 10;
@@ -30,6 +32,9 @@ const AGAIN: &str =
 const LONG_REVISIONS: &str = "warning: revisions continue above 10^14, because an older version may \
     already have restored this data at such a revision. Lua clients round these numbers; see \
     --revision in `raftwerk restore --help`";
+
+const AHEAD_OF_CLOCK: &str = "warning: the revisions are ahead of this host's clock, so restoring this \
+    data a second time would reuse them. Take a new backup now";
 
 /// Where the revisions of a restored store continue.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,17 +108,19 @@ impl Restore {
         let head = &file.preamble.head;
         let prepared = async {
             self.add_all(file).await?;
-            self.clock(head).await
+            self.highest_known(file).await
         };
-        let clock = prepared.await.map_err(|failure| {
+        let highest = prepared.await.map_err(|failure| {
             interrupted(
                 failure,
                 "The cluster appears empty and rejects writes",
                 AGAIN,
             )
         })?;
+        let clock = RevisionClock::of(head).max(RevisionClock::covering(highest));
+        let by_clock = clock.after_loss(highest);
         let next = |revision: u64| match start {
-            NextRevision::Clock => clock.after_loss(revision),
+            NextRevision::Clock => by_clock,
             NextRevision::Seamless => revision.saturating_add(1),
             NextRevision::Chosen(chosen) => chosen,
         };
@@ -146,22 +153,30 @@ impl Restore {
                 head.revision, counted(leases, "lease"), counted(users, "user")
             ),
         );
-        let is_longer = start == NextRevision::Clock && clock > RevisionClock::covering(head.revision);
-        let notes = Vec::from_iter(note(file).into_iter().chain(is_longer.then_some(LONG_REVISIONS)));
+        let warning = match start {
+            NextRevision::Clock if by_clock - highest == backup::LOST_REVISIONS => Some(AHEAD_OF_CLOCK),
+            NextRevision::Clock if clock > RevisionClock::covering(head.revision) => Some(LONG_REVISIONS),
+            _ => None,
+        };
+        let notes = Vec::from_iter(note(file).into_iter().chain(warning));
         let note = (!notes.is_empty()).then(|| notes.join("\n"));
         Ok(Output { note, ..output })
     }
 
-    /// Since its backup, a single range may have taken over the revision of any other group.
-    async fn clock(&self, head: &Head) -> Result<RevisionClock, Failure> {
+    /// The highest revision in the backup, in the scheduled backups next to it, or in the other groups of a
+    /// single range's cluster. A key migration may have carried it into any group.
+    async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
+        let (head, path) = (&file.preamble.head, Path::new(&file.name).canonicalize().ok());
+        let dir = path.as_deref().and_then(Path::parent);
+        let saved = dir.map_or(0, BackupSchedule::highest_revision_in).max(head.highest_revision());
         if head.range.is_empty() {
-            return Ok(RevisionClock::of(head));
+            return Ok(saved);
         }
         let main = range::naming(&self.to, MAIN)?;
         let status: Status = read(&main.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
         let reports = range::look(&main).await?.reports;
-        let highest = reports.iter().map(|report| report.revision).fold(status.revision, u64::max);
-        Ok(RevisionClock::of(head).max(RevisionClock::covering(highest)))
+        let ranges = reports.iter().map(|report| report.revision);
+        Ok(ranges.fold(saved.max(status.revision), u64::max))
     }
 
     /// Sends all stores. Every range refuses writes before the first key travels.

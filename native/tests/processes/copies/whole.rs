@@ -268,7 +268,7 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_continues_at_the_chosen_revision() {
+async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
     let (old, new) = (Fleet::start(1, &[]), Fleet::start(1, &[]));
     old.leader_of(&[1]).await;
     new.leader_of(&[1]).await;
@@ -279,4 +279,10 @@ async fn a_restore_continues_at_the_chosen_revision() {
     let too_low = std::process::Command::new(new.program(1)).args(restore("2")).output();
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
+
+    let (again, seen) = (Fleet::start(1, &[]), 10_u64.pow(15));
+    again.leader_of(&[1]).await;
+    std::fs::write(file.with_file_name(format!("c-node1-1-r{seen}.backup")), "").unwrap();
+    let restored = json(&["restore", text(&file), "--endpoint", &again.url(1)]);
+    assert!(restored["new_revision"].as_u64() > Some(seen));
 }
