@@ -5,6 +5,7 @@ use crate::local_node::LocalNode;
 use crate::ranges::{leaderless_ranges, range_advice};
 use raftwerk_channels::progress::Progress;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
 use raftwerk_node::settings::Alarm;
 use raftwerk_wire::client::Status;
@@ -151,8 +152,18 @@ pub fn gauges(node: &LocalNode) -> [(&'static str, &'static str, usize); 3] {
 pub async fn monitor(main: &Group) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let Ok(Status { problems, .. }) = status(main).await else {
-            continue;
+        let problems = match status(main).await {
+            Ok(status) => status.problems,
+            Err(_) if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,
+            // The earlier problems are not known to be resolved.
+            Err(_) => {
+                let message = "its event loop does not respond";
+                let stalled = Critical.problem("unresponsive", message, "Check its disk and CPU load.");
+                let mut all = main.node.problems.borrow().clone();
+                all.push(stalled.on(main.node.id));
+                all.dedup();
+                all
+            }
         };
         let before = main.node.problems.send_replace(problems.clone());
         let is_ours = |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());

@@ -43,9 +43,9 @@ The lock is released once COMMAND's whole process group has exited. Signals are 
 group, and Ctrl-Z is ignored. If the key is deleted or the lease is about to expire, the group receives
 SIGTERM, then SIGKILL within 2 seconds.
 
-COMMAND keeps running if raftwerk receives SIGSTOP or SIGKILL. To fence its writes, use a
-`txn` that requires the create_revision of $RAFTWERK_LOCK_KEY to equal $RAFTWERK_LOCK_REVISION. This
-fencing token increases with each holder.
+COMMAND keeps running if raftwerk receives SIGSTOP or SIGKILL, or crashes (SIGSEGV, SIGBUS, SIGILL,
+SIGFPE). To fence its writes, use a `txn` that requires the create_revision of $RAFTWERK_LOCK_KEY to
+equal $RAFTWERK_LOCK_REVISION. This fencing token increases with each holder.
 
 The exit status is COMMAND's, except:
   1  An error or signal occurred before COMMAND started.

@@ -127,7 +127,12 @@ impl Keeper {
 
     /// Revokes the lease. If that fails, it expires.
     pub async fn release(&self) {
-        if let Err(failure) = self.ask(Method::DELETE).await
+        // Revoking a migrated lease can involve other ranges, which must not delay the next contender.
+        let delete_key = async {
+            let path = format!("/v1/kv/{}", encode(self.key.as_ref()?));
+            self.to.ask(Method::DELETE, &path, Bytes::new()).await.ok()
+        };
+        if let (Err(failure), None) = tokio::join!(self.ask(Method::DELETE), delete_key)
             && !is_gone(&failure)
         {
             complain(&format!(

@@ -40,6 +40,8 @@ const NOT_CAUGHT: [Signal; 8] = [
 pub struct Job {
     child: Pid,
     has_own_group: bool,
+    /// The group that the child leads or may create, as `timeout` does. `None` once its ID can be reused.
+    group: Option<Pid>,
     /// The terminal may have stopped the job. The shell will not resume it, because this process still runs.
     is_suspended: bool,
     /// The child's exit status, once it has been reaped.
@@ -73,6 +75,7 @@ impl Job {
         Ok(Job {
             child: Pid::from_child(&child),
             has_own_group,
+            group: Some(Pid::from_child(&child)),
             is_suspended: false,
             status: None,
             signals,
@@ -82,8 +85,12 @@ impl Job {
     /// Forwards a signal that the caller has received.
     pub fn pass_on(&self, name: &str) {
         match name {
-            // The terminal has sent Ctrl-C to the whole group.
-            "SIGINT" if !self.has_own_group && !is_background(stdin()) => {}
+            // The terminal has sent Ctrl-C to this process's group, but not to the child's.
+            "SIGINT" if !self.has_own_group && !is_background(stdin()) => {
+                if let Some(group) = self.group {
+                    let _ = process::kill_process_group(group, Signal::INT);
+                }
+            }
             "SIGINT" => self.signal(Signal::INT),
             "SIGHUP" => self.signal(Signal::HUP),
             _ => self.signal(Signal::TERM),
@@ -100,12 +107,12 @@ impl Job {
     }
 
     fn send(&self, signal: Signal) {
+        let leads_group = self.group.is_some_and(|group| process::kill_process_group(group, signal).is_ok());
         if self.has_own_group {
-            let _ = process::kill_process_group(self.child, signal);
             return;
         }
         let mut all = descendants::in_own_group();
-        if self.status.is_none() && !all.contains(&self.child) {
+        if self.status.is_none() && !leads_group && !all.contains(&self.child) {
             all.push(self.child);
         }
         for id in all {
@@ -155,13 +162,13 @@ impl Job {
                 self.status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
             }
         }
+        if self.status.is_some() {
+            self.group.take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
+        }
     }
 
     fn has_descendants(&self) -> bool {
-        match self.has_own_group {
-            true => process::test_kill_process_group(self.child) != Err(Errno::SRCH),
-            false => process::waitpgid(process::getpgrp(), WaitOptions::NOHANG).is_ok(),
-        }
+        self.group.is_some() || (!self.has_own_group && process::waitpgid(process::getpgrp(), WaitOptions::NOHANG).is_ok())
     }
 }
 

@@ -10,7 +10,8 @@
 use crate::cli::endpoints::{Endpoints, PAUSE, encode, not_understood, read};
 use crate::cli::lease::Keeper;
 use crate::cli::output::Failure;
-use crate::cli::words::from_json;
+use crate::cli::words::{from_json, shown};
+use crate::cli::range;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -62,10 +63,37 @@ impl Queue {
         }
         let path = format!("/v1/kv/{}{}", encode(&self.prefix), char::from(TAIL));
         match selected.ask(Method::GET, &path, Bytes::new()).await {
-            Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => Ok(false),
-            Err(failure) if failure.answer != Some(ErrorKind::NotFound) => Err(failure),
-            // The selected range has just responded, so an unavailable owner is another range.
-            _ => Ok(!self.tail().await.is_ok_and(|(owner, _)| owner.range() == selected.range())),
+            Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => {
+                return self.reject_hidden_contenders(selected).await.map(|()| false);
+            }
+            Err(failure) if failure.answer != Some(ErrorKind::NotFound) => return Err(failure),
+            _ => {}
+        }
+        match self.tail().await {
+            Ok((owner, _)) => Ok(owner.range() != selected.range()),
+            // A separate store works while the owner is down. Reading the map needs the `root` role.
+            Err(failure) => {
+                let map = range::look(&self.to).await.map_err(|_| failure)?.map;
+                let owner = map.name_of(map.group_of(&[&self.prefix[..], &[TAIL]].concat()));
+                Ok(selected.range().is_some_and(|range| range != owner))
+            }
+        }
+    }
+
+    /// Earlier releases let contenders join on the wrong side of a split. One may still hold the lock.
+    async fn reject_hidden_contenders(&self, selected: &Endpoints) -> Result<(), Failure> {
+        let visible = self.contenders().await?;
+        let there = Queue { to: selected.clone(), prefix: self.prefix.clone() };
+        let found = match there.contenders().await {
+            Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => return Ok(()),
+            found => found?,
+        };
+        match found.iter().find(|item| !visible.contains(item)) {
+            Some(hidden) => Err(Failure::new("locked", format!(
+                "{} holds this lock outside the selected range's bounds; retry once it is released",
+                shown(hidden.key.as_bytes())
+            ))),
+            None => Ok(()),
         }
     }
 

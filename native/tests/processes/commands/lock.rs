@@ -171,8 +171,10 @@ fn the_lease_is_held_until_the_whole_process_group_has_exited() {
 fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holder() {
     let fleet = started(1);
     let script = "(while kill -0 $$ 2>&-; do sleep 0.05; done; echo $RAFTWERK_LOCK_KEY; exec sleep 600) &";
-    for is_lost in [false, true] {
-        let mut lock = command(&fleet, &[1], &["lock", "job", "--", "sh", "-c", script]);
+    // `timeout` creates its own process group.
+    for (wrapper, is_lost) in [("env", false), ("env", true), ("timeout 600", false)] {
+        let mut lock = command(&fleet, &[1], &["lock", "job", "--"]);
+        lock.args(wrapper.split(' ')).args(["sh", "-c", script]);
         // The kernel discards job control signals for an orphaned process group.
         lock.process_group(0);
         let job = Running::with_input(lock, File::open("/dev/ptmx").unwrap().into());

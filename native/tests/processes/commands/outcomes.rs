@@ -1,7 +1,7 @@
 //! The exit status and message after a series of failed attempts, against a scripted server.
 
 use crate::commands::{PROGRAM, code};
-use raftwerk_wire::client::Problem;
+use raftwerk_wire::client::{Item, ListPage, Problem};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
@@ -65,4 +65,17 @@ fn the_most_informative_error_wins() {
         let (_, text) = run_against(line, move |_| responses.next().flatten());
         assert!(text.contains("range users") && !text.contains("play"), "{line}: {text}");
     }
+}
+
+#[test]
+fn a_lock_held_on_the_wrong_side_of_a_split_is_not_taken_again() {
+    let (status, text) = run_against("lock job --range top", |request| {
+        if request.starts_with("GET /v1/kv/") {
+            return error(ErrorKind::WrongRange, "");
+        }
+        let holder = Item { key: "job/7".into(), ..Item::default() };
+        let items = Vec::from_iter(request.contains("raftwerk-range").then_some(holder));
+        Some((200, json!(ListPage { items, ..ListPage::default() }).to_string()))
+    });
+    assert!(status == 1 && text.contains("job/7 holds"), "{text}");
 }
