@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::hand_over::HandOverStep;
 use crate::import::ImportStep;
-use crate::lease_note::LeaseNote;
 use crate::lease_log::{LeaseStep, SharedLease};
+use crate::lease_note::LeaseNote;
 use crate::limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
     MAX_OPERATIONS, MAX_TRANSACTION_BYTES,

@@ -206,9 +206,18 @@ impl Request {
         }
         match Request::decode(entry).map(|request| request.command) {
             Ok(Command::RevokeLeases { leases }) => leases,
-            Ok(Command::SharedLeases { step: LeaseStep::Release, leases }) => leases.iter().map(|lease| lease.id).collect(),
+            Ok(Command::SharedLeases {
+                step: LeaseStep::Release,
+                leases,
+            }) => leases.iter().map(|lease| lease.id).collect(),
             _ => Vec::new(),
         }
+    }
+
+    /// Whether an entry renews or ends shared leases. Only the header is read.
+    #[must_use]
+    pub fn updates_shared_leases(entry: &[u8]) -> bool {
+        command_tag(entry) == Some(SHARED_LEASES)
     }
 
     /// Whether an entry is a step of a key migration. Only the header is read.

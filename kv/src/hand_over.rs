@@ -311,7 +311,8 @@ impl Store {
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
         // A migration shared the lease after this revocation was decided. Its sender has to retry
         // through the lease log, or the other copy would survive.
-        let is_shared = |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
+        let is_shared =
+            |id: &i64| self.shared_lease(*id).is_some() || self.check_lease(*id).is_err();
         if let Command::RevokeLeases { leases } = command
             && self.lease_log.is_some()
             && leases.iter().any(is_shared)

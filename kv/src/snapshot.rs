@@ -24,8 +24,8 @@ mod versions;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::digest::Digest;
 use crate::entry::{
-    Form, read_answer, read_hand_overs, read_lease_log, write_lease_log, read_staged, read_value, write_answer, write_hand_overs,
-    write_piece,
+    Form, read_answer, read_hand_overs, read_lease_log, read_staged, read_value, write_answer,
+    write_hand_overs, write_lease_log, write_piece,
 };
 use crate::import::Imports;
 use crate::limits::MAX_SESSIONS;

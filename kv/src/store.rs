@@ -25,7 +25,9 @@ use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
-use crate::entry::{Form, IMPORT_VERSION, LEASE_LOG_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer};
+use crate::entry::{
+    Form, IMPORT_VERSION, LEASE_LOG_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer,
+};
 use crate::history::{Change, History};
 use crate::import::Imports;
 use crate::lease_log::LeaseLog;
@@ -355,7 +357,9 @@ impl Store {
                 granted.unwrap_or_else(Answer::Refused)
             }
             Command::RevokeLeases { leases } => self.revoke(&mut batch, &leases),
-            Command::SharedLeases { step, leases } => self.update_shared_leases(&mut batch, step, leases),
+            Command::SharedLeases { step, leases } => {
+                self.update_shared_leases(&mut batch, step, leases)
+            }
             Command::SetSettings { expect, value } => {
                 let succeeded = matches!(self.settings, Some((found, _)) if found == expect);
                 if succeeded {

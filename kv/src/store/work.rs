@@ -39,7 +39,10 @@ impl Store {
                 let keys = |lease: &i64| self.leases.keys(*lease).len() as u64;
                 leases.iter().map(keys).sum()
             }
-            Command::SharedLeases { step: crate::LeaseStep::Release, leases } => {
+            Command::SharedLeases {
+                step: crate::LeaseStep::Release,
+                leases,
+            } => {
                 let keys = leases.iter().map(|lease| self.leases.keys(lease.id).len());
                 keys.sum::<usize>() as u64
             }

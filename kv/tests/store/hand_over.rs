@@ -2,8 +2,8 @@
 
 use crate::{Log, bytes};
 use raftwerk_kv::{
-    Answer, Command, HandOverStep, ImportStep, KeyValue, Keys, LEASE_LOG_VERSION, LeaseStep, Operation, PieceCursor, SharedLease, Put, Request, Store,
-    StoreError, Transaction, Watch,
+    Answer, Command, HandOverStep, ImportStep, KeyValue, Keys, LEASE_LOG_VERSION, LeaseStep,
+    Operation, PieceCursor, Put, Request, SharedLease, Store, StoreError, Transaction, Watch,
 };
 
 fn parts() -> Vec<Keys> {
@@ -334,10 +334,17 @@ fn from_format_7_on_a_shared_lease_is_only_released_by_its_mark() {
     let revoke = Command::RevokeLeases { leases: vec![7] };
     let mut old = source();
     old.step(1, &seal()).unwrap();
-    assert!(matches!(old.submit(revoke.clone()), Answer::LeasesRevoked { count: 1, .. }));
+    assert!(matches!(
+        old.submit(revoke.clone()),
+        Answer::LeasesRevoked { count: 1, .. }
+    ));
 
     let mut log = source();
-    let entry = Request::from(Command::HandOver { id: 1, step: seal() }).encode();
+    let entry = Request::from(Command::HandOver {
+        id: 1,
+        step: seal(),
+    })
+    .encode();
     log.append(Request::raised(&entry, LEASE_LOG_VERSION).unwrap());
     assert_eq!(log.submit(revoke), Answer::Refused(StoreError::Sealed));
     let lease = log.store.shared_lease(7).unwrap();

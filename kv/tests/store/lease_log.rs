@@ -7,10 +7,19 @@ use raftwerk_kv::{Answer, Command, ImportStep, MAX_LEASE_RECORDS, SharedLease, S
 impl Log {
     /// Returns whether the step succeeded for all leases. Checks the snapshot afterwards.
     fn update(&mut self, step: LeaseStep, ids: impl IntoIterator<Item = i64>) -> bool {
-        let leases = ids.into_iter().map(|id| SharedLease { id, mark: 5 }).collect();
+        let leases = ids
+            .into_iter()
+            .map(|id| SharedLease { id, mark: 5 })
+            .collect();
         let answer = self.submit(Command::SharedLeases { step, leases });
-        assert!(Store::decode(&self.store.encode()).unwrap() == self.store);
-        matches!(answer, Answer::Compared { succeeded: true, .. })
+        assert!(Store::decode(&self.store.encode()).as_ref() == Ok(&self.store));
+        matches!(
+            answer,
+            Answer::Compared {
+                succeeded: true,
+                ..
+            }
+        )
     }
 }
 
@@ -35,7 +44,10 @@ fn an_expiry_that_has_missed_a_renewal_fails() {
 fn a_truncated_renewal_still_prevents_an_expiry() {
     let mut log = Log::default();
     log.update(Renew, (1..).take(MAX_LEASE_RECORDS + 1));
-    assert_eq!(log.store.lease_log().unwrap().after(0).len(), MAX_LEASE_RECORDS);
+    assert_eq!(
+        log.store.lease_log().unwrap().after(0).len(),
+        MAX_LEASE_RECORDS
+    );
     assert!(!log.update(Expire { seen: 0 }, [1]));
 }
 

@@ -396,7 +396,10 @@ impl Plain {
                     }
                 }
             }
-            Command::SetSettings { .. } | Command::SharedLeases { .. } | Command::Import { .. } | Command::HandOver { .. } => {
+            Command::SetSettings { .. }
+            | Command::SharedLeases { .. }
+            | Command::Import { .. }
+            | Command::HandOver { .. } => {
                 unreachable!("not among the generated commands")
             }
             Command::Compact { revision } => {

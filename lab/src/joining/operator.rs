@@ -1,6 +1,7 @@
 //! What people do to the cluster: they write, change the members, upgrade nodes, lose disks, and
 //! replace what is lost.
 
+use super::LEVEL;
 use super::machine::{Disk, Flags, Machine};
 use super::node::Caller;
 use super::{Check, FOUNDERS, MACHINES, PHASES, Storm, Violation};
@@ -9,7 +10,6 @@ use raftwerk_kv::{Command, Detail, Transaction};
 use raftwerk_node::node::MAIN;
 use raftwerk_node::{AdminRequest, Request};
 use raftwerk_wire::client::MemberChange;
-use super::LEVEL;
 
 impl Storm {
     /// Does something now and then.

@@ -172,8 +172,12 @@ impl Tenant {
         let (group, request) = match self.plan.last() {
             Some(Ask::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
             Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
-            Some(Ask::Renew(search, _)) if search.found().is_empty() => read(search, Subject::Renewal(lease)),
-            Some(Ask::LogRenewal(search, _)) => (0, write(shared(LeaseStep::Renew, search.lease()))),
+            Some(Ask::Renew(search, _)) if search.found().is_empty() => {
+                read(search, Subject::Renewal(lease))
+            }
+            Some(Ask::LogRenewal(search, _)) => {
+                (0, write(shared(LeaseStep::Renew, search.lease())))
+            }
             Some(Ask::Renew(search, _) | Ask::Find(search, _)) => read(search, Subject::Store),
             Some(Ask::Revoke(command, group)) => (*group, write(command.clone())),
             Some(Ask::Revoked { .. }) | None => return,
@@ -221,7 +225,13 @@ impl Tenant {
                 }
             }
             (Some(Ask::LogRenewal(search, map)), Reply::Write(WriteOutcome::Applied(write))) => {
-                if matches!(write.answer, Answer::Compared { succeeded: true, .. }) {
+                if matches!(
+                    write.answer,
+                    Answer::Compared {
+                        succeeded: true,
+                        ..
+                    }
+                ) {
                     return self.judge(cluster, ledger, &search, &map);
                 }
                 let lease = std::mem::take(&mut self.lease);
@@ -238,7 +248,10 @@ impl Tenant {
                 }
             }
             (Some(Ask::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))
-                if matches!(write.answer, Answer::LeasesRevoked { .. } | Answer::Compared { .. }) => {}
+                if matches!(
+                    write.answer,
+                    Answer::LeasesRevoked { .. } | Answer::Compared { .. }
+                ) => {}
             _ => self.plan.clear(),
         }
         Ok(())
@@ -271,10 +284,16 @@ impl Tenant {
     }
 
     fn promise(&self, ledger: &mut Ledger) -> Result<(), String> {
-        if ledger.ended.get(&self.lease).is_some_and(|at| *at < self.sent) {
+        if ledger
+            .ended
+            .get(&self.lease)
+            .is_some_and(|at| *at < self.sent)
+        {
             return Err(format!("lease {} is renewed after its end", self.lease));
         }
-        ledger.promised.insert(self.lease, self.sent + SECONDS * 1_000_000);
+        ledger
+            .promised
+            .insert(self.lease, self.sent + SECONDS * 1_000_000);
         Ok(())
     }
 
@@ -302,12 +321,19 @@ impl Tenant {
             found = &found[..found.len() - 1];
         }
         let release = match search.lease() {
-            None => Command::RevokeLeases { leases: vec![lease] },
+            None => Command::RevokeLeases {
+                leases: vec![lease],
+            },
             lease => shared(LeaseStep::Release, lease),
         };
-        self.plan.extend(found.iter().map(|group| Ask::Revoke(release.clone(), *group)));
+        self.plan.extend(
+            found
+                .iter()
+                .map(|group| Ask::Revoke(release.clone(), *group)),
+        );
         if search.lease().is_some() && !misses_copy {
-            self.plan.push(Ask::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
+            self.plan
+                .push(Ask::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
         }
     }
 }

@@ -148,7 +148,9 @@ pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let mut source = Source::of(found.result)?;
     match hand_over {
         // Only a seal that is applied counts: one in the log may never have been committed.
-        Some(id) => source.is_sealed = Some(source.store.piece(id, Default::default(), 0).is_some()),
+        Some(id) => {
+            source.is_sealed = Some(source.store.piece(id, Default::default(), 0).is_some())
+        }
         None => group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?,
     }
     if !prefix.is_empty() {
@@ -311,7 +313,10 @@ fn head_of(group: &Group) -> Head {
         cluster: group.node.cluster.clone(),
         node: group.node.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
-        created: std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
+        created: std::time::UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .as_secs(),
         range: range.unwrap_or_default(),
         ..Head::default()
     }

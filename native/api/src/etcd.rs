@@ -261,7 +261,9 @@ impl Call {
             match keys.iter().try_for_each(|keys| store.check_keys(keys)) {
                 Ok(()) => return Ok(store),
                 Err(StoreError::Sealed) if rerouting.wait(&self.group).await => {}
-                Err(_) if self.is_probe(&keys[0]) => return Err(AccessError::Denied(String::new()).into()),
+                Err(_) if self.is_probe(&keys[0]) => {
+                    return Err(AccessError::Denied(String::new()).into());
+                }
                 Err(why) => return Err(errors::refused(why)),
             }
         }
@@ -321,7 +323,7 @@ impl Call {
         watch.keys.validate().map_err(errors::invalid)?;
         self.may_read(&watch.keys)?;
         self.check_range(&watch.keys)?;
-        if self.group.node.settings().ranges.hand_overs > 0 {
+        if self.group.range.is_some() || self.group.node.settings().ranges.hand_overs > 0 {
             self.store_for(&watch.keys, false).await?;
         }
         let found = self.read(false, Query::Watch { watch, from_now }).await?;

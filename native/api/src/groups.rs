@@ -9,7 +9,10 @@ use crate::older_versions::or_relay;
 use crate::sessions::session_of;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_kv::{Answer as Stored, Command, IMPORT_VERSION, Keys, Operation, Request, SessionTag, Store, StoreError, Transaction, keys_of};
+use raftwerk_kv::{
+    Answer as Stored, Command, IMPORT_VERSION, Keys, Operation, Request, SessionTag, Store,
+    StoreError, Transaction, keys_of,
+};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{HEADER_SESSION, Problem};
 use raftwerk_wire::problem::ErrorKind;
@@ -192,8 +195,15 @@ impl Groups {
     }
 
     /// Checks the caller's permissions for a write, and that its keys are on this side of any split.
-    pub async fn check_write(&self, group: &Group, call: &ApiCall, command: &Command) -> Result<(), ApiError> {
-        group.check_command::<ApiError>(&call.caller, command).await?;
+    pub async fn check_write(
+        &self,
+        group: &Group,
+        call: &ApiCall,
+        command: &Command,
+    ) -> Result<(), ApiError> {
+        group
+            .check_command::<ApiError>(&call.caller, command)
+            .await?;
         if let Err(error) = group.check_sibling_write(command).await {
             if error.kind() == ErrorKind::WrongRange {
                 Box::pin(self.void_sequence(group, call)).await?;
@@ -215,6 +225,8 @@ impl Groups {
         let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
         match group.submit(Origin::NODE, entry.into()).await?.answer {
             Stored::Refused(StoreError::NoSuchHandOver) | Stored::UnknownSession => Ok(()),
+            // No key has ever moved, so the answer belongs to another write.
+            _ if self.node.settings().ranges.hand_overs == 0 => Ok(()),
             Stored::StaleSequence { last } if last != tag.sequence => Ok(()),
             _ => {
                 let why = "this write was already processed before its keys migrated. Nothing was \

@@ -154,9 +154,7 @@ async fn write(
         } => Some(!matches!(expect, Expect::Revision(0) | Expect::Absent)),
         _ => None,
     };
-    groups
-        .check_write(&group, call, &command)
-        .await?;
+    groups.check_write(&group, call, &command).await?;
     if prev {
         let key = checked_key(call)?;
         group

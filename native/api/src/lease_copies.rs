@@ -23,9 +23,10 @@ use tokio::time::timeout;
 
 /// A renewal has to finish well within the shortest TTL.
 const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
-const FOR_REVOCATION: Reach = Reach::Within(Duration::from_secs(2));
+const FOR_WRITE: Reach = Reach::Within(Duration::from_secs(2));
 
-const KEYS_REMAIN: &str = "the lease has ended, but its keys may remain until their range is available";
+const KEYS_REMAIN: &str =
+    "the lease has ended, but its keys may remain until their range is available";
 
 /// Which copies a search has to reach.
 #[derive(Clone, Copy)]
@@ -43,7 +44,12 @@ pub struct Revoked {
 
 impl Groups {
     /// Checks permissions for the keys that the leases of a write have in other groups.
-    pub async fn check_copies(&self, group: &Group, caller: &Caller, command: &Command) -> Result<(), ApiError> {
+    pub async fn check_copies(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<(), ApiError> {
         let Command::Transaction(transaction) = command else {
             return Ok(());
         };
@@ -56,7 +62,7 @@ impl Groups {
         for lease in leases {
             if Box::pin(self.has_copies(group, lease)).await? {
                 let query = Query::LeaseToChange(lease);
-                Box::pin(self.search(group, caller, query, Reach::All)).await?;
+                Box::pin(self.search(group, caller, query, FOR_WRITE)).await?;
             }
         }
         Ok(())
@@ -66,7 +72,8 @@ impl Groups {
     pub async fn serving_lease(&self, group: &Arc<Group>, lease: i64) -> Arc<Group> {
         let query = Query::LeaseToChange(lease);
         if self.is_leaderless(group)
-            && let Ok((search, map)) = Box::pin(self.search(group, Origin::NODE.caller, query, FOR_RENEWAL)).await
+            && let Ok((search, map)) =
+                Box::pin(self.search(group, Origin::NODE.caller, query, FOR_RENEWAL)).await
             && let Some(other) = search.found().first()
         {
             return self.numbered(&map, *other);
@@ -75,14 +82,21 @@ impl Groups {
     }
 
     /// Renews a shared lease. Returns false if it has ended.
-    pub async fn renew_copies(&self, group: &Group, caller: &Caller, id: i64) -> Result<bool, ApiError> {
+    pub async fn renew_copies(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        id: i64,
+    ) -> Result<bool, ApiError> {
         let query = Query::LeaseToChange(id);
         let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
         let is_alive = self.log(LeaseStep::Renew, lease).await?;
         if is_alive.is_none() {
-            (search, map) = self.search(group, caller, Query::KeepAlive(id), Reach::All).await?;
+            (search, map) = self
+                .search(group, caller, Query::KeepAlive(id), Reach::All)
+                .await?;
             if search.is_early(&map) {
                 return Err(old_map());
             }
@@ -93,7 +107,9 @@ impl Groups {
             }
             // A copy is lost with its keys, unless a migration only makes it seem so.
             self.main.refresh_settings(true).await?;
-            if search.meets_hand_over(&map) || self.node.settings().ranges.hand_overs != map.hand_overs {
+            if search.meets_hand_over(&map)
+                || self.node.settings().ranges.hand_overs != map.hand_overs
+            {
                 return Err(old_map());
             }
         }
@@ -102,7 +118,12 @@ impl Groups {
     }
 
     /// Revokes a lease, shared or not. Returns `None` if it does not exist.
-    pub async fn revoke_lease(&self, group: &Group, origin: Origin<'_>, id: i64) -> Result<Option<Revoked>, ApiError> {
+    pub async fn revoke_lease(
+        &self,
+        group: &Group,
+        origin: Origin<'_>,
+        id: i64,
+    ) -> Result<Option<Revoked>, ApiError> {
         if self.has_copies(group, id).await? {
             return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
@@ -110,9 +131,16 @@ impl Groups {
         Ok(existed.then_some(revoked))
     }
 
-    async fn revoke_copies(&self, group: &Group, caller: &Caller, id: i64) -> Result<Option<Revoked>, ApiError> {
+    async fn revoke_copies(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        id: i64,
+    ) -> Result<Option<Revoked>, ApiError> {
         let find = |reach| async move {
-            let (search, map) = self.search(group, caller, Query::LeaseToChange(id), reach).await?;
+            let (search, map) = self
+                .search(group, caller, Query::LeaseToChange(id), reach)
+                .await?;
             // Sealed keys could not be deleted before the response.
             if search.meets_hand_over(&map) {
                 return Err(old_map());
@@ -120,7 +148,11 @@ impl Groups {
             Ok((search, map))
         };
         // An unavailable copy may have keys that the caller must not delete.
-        let reach = if self.is_root(caller) { FOR_REVOCATION } else { Reach::All };
+        let reach = if self.is_root(caller) {
+            FOR_WRITE
+        } else {
+            Reach::All
+        };
         let (mut search, mut map) = find(reach).await?;
         let lease = search.lease().ok_or_else(old_map)?;
         let mut entry = shared_entry(LeaseStep::Release, lease);
@@ -167,10 +199,19 @@ impl Groups {
     }
 
     /// Sends a query to each group that has a copy, where the caller's permissions are checked.
-    async fn search(&self, first: &Group, caller: &Caller, query: Query, reach: Reach) -> Result<(CopySearch, RangeMap), ApiError> {
+    async fn search(
+        &self,
+        first: &Group,
+        caller: &Caller,
+        query: Query,
+        reach: Reach,
+    ) -> Result<(CopySearch, RangeMap), ApiError> {
         self.main.refresh_settings(true).await?;
         let map = self.node.settings().ranges.clone();
-        let origin = Origin { caller, ..Origin::NODE };
+        let origin = Origin {
+            caller,
+            ..Origin::NODE
+        };
         let mut search = CopySearch::new(first.number());
         while let Some(number) = search.due() {
             if map.is_retired(number) {
@@ -182,7 +223,9 @@ impl Groups {
                 Reach::Within(_) if self.is_leaderless(&group) => None,
                 Reach::Within(limit) if number != first.number() => {
                     let found = timeout(limit, read).await.ok();
-                    found.filter(|found| !found.as_ref().is_err_and(|why| why.kind().status() >= 500))
+                    found.filter(|found| {
+                        !found.as_ref().is_err_and(|why| why.kind().status() >= 500)
+                    })
                 }
                 _ => Some(read.await),
             };
@@ -195,7 +238,8 @@ impl Groups {
         Ok((search, map))
     }
 
-    fn is_leaderless(&self, group: &Group) -> bool {
+    /// Whether a group is a range whose leader has not reported recently.
+    pub fn is_leaderless(&self, group: &Group) -> bool {
         group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
     }
 
@@ -211,12 +255,16 @@ impl Groups {
 
 fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
     let leases = vec![lease];
-    Request::from(Command::SharedLeases { step, leases }).encode().into()
+    Request::from(Command::SharedLeases { step, leases })
+        .encode()
+        .into()
 }
 
 fn revocation(lease: i64) -> Payload {
     let leases = vec![lease];
-    Request::from(Command::RevokeLeases { leases }).encode().into()
+    Request::from(Command::RevokeLeases { leases })
+        .encode()
+        .into()
 }
 
 /// The result of a revocation, and whether the group had the lease.

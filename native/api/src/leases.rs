@@ -37,7 +37,9 @@ async fn grant_in(group: Arc<Group>, call: &ApiCall) -> Answer {
         return Err(ApiError::new(ErrorKind::BadLease, why));
     }
     // A store derives IDs from its log index, so two ranges could not be merged later.
-    let lease = id.or_else(|| group.range.is_some().then(random_id)).unwrap_or(0);
+    let lease = id
+        .or_else(|| group.range.is_some().then(random_id))
+        .unwrap_or(0);
     let command = Command::GrantLease { lease, seconds };
     command.validate().map_err(|error| limit(&error))?;
     let command = raftwerk_kv::Request::from(command).encode();

@@ -66,9 +66,7 @@ fn limits(max_request_bytes: usize) -> Limits {
 }
 
 async fn execute(groups: &Groups, group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {
-    groups
-        .check_write(&group, call, &command)
-        .await?;
+    groups.check_write(&group, call, &command).await?;
     let session = session_of(&group.node, call)?;
     let keys = match &command {
         Command::Transaction(transaction) => keys_read(transaction),

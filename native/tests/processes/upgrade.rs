@@ -184,10 +184,7 @@ async fn after_the_upgrade_the_released_program_stays_out() {
     upgrade.fleet.restart(3);
     let (status, last) = upgrade.fleet.end_of(3).await;
     assert_ne!(status, Some(0));
-    assert!(
-        last.contains(&format!("layout {IMPORT_VERSION}")),
-        "{last}"
-    );
+    assert!(last.contains(&format!("layout {IMPORT_VERSION}")), "{last}");
     upgrade.start_as(3, true).await;
 
     upgrade.fleet.programs.insert(4, released);

@@ -58,7 +58,10 @@ impl Access {
             _ if !self.enabled => return Ok(Rights::All),
             Caller::Supervisor => return Ok(Rights::All),
             Caller::Anonymous => return Err(AccessError::Anonymous),
-            Caller::User(name, since) => self.users.get_key_value(name).filter(|(_, user)| user.since == *since),
+            Caller::User(name, since) => self
+                .users
+                .get_key_value(name)
+                .filter(|(_, user)| user.since == *since),
         };
         let (name, user) = user.ok_or(AccessError::BadToken)?;
         let roles = &user.roles;
@@ -84,7 +87,9 @@ impl Rights<'_> {
     /// Fails with the missing permission, unless it is granted or the caller is unrestricted.
     fn require(&self, is_granted: bool, permission: impl Display) -> Checked {
         match self {
-            Rights::Only(user, _) if !is_granted => Err(AccessError::Denied(format!("user {user:?} lacks {permission}"))),
+            Rights::Only(user, _) if !is_granted => Err(AccessError::Denied(format!(
+                "user {user:?} lacks {permission}"
+            ))),
             _ => Ok(()),
         }
     }
@@ -99,7 +104,10 @@ impl Rights<'_> {
             Keys::Between(first, end) => denied[..] > first[..] && denied[..] >= end[..],
             Keys::From(_) => false,
         };
-        self.require(is_after, format_args!("{} permission on {keys}", right.name()))
+        self.require(
+            is_after,
+            format_args!("{} permission on {keys}", right.name()),
+        )
     }
 
     /// The first key from this one on for which the caller lacks a right.
@@ -176,7 +184,10 @@ impl Rights<'_> {
             && let Some(denied) = self.first_denied(right, key)
         {
             // The caller may not be allowed to know the key's name.
-            self.require(denied[..] > key[..], format_args!("{} permission on a key of the lease", right.name()))?;
+            self.require(
+                denied[..] > key[..],
+                format_args!("{} permission on a key of the lease", right.name()),
+            )?;
             from = denied;
         }
         Ok(())
@@ -261,7 +272,11 @@ mod tests {
         assert_eq!(store.keys_of_lease(lease).count(), 0);
         let leases = vec![lease];
         let revoke = Command::RevokeLeases { leases };
-        assert!(Rights::Only("ada", Vec::new()).command(&revoke, &store).is_err());
+        assert!(
+            Rights::Only("ada", Vec::new())
+                .command(&revoke, &store)
+                .is_err()
+        );
         assert!(Rights::All.command(&revoke, &store).is_ok());
     }
 

@@ -29,7 +29,9 @@
 
 use super::Refusal;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
-use raftwerk_kv::{IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{
+    IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, Request, SETTINGS_VERSION, Store,
+};
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);

@@ -25,7 +25,12 @@ pub(super) struct Progress {
 
 impl Deadlines {
     /// Restarts the TTL of renewed leases. Returns the ended leases that the store still has.
-    pub fn follow_lease_log(&mut self, log: &LeaseLog, store: &Store, now: Time) -> Vec<SharedLease> {
+    pub fn follow_lease_log(
+        &mut self,
+        log: &LeaseLog,
+        store: &Store,
+        now: Time,
+    ) -> Vec<SharedLease> {
         let mut ended = Vec::new();
         if !self.counts_for(self.term) {
             return ended;

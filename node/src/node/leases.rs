@@ -14,7 +14,11 @@ const EXPIRY_INTERVAL: Span = Span::millis(100);
 impl<C: Caller> Node<C> {
     pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
         let main = self.group(MAIN);
-        let Some(main) = main.replica.as_ref().filter(|_| main.leader.leader.is_some()) else {
+        let Some(main) = main
+            .replica
+            .as_ref()
+            .filter(|_| main.leader.leader.is_some())
+        else {
             // Clients cannot renew now, so their leases get a full TTL when `main` is back.
             return self[group].leases.rewind_lease_log();
         };

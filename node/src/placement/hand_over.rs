@@ -109,7 +109,9 @@ impl Placement {
             }
             (Awaited::Copying, Ending::Piece(piece)) => return self.copy(attempt, piece),
             (Awaited::FindingKey(_) | Awaited::FindingLease, Ending::Answered(answer))
-            | (_, Ending::Answered(answer @ Answer::Refused(_))) if state.phase == Phase::Copying => {
+            | (_, Ending::Answered(answer @ Answer::Refused(_)))
+                if state.phase == Phase::Copying =>
+            {
                 return attempt.explain_conflict(&self.view.map, answer);
             }
             (Awaited::Confirming, Ending::Done) => {
@@ -186,7 +188,10 @@ impl Attempt {
         Next::Task(Task::ReadPiece {
             group: self.state.source,
             id: self.state.id,
-            from: PieceCursor { keys: self.state.copied, lease: self.last_lease },
+            from: PieceCursor {
+                keys: self.state.copied,
+                lease: self.last_lease,
+            },
         })
     }
 }

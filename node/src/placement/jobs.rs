@@ -101,7 +101,9 @@ impl Placement {
                 return self.ask(job, Task::Confirm);
             }
             (Ending::KeysExist, _) => Err(Refusal::Impossible(KEYS_EXIST.to_string())),
-            (Ending::Failed | Ending::HasHistory | Ending::Answered(_) | Ending::Piece(_), _) => Err(Refusal::Failed),
+            (Ending::Failed | Ending::HasHistory | Ending::Answered(_) | Ending::Piece(_), _) => {
+                Err(Refusal::Failed)
+            }
         };
         self.finish(now, job, outcome);
     }
@@ -140,14 +142,13 @@ impl Placement {
             return view.request(change);
         }
         let mut decision = match change {
-            RangeChange::Add { name, from, to } if migrates && map.named(name).is_none() => {
-                view.request(&RangeChange::Split {
+            RangeChange::Add { name, from, to } if migrates && map.named(name).is_none() => view
+                .request(&RangeChange::Split {
                     name: MAIN.into(),
                     at: Some(from.clone()),
                     to: Some(to.clone()),
                     new: name.clone(),
-                })?
-            }
+                })?,
             _ => view.request(change)?,
         };
         let new = match decision.as_mut().map(|it| &mut it.action) {
@@ -158,7 +159,10 @@ impl Placement {
         if let Some(new) = new {
             new.span = Some(match change {
                 // `main` spans all keys.
-                RangeChange::Split { name, .. } => map.named(name).map(|it| map.span_of(it)).unwrap_or_default(),
+                RangeChange::Split { name, .. } => map
+                    .named(name)
+                    .map(|it| map.span_of(it))
+                    .unwrap_or_default(),
                 _ => [new.from.clone(), new.to.clone()],
             });
         }

@@ -668,7 +668,10 @@ fn a_lower_memory_limit_trims_the_log_and_a_higher_one_restores_the_threshold() 
     let mut config = Config::server(NodeId(1), ClusterId(1), 1);
     config.switches.snapshots = true;
     let durable = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
-    let (raft, mut rig) = (Raft::boot(config, durable, Time(0)).unwrap(), Rig::new(Options::default()));
+    let (raft, mut rig) = (
+        Raft::boot(config, durable, Time(0)).unwrap(),
+        Rig::new(Options::default()),
+    );
     rig.replica = Replica::new(raft, Store::new(), Options::default());
     rig.elect();
     for _ in 0..20 {
@@ -676,7 +679,11 @@ fn a_lower_memory_limit_trims_the_log_and_a_higher_one_restores_the_threshold() 
         assert!(is_applied(&rig.ask(Request::Write(encoded(put)))));
     }
     let fit = |rig: &mut Rig, headroom| {
-        let usage = MemoryUsage { headroom, replicas: 2, history: 0 };
+        let usage = MemoryUsage {
+            headroom,
+            replicas: 2,
+            history: 0,
+        };
         rig.replica.fit_memory(rig.now, usage);
         rig.sync();
         let view = rig.replica.raft().view();
@@ -689,11 +696,21 @@ fn a_lower_memory_limit_trims_the_log_and_a_higher_one_restores_the_threshold() 
     assert_eq!(fit(&mut rig, 8 << 20), 10);
     assert_eq!(fit(&mut rig, 2 << 20), 2);
     fit(&mut rig, u64::MAX);
-    assert_eq!(rig.replica.raft().view().config().limits.snapshot_bytes, 64 << 20);
+    assert_eq!(
+        rig.replica.raft().view().config().limits.snapshot_bytes,
+        64 << 20
+    );
 }
 
 #[test]
 fn histories_share_half_the_headroom() {
-    let usage = MemoryUsage { headroom: 200, replicas: 4, history: 110 };
-    assert_eq!([110, 90, 20].map(|own| usage.history_limit(own)), [100, 80, 25]);
+    let usage = MemoryUsage {
+        headroom: 200,
+        replicas: 4,
+        history: 110,
+    };
+    assert_eq!(
+        [110, 90, 20].map(|own| usage.history_limit(own)),
+        [100, 80, 25]
+    );
 }

@@ -32,8 +32,11 @@ impl<C> Replica<C> {
         let view = self.raft.view();
         let leads = view.role() == Role::Leader;
         // Only writes of clients are refused: messages of peers, and whatever frees space, go on
-        // (trap D7).
-        if host.is_disk_full() && (leads || !self.options.forwarding) {
+        // (trap D7). So do lease renewals.
+        if host.is_disk_full()
+            && (leads || !self.options.forwarding)
+            && !Request::updates_shared_leases(&command)
+        {
             return Err(WriteOutcome::NoSpace);
         }
         let command = match view.membership() {

@@ -19,8 +19,9 @@ pub use laboratory::ModelChange;
 
 use crate::shared::SharedList;
 use raftwerk_kv::{
-    Answer, Command, Compare, Expect, KeyValue, Keys, LeaseStep, MAX_SESSIONS, Operation, OperationAnswer,
-    Payload, RangeResult, Relation, Request, SessionTag, Store, StoreError, Target, Transaction,
+    Answer, Command, Compare, Expect, KeyValue, Keys, LeaseStep, MAX_SESSIONS, Operation,
+    OperationAnswer, Payload, RangeResult, Relation, Request, SessionTag, Store, StoreError,
+    Target, Transaction,
 };
 use std::collections::BTreeMap;
 
@@ -180,15 +181,18 @@ impl Oracle {
                 Some(_) => Answer::SessionClosed,
                 None => Answer::UnknownSession,
             },
-            Command::Transaction(transaction) if hand_over::is_conflict_search(transaction) => given.clone(),
+            Command::Transaction(transaction) if hand_over::is_conflict_search(transaction) => {
+                given.clone()
+            }
             Command::Transaction(transaction) => self.transact(index, transaction),
             Command::Compact { revision } => self.compact(*revision),
             Command::GrantLease { lease, .. } => self.grant(*lease),
             Command::RevokeLeases { leases } => self.revoke(index, leases),
             // Clients of the simulator do not reuse the ID of a shared lease.
-            Command::SharedLeases { step: LeaseStep::Release, leases } => {
-                self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id)))
-            }
+            Command::SharedLeases {
+                step: LeaseStep::Release,
+                leases,
+            } => self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
             // The laboratory checks the lease log against the keys of all groups.
             Command::SharedLeases { .. } => given.clone(),
             Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),

@@ -85,7 +85,12 @@ impl Host for CheckedHost<'_> {
     }
 
     /// Servers use the newest format for migrations. The playground's saved runs need the old one.
-    fn in_common_form(&mut self, command: Payload, _: &raftwerk_core::Members, _: &Store) -> Result<Payload, u64> {
+    fn in_common_form(
+        &mut self,
+        command: Payload,
+        _: &raftwerk_core::Members,
+        _: &Store,
+    ) -> Result<Payload, u64> {
         use raftwerk_kv::{LEASE_LOG_VERSION, Request};
         if self.state.is_none() || !Request::is_migration(&command) {
             return Ok(command);

@@ -46,7 +46,13 @@ impl CopySearch {
         let is_copy = |lease: &&Lease| match self.lease {
             Some(known) => lease.shared() == Some(known),
             // If the client's group was skipped, a copy is recognized by its anchor there.
-            None => is_first || lease.anchors().iter().any(|key| map.group_of(key) == self.groups[0]),
+            None => {
+                is_first
+                    || lease
+                        .anchors()
+                        .iter()
+                        .any(|key| map.group_of(key) == self.groups[0])
+            }
         };
         let Some(lease) = lease.filter(is_copy) else {
             return;

@@ -196,6 +196,7 @@ impl RangeMap {
             }
             return self.insert(new);
         }
+        self.merge_spans(state.source, state.target);
         state.spare = source.map(|at| self.ranges.remove(at));
         match self.ranges.iter_mut().find(|it| it.group == state.target) {
             Some(below) if below.from < state.from => below.to = state.to.clone(),

@@ -3,7 +3,7 @@
 //! A selected range acts as a separate store, and accepts keys outside its bounds. Within the interval
 //! that it was split from, its *span*, such a key would be a hidden duplicate of a sibling's key.
 //!
-//! A range gets its span when it is created, so every map that has the range also has the span. Keys that
+//! A range gets its span when it is created, and extends it in a merge. Keys that
 //! it gives away later are rejected by its store instead ([`KeyRange::fence`]).
 
 use super::{KeyRange, RangeMap, range_keys, without};
@@ -16,13 +16,29 @@ impl RangeMap {
         if let Some(span) = &range.span {
             return hull(span.clone(), extent(range));
         }
-        // Feature level 6 recorded a split only in its source.
-        let is_ancestor = |other: &&KeyRange| {
-            let start = range.from.as_bytes();
-            other.group < range.group && other.fence().iter().any(|keys| keys.contains(start))
-        };
-        let ancestors = self.ranges.iter().filter(is_ancestor);
-        ancestors.map(extent).fold(extent(range), hull)
+        // Feature level 6 recorded a split only in its source. A range that is not connected to that
+        // source was added later, as a separate store.
+        let (mut span, mut border) = (extent(range), &range.from);
+        let has_start = |keys: &Keys| keys.contains(range.from.as_bytes());
+        for other in self.ranges.iter().rev() {
+            if other.from < *border && other.to == *border {
+                border = &other.from;
+                if other.group < range.group && other.fence().iter().any(has_start) {
+                    span = hull(span, extent(other));
+                }
+            }
+        }
+        span
+    }
+
+    /// Before a merge: the target takes over the clients of the source, and so its span.
+    pub(super) fn merge_spans(&mut self, source: u32, target: u32) {
+        let source = self.group(source).filter(|range| range.span.is_some());
+        let at = self.ranges.iter().position(|range| range.group == target);
+        if let Some((source, at)) = source.zip(at) {
+            let span = hull(self.span_of(source), self.span_of(&self.ranges[at]));
+            self.ranges[at].span = Some(span);
+        }
     }
 
     /// The keys of a range's siblings, except those that its store rejects by itself.
@@ -43,7 +59,11 @@ fn extent(range: &KeyRange) -> [String; 2] {
 /// The smallest interval that contains both. An empty end is unbounded.
 fn hull([from, to]: [String; 2], [start, end]: [String; 2]) -> [String; 2] {
     let is_bounded = !to.is_empty() && !end.is_empty();
-    let to = if is_bounded { to.max(end) } else { String::new() };
+    let to = if is_bounded {
+        to.max(end)
+    } else {
+        String::new()
+    };
     [from.min(start), to]
 }
 
@@ -60,13 +80,16 @@ mod tests {
             ..KeyRange::default()
         };
         let mut map = RangeMap {
-            ranges: vec![range(1, "a", "g"), range(2, "g", "m"), range(3, "t", "")],
+            ranges: vec![range(1, "a", "g"), range(2, "g", "m"), range(3, "p", "")],
             ..RangeMap::default()
         };
         map.ranges[0].former_to = Some("t".into());
         let siblings = |map: &RangeMap, at: usize| map.sibling_keys(&map.ranges[at]);
         assert_eq!(map.span_of(&map.ranges[0]), ["a", "t"]);
-        assert_eq!(siblings(&map, 1), [range_keys("a", "g"), range_keys("m", "t")].concat());
+        assert_eq!(
+            siblings(&map, 1),
+            [range_keys("a", "g"), range_keys("m", "t")].concat()
+        );
         assert!(siblings(&map, 0).is_empty() && siblings(&map, 2).is_empty());
 
         map.ranges[1].span = Some(["g".into(), String::new()]);

@@ -76,7 +76,11 @@ impl Moment {
         let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), &rounds, map));
         let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
         let head = Head {
-            ranges: ranges.iter().zip(&sizes).map(|(range, size)| saved(map, range, size)).collect(),
+            ranges: ranges
+                .iter()
+                .zip(&sizes)
+                .map(|(range, size)| saved(map, range, size))
+                .collect(),
             ..head_of(&groups.main)
         };
         sizes.insert(0, backup.measure(pins[0], head, &rounds, map).await?);

@@ -35,7 +35,11 @@ pub async fn grant(
     let ttl = request.ttl.max(SHORTEST);
     // The store would choose a small number, which another client may want to choose itself.
     let command = Command::GrantLease {
-        lease: if request.id == 0 { random_id() } else { request.id },
+        lease: if request.id == 0 {
+            random_id()
+        } else {
+            request.id
+        },
         seconds: ttl.cast_unsigned(),
     };
     let Answer::LeaseGranted { lease, revision } = call.write(command).await? else {
@@ -55,7 +59,9 @@ pub async fn revoke(
 ) -> Result<pb::LeaseRevokeResponse, Status> {
     let (groups, id) = (&call.etcd.groups, request.id);
     let command = Command::RevokeLeases { leases: vec![id] };
-    call.group.check_command::<RequestError>(&call.caller, &command).await?;
+    call.group
+        .check_command::<RequestError>(&call.caller, &command)
+        .await?;
     let group = groups.serving_lease(&call.group, id).await;
     let revoked = rerouted(&call, || groups.revoke_lease(&group, call.origin(), id)).await;
     let revoked = revoked.map_err(|error| call.error(error))?;
@@ -85,6 +91,10 @@ async fn renew(
     let groups = &call.etcd.groups;
     let attempt = || async {
         let group = groups.serving_lease(&call.group, id).await;
+        // Only a replica can check the permissions for a lease that is not shared.
+        if group.number() == call.group.number() && !group.has_store() {
+            return Err(ApiError::no_leader());
+        }
         let mut time = group.renew_lease(call.origin(), id).await?;
         if time.has_copies && !Box::pin(groups.renew_copies(&group, &call.caller, id)).await? {
             time.seconds = None;
@@ -106,7 +116,9 @@ pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Resul
 where
     F: Future<Output = Result<T, ApiError>>,
 {
-    rerouted(call, attempt).await.map_err(|error| failed(call, error))
+    rerouted(call, attempt)
+        .await
+        .map_err(|error| failed(call, error))
 }
 
 async fn rerouted<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, ApiError>

@@ -317,7 +317,7 @@ pub fn until(
 
 /// Returns when this node has been without a leader for longer than an election takes.
 async fn leaderless(call: &Call) {
-    let mut news = call.group.leader.clone();
+    let mut news = call.required_group().leader.clone();
     while news.wait_for(|now| now.leader.is_none()).await.is_ok() {
         if timeout(
             ETCD_LEADERLESS,

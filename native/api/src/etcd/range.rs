@@ -2,6 +2,7 @@
 
 use super::errors::NO_LEADER;
 use super::{Call, forwarded};
+use crate::group::Group;
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Responses, Status};
@@ -58,6 +59,20 @@ impl Call {
             && matches!(keys, Keys::One(key) if **key == *b"health")
     }
 
+    /// Whether another group can serve the call if it shares the lease.
+    fn may_use_lease_copy(&self) -> bool {
+        let path = &self.head.path;
+        path.ends_with(b"/LeaseKeepAlive") || path.ends_with(b"/LeaseRevoke")
+    }
+
+    /// The group that must have a leader if the client requires one.
+    pub(super) fn required_group(&self) -> &Group {
+        match self.may_use_lease_copy() {
+            true => &self.etcd.groups.main,
+            false => &self.group,
+        }
+    }
+
     /// Runs an admitted call in its range, on this node or another.
     pub(super) async fn in_range(
         mut self,
@@ -71,10 +86,12 @@ impl Call {
                 .groups
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
-            if !self.group.has_store() {
+            let uses_copy =
+                self.may_use_lease_copy() && self.etcd.groups.is_leaderless(&self.group);
+            if !self.group.has_store() && !uses_copy {
                 return Box::pin(forwarded::forward(self, path, requests)).await;
             }
-            if self.head.needs_leader && !self.has_leader() {
+            if self.head.needs_leader && self.required_group().leader.borrow().leader.is_none() {
                 return Err(NO_LEADER);
             }
         }

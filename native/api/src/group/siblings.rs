@@ -26,7 +26,10 @@ impl Group {
 
     /// Checks a read. One that overlaps the range's bounds returns the keys that the range has.
     pub async fn check_sibling_read(&self, keys: &Keys) -> Result<(), ApiError> {
-        let is_outside = self.range.as_ref().is_some_and(|range| range.keys.overlap(keys).is_none());
+        let is_outside = self
+            .range
+            .as_ref()
+            .is_some_and(|range| range.keys.overlap(keys).is_none());
         if is_outside && !self.sibling_parts(keys).is_empty() {
             Box::pin(self.reject_sibling(keys, false)).await?;
         }
@@ -51,21 +54,37 @@ impl Group {
 
     /// Counts keys with a linearizable read.
     pub async fn count_keys(&self, keys: Keys) -> Result<u64, ApiError> {
-        let count = Query::Range(Range { count_only: true, ..Range::of(keys) });
-        match self.read(Origin::NODE, Some(ReadPath::Leader), count).await?.result {
+        let count = Query::Range(Range {
+            count_only: true,
+            ..Range::of(keys)
+        });
+        match self
+            .read(Origin::NODE, Some(ReadPath::Leader), count)
+            .await?
+            .result
+        {
             QueryResult::Range(Ok(found)) => Ok(found.count),
             _ => Err(ApiError::wrong_result()),
         }
     }
 
     fn sibling_parts(&self, keys: &Keys) -> Vec<Keys> {
-        let inside = self.range.as_ref().and_then(|range| range.keys.overlap(keys));
+        let inside = self
+            .range
+            .as_ref()
+            .and_then(|range| range.keys.overlap(keys));
         if inside.as_ref() == Some(keys) {
             return Vec::new();
         }
         let map = &self.node.settings().ranges;
-        let siblings = map.group(self.number()).map(|range| map.sibling_keys(range));
-        siblings.iter().flatten().filter_map(|part| part.overlap(keys)).collect()
+        let siblings = map
+            .group(self.number())
+            .map(|range| map.sibling_keys(range));
+        siblings
+            .iter()
+            .flatten()
+            .filter_map(|part| part.overlap(keys))
+            .collect()
     }
 }
 

@@ -68,7 +68,12 @@ async fn add(groups: &Groups, map: &Ranges, saved: &SavedRange) -> Result<(), Ap
     if view.map.hand_over.is_some() {
         return Err(old_map());
     }
-    let impossible = |why| ApiError::new(ErrorKind::NotPossible, format!("{why}. No keys were restored"));
+    let impossible = |why| {
+        ApiError::new(
+            ErrorKind::NotPossible,
+            format!("{why}. No keys were restored"),
+        )
+    };
     let mut next = view.map.clone();
     if let Some(decision) = view.request(&change).map_err(impossible)? {
         next.apply(&decision);

@@ -166,7 +166,9 @@ pub(super) fn lost(map: &RangeMap, stores: &Stores) -> Vec<String> {
 
 /// How many keys a store has staged; `None` before and after this hand-over.
 fn staged(store: &Store, id: u64) -> Option<u64> {
-    store.piece(id, Default::default(), 0).map(|piece| piece.keys)
+    store
+        .piece(id, Default::default(), 0)
+        .map(|piece| piece.keys)
 }
 
 #[cfg(test)]

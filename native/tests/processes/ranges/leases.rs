@@ -184,11 +184,16 @@ async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys(
 async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
     let mut fleet = Fleet::start(5, &[]);
     fleet.leader_of(&fleet.ids()).await;
-    fleet.until(1, |view| view.nodes.iter().all(|node| node.health.is_alive())).await;
+    fleet
+        .until(1, |view| {
+            view.nodes.iter().all(|node| node.health.is_alive())
+        })
+        .await;
     fleet.run_all(&SPREAD);
     let map = fleet.until(1, |_| true).await.map;
     let holds = |name, node| map.named(name).unwrap().on(node).is_some();
-    let (lost, alive): (Vec<u64>, _) = (1..=5).partition(|id| holds("low", *id) && !holds("high", *id));
+    let (lost, alive): (Vec<u64>, _) =
+        (1..=5).partition(|id| holds("low", *id) && !holds("high", *id));
     assert_eq!(lost.len(), 2);
     lost.into_iter().for_each(|id| fleet.kill(id));
     for range in ["main", "low", "high"] {
@@ -196,6 +201,25 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
         wait_for("the lease is renewed", async || {
             let renewed = fleet.send(alive[0], Method::POST, "/v1/leases/7", &named, "");
             renewed.await.is_ok_and(|response| response.status == 200)
+        })
+        .await;
+    }
+    let headers = [
+        ("raftwerk-range", "low".to_string()),
+        ("grpc-metadata-hasleader", "true".to_string()),
+    ];
+    for node in &alive {
+        wait_for("an etcd client renews it", async || {
+            let renewed = fleet.send(
+                *node,
+                Method::POST,
+                "/v3/lease/keepalive",
+                &headers,
+                r#"{"ID":7}"#,
+            );
+            renewed
+                .await
+                .is_ok_and(|it| String::from_utf8_lossy(&it.body).contains(r#""TTL":"3600""#))
         })
         .await;
     }
@@ -211,6 +235,17 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
 async fn generated_ids_do_not_prevent_a_merge() {
     let fleet = Fleet::start(1, &["--ranges=low=a..n,high=n.."]);
     fleet.until(1, |view| view.reports.len() == 2).await;
-    fleet.run_all(&["lease grant 600 --range low", "lease grant 600 --range high", "range merge high low"]);
-    assert_eq!(fleet.run(1, "lease list --range low").unwrap().lines().count(), 2);
+    fleet.run_all(&[
+        "lease grant 600 --range low",
+        "lease grant 600 --range high",
+        "range merge high low",
+    ]);
+    assert_eq!(
+        fleet
+            .run(1, "lease list --range low")
+            .unwrap()
+            .lines()
+            .count(),
+        2
+    );
 }

@@ -119,7 +119,10 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
     for (id, leader) in [(1, 3), (2, 1), (3, 2)] {
         upgrade_node(&mut fleet, id).await;
         let transfer = format!("transfer {leader}");
-        wait_for("the leader changes", async || fleet.run(1, &transfer).is_ok()).await;
+        wait_for("the leader changes", async || {
+            fleet.run(1, &transfer).is_ok()
+        })
+        .await;
         fleet.renewal_reaches("main", "top").await;
         for (lease, seconds) in [(10 + id, 3600), (20 + id, 6)] {
             fleet.run_all(&[
@@ -130,7 +133,11 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
         fleet.run_all(&["range add last x..", &format!("lease revoke {}", 10 + id)]);
         let is_empty = async || fleet.run(1, "list x").is_ok_and(|keys| keys.is_empty());
         wait_for("the other lease expires", is_empty).await;
-        let is_alone = async || fleet.run(1, "lease list --range main").is_ok_and(|all| all.lines().count() == 1);
+        let is_alone = async || {
+            fleet
+                .run(1, "lease list --range main")
+                .is_ok_and(|all| all.lines().count() == 1)
+        };
         wait_for("its copy in main expires", is_alone).await;
         fleet.run_all(&["range remove last"]);
     }

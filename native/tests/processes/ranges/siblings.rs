@@ -7,13 +7,22 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore() {
-    let old = Fleet::after(&["range add low b..t", "range split low m --new top", "range split main x --new last"]).await;
+    let old = Fleet::after(&[
+        "range add low b..t",
+        "range split low m --new top",
+        "range split main x --new last",
+    ])
+    .await;
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let restore = format!("restore {file}");
     let used = Fleet::after(&["put a v", "del a", &restore]).await;
     for fleet in [old, Fleet::after(&[&restore]).await, used] {
-        for (range, key, base64) in [("low", "n", "bg=="), ("top", "c", "Yw=="), ("last", "a", "YQ==")] {
+        for (range, key, base64) in [
+            ("low", "n", "bg=="),
+            ("top", "c", "Yw=="),
+            ("last", "a", "YQ=="),
+        ] {
             let path = format!("/v1/kv/{key}");
             for method in [Method::PUT, Method::GET, Method::DELETE] {
                 let named = [("raftwerk-range", range.to_string())];
@@ -21,23 +30,51 @@ async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore
                 assert_eq!(response.status, 409, "{key} in {range}");
             }
             for path in ["/v3/kv/put", "/v3/kv/range"] {
-                let response = fleet.json_in(range, Method::POST, path, json!({"key": base64})).await;
+                let response = fleet
+                    .json_in(range, Method::POST, path, json!({"key": base64}))
+                    .await;
                 assert!(response["code"].is_number(), "{response}");
             }
         }
         // Outside the interval that was split, a range is still a separate store.
-        fleet.run_all(&["put z own --range top", "range merge low top", "put c v --range top"]);
+        fleet.run_all(&[
+            "put z own --range top",
+            "range merge low top",
+            "put c v --range top",
+        ]);
         assert_eq!(fleet.run(1, "get z --range top").unwrap(), "own");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_merge_keeps_rejecting_the_keys_that_its_source_gave_away() {
+    let fleet = Fleet::after(&[
+        "range add a a..m",
+        "range add b m..z",
+        "range split b t --new c",
+        "range merge b a",
+    ])
+    .await;
+    let error = fleet.run(1, "put u hidden --range a").unwrap_err();
+    assert!(error.contains("in range c"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_session_write_that_main_rejected_is_not_executed_when_its_key_returns() {
     let fleet = Fleet::after(&[]).await;
-    let opened = fleet.json_in("main", Method::POST, "/v1/sessions", json!({})).await;
+    let opened = fleet
+        .json_in("main", Method::POST, "/v1/sessions", json!({}))
+        .await;
     let put = async |sequence: u64| {
-        let tag = [(HEADER_SESSION, opened["session"].to_string()), (HEADER_SEQUENCE, sequence.to_string())];
-        fleet.send(1, Method::PUT, "/v1/kv/n", &tag, "late").await.unwrap().status
+        let tag = [
+            (HEADER_SESSION, opened["session"].to_string()),
+            (HEADER_SEQUENCE, sequence.to_string()),
+        ];
+        fleet
+            .send(1, Method::PUT, "/v1/kv/n", &tag, "late")
+            .await
+            .unwrap()
+            .status
     };
     fleet.run_all(&["range add top m.."]);
     assert_eq!(put(1).await, 409);

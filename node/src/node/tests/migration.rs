@@ -9,7 +9,7 @@ fn add() -> RangeChange {
 }
 
 impl Rig {
-    fn execute(&mut self, group: u32, command: Command) -> Answer {
+    fn write_to(&mut self, group: u32, command: Command) -> Answer {
         self.begin_write(0, group, command);
         self.answer().unwrap()
     }
@@ -17,17 +17,31 @@ impl Rig {
     /// Lease 7 has the key `a`, and the key `n` in the interval of [`add`].
     fn with_lease(seconds: u64) -> Rig {
         let mut rig = Rig::new();
-        rig.execute(MAIN, Command::GrantLease { lease: 7, seconds });
-        let put = |key| Operation::Put(Put { lease: Some(7), ..Put::new(key, "") });
-        let puts = Transaction { success: vec![put("a"), put("n")], ..Transaction::default() };
-        rig.execute(MAIN, Command::Transaction(puts));
+        rig.write_to(MAIN, Command::GrantLease { lease: 7, seconds });
+        let put = |key| {
+            Operation::Put(Put {
+                lease: Some(7),
+                ..Put::new(key, "")
+            })
+        };
+        let puts = Transaction {
+            success: vec![put("a"), put("n")],
+            ..Transaction::default()
+        };
+        rig.write_to(MAIN, Command::Transaction(puts));
         rig
     }
 
     fn log(&mut self, step: LeaseStep, lease: SharedLease) -> bool {
         let leases = vec![lease];
-        let answer = self.execute(MAIN, Command::SharedLeases { step, leases });
-        matches!(answer, Answer::Compared { succeeded: true, .. })
+        let answer = self.write_to(MAIN, Command::SharedLeases { step, leases });
+        matches!(
+            answer,
+            Answer::Compared {
+                succeeded: true,
+                ..
+            }
+        )
     }
 
     fn shared(&self) -> Option<SharedLease> {
@@ -47,10 +61,10 @@ impl Rig {
 #[test]
 fn a_range_over_an_empty_interval_continues_above_the_revision_of_main() {
     let mut rig = Rig::new();
-    rig.execute(MAIN, Command::put("n", ""));
-    rig.execute(MAIN, Command::delete("n"));
+    rig.write_to(MAIN, Command::put("n", ""));
+    rig.write_to(MAIN, Command::delete("n"));
     rig.change(0, add());
-    let answer = rig.execute(1, Command::put("n", ""));
+    let answer = rig.write_to(1, Command::put("n", ""));
     assert!(matches!(answer, Answer::Put { revision: 4.., .. }));
 }
 
@@ -87,13 +101,22 @@ fn a_lease_that_ends_during_a_migration_does_not_come_back() {
 fn an_abort_names_the_key_or_lease_in_its_way() {
     let mut rig = Rig::with_lease(3_600);
     rig.change(0, add());
-    rig.execute(1, Command::put("hidden", ""));
+    rig.write_to(1, Command::put("hidden", ""));
     let why = rig.abort_of_removal();
-    assert!(why.contains(r#"r has keys outside its bounds, such as "hidden""#), "{why}");
+    assert!(
+        why.contains(r#"r has keys outside its bounds, such as "hidden""#),
+        "{why}"
+    );
 
-    rig.execute(1, Command::delete("hidden"));
+    rig.write_to(1, Command::delete("hidden"));
     for (group, lease) in (20..27).map(|lease| (1, lease)).chain([(MAIN, 24)]) {
-        rig.execute(group, Command::GrantLease { lease, seconds: 3_600 });
+        rig.write_to(
+            group,
+            Command::GrantLease {
+                lease,
+                seconds: 3_600,
+            },
+        );
     }
     let why = rig.abort_of_removal();
     assert!(why.contains("the same id, 24;"), "{why}");

@@ -4,7 +4,9 @@
 
 use super::{Attempt, Awaited, Next};
 use crate::placement::Task;
-use raftwerk_kv::{Answer, Command, HandOverStep, Keys, Operation, OperationAnswer, Range, StoreError, Transaction};
+use raftwerk_kv::{
+    Answer, Command, HandOverStep, Keys, Operation, OperationAnswer, Range, StoreError, Transaction,
+};
 use raftwerk_wire::ranges::{KeyRange, Progress, RangeMap, without};
 
 /// The reason is stored in the range map, so a longer key is truncated.
@@ -54,7 +56,13 @@ impl Attempt {
         let Some(fence) = map.group(group).map(KeyRange::fence) else {
             return abort("main already has keys in that interval".into());
         };
-        let read = |keys| Operation::Range(Range { limit: 1, keys_only: true, ..Range::of(keys) });
+        let read = |keys| {
+            Operation::Range(Range {
+                limit: 1,
+                keys_only: true,
+                ..Range::of(keys)
+            })
+        };
         let reads = Transaction {
             success: without(parts, &fence).into_iter().map(read).collect(),
             ..Transaction::default()

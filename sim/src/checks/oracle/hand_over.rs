@@ -20,7 +20,8 @@ pub(crate) fn is_turned_away(command: &Command, answer: &Answer) -> bool {
 /// Whether a node is looking for the key to name in an abort message. No client reads intervals.
 pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
     let first = transaction.success.first();
-    transaction.only_reads() && matches!(first, Some(Operation::Range(range)) if !matches!(range.keys, Keys::One(_)))
+    transaction.only_reads()
+        && matches!(first, Some(Operation::Range(range)) if !matches!(range.keys, Keys::One(_)))
 }
 
 impl Checks {

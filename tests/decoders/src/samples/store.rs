@@ -73,7 +73,9 @@ fn seal() -> Command {
 
 fn expire() -> Command {
     let step = raftwerk_kv::LeaseStep::Expire { seen: 2 };
-    let leases = [-4, 9].map(|id| raftwerk_kv::SharedLease { id, mark: 5 }).into();
+    let leases = [-4, 9]
+        .map(|id| raftwerk_kv::SharedLease { id, mark: 5 })
+        .into();
     Command::SharedLeases { step, leases }
 }
 
