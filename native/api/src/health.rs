@@ -57,14 +57,20 @@ fn detect(main: &Group) -> Vec<HealthProblem> {
         }
     }
     if let Some(backups) = &node.backups
-        && backups.is_unrestored.load(std::sync::atomic::Ordering::Relaxed)
+        && backups
+            .is_unrestored
+            .load(std::sync::atomic::Ordering::Relaxed)
     {
         let message = format!(
             "its backups go to {}, because --backup-dir holds those of an earlier cluster",
             backups.unrestored_dir().display()
         );
         let remedy = "Restore the earlier cluster's backup, or move its files elsewhere.";
-        all.push(Warning.problem("backup_unrestored", &message, remedy).on(node.id));
+        all.push(
+            Warning
+                .problem("backup_unrestored", &message, remedy)
+                .on(node.id),
+        );
     }
     if let Some(backups) = &node.backups
         && let Some(why) = &*backups.failure.borrow()
@@ -158,7 +164,8 @@ pub async fn monitor(main: &Group) {
             // The earlier problems are not known to be resolved.
             Err(_) => {
                 let message = "its event loop does not respond";
-                let stalled = Critical.problem("unresponsive", message, "Check its disk and CPU load.");
+                let stalled =
+                    Critical.problem("unresponsive", message, "Check its disk and CPU load.");
                 let mut all = main.node.problems.borrow().clone();
                 all.push(stalled.on(main.node.id));
                 all.dedup();

@@ -103,8 +103,10 @@ impl Logins {
             _ if !access.enabled => Ok(Caller::Anonymous),
             Credentials::None => Err(AccessError::Anonymous),
             Credentials::Certificate(name) => {
-                let unknown = || AccessError::Denied(format!("the certificate's user {name:?} does not exist"));
- let user = access.users.get(&name).ok_or_else(unknown)?;
+                let unknown = || {
+                    AccessError::Denied(format!("the certificate's user {name:?} does not exist"))
+                };
+                let user = access.users.get(&name).ok_or_else(unknown)?;
                 Ok(Caller::User(name, user.since))
             }
             Credentials::Token(token) => {

@@ -28,7 +28,9 @@ pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) 
             Ok(()) => compacted = revision,
             Err(error) if compacted == 0 => return Err(error),
             Err(_) => {
-                let why = format!("the compaction was interrupted after revision {compacted}; run it again");
+                let why = format!(
+                    "the compaction was interrupted after revision {compacted}; run it again"
+                );
                 return Err(ApiError::new(ErrorKind::OutcomeUnknown, why));
             }
         }
@@ -47,12 +49,18 @@ async fn compact_to(group: &Group, call: &ApiCall, revision: u64) -> Result<(), 
 }
 
 /// All revisions at which to compact, ending with the requested or the current one.
-pub async fn compaction_steps(group: &Group, origin: Origin<'_>, requested: Option<u64>) -> Result<Served<Vec<u64>>, ApiError> {
+pub async fn compaction_steps(
+    group: &Group,
+    origin: Origin<'_>,
+    requested: Option<u64>,
+) -> Result<Served<Vec<u64>>, ApiError> {
     let divide = move |store: &Store| {
         let last = requested.unwrap_or(store.revision());
         [steps_before(store, last), vec![last]].concat()
     };
-    group.compute(origin, &Operation::CompactionSteps(requested), divide).await
+    group
+        .compute(origin, &Operation::CompactionSteps(requested), divide)
+        .await
 }
 
 /// The revisions at which to compact before this one, so that no entry holds up the nodes for long.
@@ -84,7 +92,9 @@ pub async fn alarms(State(main): State<Arc<Group>>, request: Request<Body>) -> A
     let active = main.change_settings(|settings: &mut Settings| {
         settings.access.rights(&call.caller)?.root()?;
         let active = settings.alarms.clone();
-        settings.alarms.retain(|(_, alarm)| Some(*alarm) != disarmed);
+        settings
+            .alarms
+            .retain(|(_, alarm)| Some(*alarm) != disarmed);
         Ok::<_, ApiError>(active)
     });
     let alarms = active

@@ -325,7 +325,12 @@ const COMPACT: &[Parameter] = &[(
     "Oldest revision to retain. Defaults to the current revision",
 )];
 
-const DISARM: &[Parameter] = &[("alarm", "query", OneOf(&["NOSPACE", "CORRUPT"]), "Defaults to `NOSPACE`")];
+const DISARM: &[Parameter] = &[(
+    "alarm",
+    "query",
+    OneOf(&["NOSPACE", "CORRUPT"]),
+    "Defaults to `NOSPACE`",
+)];
 
 const LEASES: &[Parameter] = &[("after", "query", Signed, "Start after this lease ID")];
 

@@ -70,7 +70,10 @@ pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) 
 pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
     let change = requested(&ranges, request).await?;
     // The migration itself checks everything except the quota.
-    let is_merge = matches!(change, RangeChange::Merge { .. } | RangeChange::Remove { .. });
+    let is_merge = matches!(
+        change,
+        RangeChange::Merge { .. } | RangeChange::Remove { .. }
+    );
     if is_merge && ranges.node.quota_bytes.is_some() {
         plan::plan(&ranges, &change).await?;
     }

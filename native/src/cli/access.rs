@@ -2,7 +2,7 @@
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
-use super::output::{Failure, Output, complain};
+use super::output::{Failure, Output, complain, warn};
 use super::words::shown;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
@@ -98,7 +98,11 @@ fn read_password() -> Result<String, Failure> {
     if std::io::stdin().is_terminal() {
         complain("Enter the password (input is visible; pipe it in to avoid this).");
     }
-    password_from(std::io::stdin().lock())
+    let password = password_from(std::io::stdin().lock())?;
+    if password.trim() != password {
+        warn("the password starts or ends with whitespace, which is kept as part of it");
+    }
+    Ok(password)
 }
 
 /// The first line, without a byte order mark or line ending.

@@ -49,7 +49,10 @@ pub async fn elect(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
     let queue = Queue::open(to, &flags.name).await?;
     let mut leader = queue.contenders().await?.into_iter().next();
     if leader.is_none() && !flags.listen {
-        let why = format!("the election {} has no leader", shown(flags.name.as_bytes()));
+        let why = format!(
+            "the election {} has no leader",
+            shown(flags.name.as_bytes())
+        );
         return Err(Failure::new(ErrorKind::NotFound.name(), why));
     }
     while emit(&line(leader.as_ref())?, flags.hold.reach.json)? && flags.listen {

@@ -230,7 +230,8 @@ impl Endpoints {
                 Attempt::Retry(failure) => failure,
             };
             let is_last = Instant::now() + PAUSE >= last_start;
-            if !reported && !is_last && start.elapsed() > SILENCE && std::io::stderr().is_terminal() {
+            if !reported && !is_last && start.elapsed() > SILENCE && std::io::stderr().is_terminal()
+            {
                 complain(&format!("still trying: {}", failure.detail));
                 reported = true;
             }
@@ -291,7 +292,11 @@ impl Endpoints {
 
     /// One attempt at one node.
     async fn attempt(&self, method: &Method, url: &str, body: Bytes, left: Duration) -> Attempt {
-        let effect = if method == Method::GET { Effect::Read } else { self.effect };
+        let effect = if method == Method::GET {
+            Effect::Read
+        } else {
+            self.effect
+        };
         // Leave time for another node, but let this one report that it has no leader.
         let left = if effect != Effect::Write && self.urls.len() > 1 {
             (left / 2).max(LAST).min(left)
@@ -304,7 +309,11 @@ impl Endpoints {
                 self.note_cluster(&answer.headers);
                 return Attempt::Answered(answer);
             }
-            Ok(answer) => (refusal(&answer), may_have_executed(&answer), self.is_transient(&answer)),
+            Ok(answer) => (
+                refusal(&answer),
+                may_have_executed(&answer),
+                self.is_transient(&answer),
+            ),
             Err(ClientError::NotSent(why)) => (Failure::new("unreachable", why), false, true),
             Err(ClientError::Unknown(why)) => (Failure::new("unreachable", why), true, true),
             Err(ClientError::Invalid(why)) => (Failure::new("bad_answer", why), false, false),

@@ -37,9 +37,9 @@ const NODE_FLAGS: [Group; 5] = [
 /// Adds the headings. clap has none for subcommands, so their list is part of the template.
 pub fn organized(program: Command) -> Command {
     let sections = COMMANDS.map(|(heading, _)| {
-        let members = program
-            .get_subcommands()
-            .filter(|command| heading_of(&COMMANDS, command.get_name()).unwrap_or(OTHER) == heading);
+        let members = program.get_subcommands().filter(|command| {
+            heading_of(&COMMANDS, command.get_name()).unwrap_or(OTHER) == heading
+        });
         let lines = members.map(|command| {
             let about = command.get_about().cloned().unwrap_or_default();
             format!("  {:<12}{about}\n", command.get_name())
@@ -55,21 +55,29 @@ pub fn organized(program: Command) -> Command {
 }
 
 fn with_flag_headings(command: Command) -> Command {
-    let has = |name| command.get_arguments().any(|flag| flag.get_long() == Some(name));
+    let has = |name| {
+        command
+            .get_arguments()
+            .any(|flag| flag.get_long() == Some(name))
+    };
     let groups: &[Group] = match (has("endpoint"), has("initial-cluster")) {
         (true, _) => &CLIENT_FLAGS,
         (_, true) => &NODE_FLAGS,
         _ => &[],
     };
     command
-        .mut_args(|flag| match flag.get_long().and_then(|name| heading_of(groups, name)) {
-            Some(heading) => flag.help_heading(heading),
-            None => flag,
-        })
+        .mut_args(
+            |flag| match flag.get_long().and_then(|name| heading_of(groups, name)) {
+                Some(heading) => flag.help_heading(heading),
+                None => flag,
+            },
+        )
         .mut_subcommands(with_flag_headings)
 }
 
 fn heading_of(groups: &[Group], name: &str) -> Option<&'static str> {
-    let group = groups.iter().find(|(_, names)| names.split(' ').any(|one| one == name));
+    let group = groups
+        .iter()
+        .find(|(_, names)| names.split(' ').any(|one| one == name));
     group.map(|(heading, _)| *heading)
 }

@@ -29,10 +29,13 @@ const HINTS: &[(&str, &[&str], &str)] = &[
 
 /// Replaces clap's spelling-based suggestions if the rejected word is known from another tool.
 pub fn add(mut error: Error, words: &[OsString]) -> Error {
-    let rejected = error.get(ContextKind::InvalidSubcommand).or(error.get(ContextKind::InvalidArg));
+    let rejected = error
+        .get(ContextKind::InvalidSubcommand)
+        .or(error.get(ContextKind::InvalidArg));
     let rejected = rejected.map(ToString::to_string).unwrap_or_default();
     let hint = HINTS.iter().find(|(command, known, _)| {
-        known.contains(&&*rejected) && (command.is_empty() || words.get(1).is_some_and(|word| word == command))
+        known.contains(&&*rejected)
+            && (command.is_empty() || words.get(1).is_some_and(|word| word == command))
     });
     if let Some((.., instead)) = hint {
         error.remove(ContextKind::SuggestedSubcommand);

@@ -4,13 +4,13 @@ use super::backup::{BackupFile, Kind};
 use super::output::{Failure, Output};
 use clap::Args;
 use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Replica, Shared, Snapshot};
-use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::figures::counted;
-use std::time::{Duration, UNIX_EPOCH};
+use raftwerk_wire::ranges::MAIN;
 use serde_json::json;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Flags of `raftwerk inspect`.
 #[derive(Debug, Args)]
@@ -79,9 +79,19 @@ fn backup(file: &BackupFile) -> Output {
             head.node, head.cluster, head.version
         ));
     }
-    let contents = |keys: u64, leases: usize| format!("{}, {}", counted(keys, "key"), counted(leases, "lease"));
-    let group = if head.ranges.is_empty() { "" } else { " in main" };
-    lines.push(format!("revision {}: {}{group}", head.revision, contents(head.keys, leases)));
+    let contents = |keys: u64, leases: usize| {
+        format!("{}, {}", counted(keys, "key"), counted(leases, "lease"))
+    };
+    let group = if head.ranges.is_empty() {
+        ""
+    } else {
+        " in main"
+    };
+    lines.push(format!(
+        "revision {}: {}{group}",
+        head.revision,
+        contents(head.keys, leases)
+    ));
     if !head.range.is_empty() {
         lines.push(format!("only the range {}", head.range));
     }
@@ -90,7 +100,9 @@ fn backup(file: &BackupFile) -> Output {
         let leases = store.preamble.leases.len();
         lines.push(format!(
             "range {}, {from}..{to}, revision {}: {}",
-            range.name, range.revision, contents(range.keys, leases)
+            range.name,
+            range.revision,
+            contents(range.keys, leases)
         ));
     }
     if !head.ranges.is_empty() {
@@ -101,7 +113,9 @@ fn backup(file: &BackupFile) -> Output {
     }
     let enabled = if access.enabled { "" } else { "not " };
     lines.push(format!(
-        "{}, {}; users are {enabled}enabled", counted(users, "user"), counted(roles, "role")
+        "{}, {}; users are {enabled}enabled",
+        counted(users, "user"),
+        counted(roles, "role")
     ));
     let created = date(head.created);
     lines.extend(created.iter().map(|date| format!("created {date}")));
@@ -120,7 +134,9 @@ fn backup(file: &BackupFile) -> Output {
 
 /// Formats a recorded Unix time as RFC 3339, which ends with the year 9999.
 fn date(seconds: u64) -> Option<String> {
-    let time = (1..253_402_300_800).contains(&seconds).then(|| UNIX_EPOCH + Duration::from_secs(seconds))?;
+    let time = (1..253_402_300_800)
+        .contains(&seconds)
+        .then(|| UNIX_EPOCH + Duration::from_secs(seconds))?;
     Some(humantime::format_rfc3339_seconds(time).to_string())
 }
 
@@ -220,9 +236,7 @@ fn shared(log: &Shared) -> Vec<String> {
     let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
     let main = if log.holds_main { "with" } else { "without" };
     let files = counted(log.files.len(), "file");
-    let mut lines = vec![format!(
-        "shared log, {main} main: {files}, {bytes} bytes"
-    )];
+    let mut lines = vec![format!("shared log, {main} main: {files}, {bytes} bytes")];
     lines.extend(log.replicas.iter().flat_map(replica));
     lines
 }
@@ -253,7 +267,12 @@ fn replica(one: &Replica) -> Vec<String> {
 fn snapshot(one: &Snapshot) -> String {
     format!(
         "snapshot {}: up to entry {} of term {}, {} bytes, {}, revision {}",
-        one.name, one.last, one.term, one.bytes, counted(one.keys, "key"), one.revision
+        one.name,
+        one.last,
+        one.term,
+        one.bytes,
+        counted(one.keys, "key"),
+        one.revision
     )
 }
 

@@ -147,5 +147,6 @@ async fn unlisted_ranges(to: &Endpoints) -> Option<String> {
     }
     let ranges = range::look(to).await.ok()?.map.ranges;
     let names = Vec::from_iter(ranges.into_iter().map(|range| range.name)).join(", ");
-    (!names.is_empty()).then(|| format!("only the leases of main are listed; use --range for: {names}"))
+    (!names.is_empty())
+        .then(|| format!("only the leases of main are listed; use --range for: {names}"))
 }

@@ -49,18 +49,28 @@ pub fn alarm(command: AlarmCommand) -> ExitCode {
 }
 
 async fn disarm(to: &Endpoints, alarm: &str) -> Result<Output, Failure> {
-    let before: AlarmList = request(to, Method::DELETE, &format!("/v1/alarms?alarm={alarm}")).await?;
-    let (alarms, remaining) = before.alarms.into_iter().partition(|one| one.alarm == alarm);
+    let before: AlarmList =
+        request(to, Method::DELETE, &format!("/v1/alarms?alarm={alarm}")).await?;
+    let (alarms, remaining) = before
+        .alarms
+        .into_iter()
+        .partition(|one| one.alarm == alarm);
     let mut output = listed(&AlarmList { alarms });
     if let Some(other) = remaining.first() {
-        output.note = Some(format!("{} is still active; see `raftwerk status`", other.alarm));
+        output.note = Some(format!(
+            "{} is still active; see `raftwerk status`",
+            other.alarm
+        ));
     }
     output.json["remaining"] = json!(remaining);
     Ok(output)
 }
 
 fn listed(list: &AlarmList) -> Output {
-    let lines = list.alarms.iter().map(|one| format!("{}\t{}\n", one.node, one.alarm));
+    let lines = list
+        .alarms
+        .iter()
+        .map(|one| format!("{}\t{}\n", one.node, one.alarm));
     Output {
         json: json!(list),
         plain: String::from_iter(lines).into_bytes(),
@@ -68,7 +78,11 @@ fn listed(list: &AlarmList) -> Output {
     }
 }
 
-async fn request<T: DeserializeOwned>(to: &Endpoints, method: Method, path: &str) -> Result<T, Failure> {
+async fn request<T: DeserializeOwned>(
+    to: &Endpoints,
+    method: Method,
+    path: &str,
+) -> Result<T, Failure> {
     read(&ask_upgraded(&to.repeating(), method, path, Bytes::new()).await?)
 }
 

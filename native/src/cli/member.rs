@@ -126,7 +126,11 @@ pub async fn member(to: &Endpoints, change: Option<ChangeRequest>) -> Result<Out
         };
         let trouble = member.trouble.as_deref().map(|why| format!("  ({why})"));
         let (id, kind, url) = (member.id, &member.kind, &member.url);
-        vec![id.to_string(), format!("{kind}{leads}"), format!("{url}{}", trouble.unwrap_or_default())]
+        vec![
+            id.to_string(),
+            format!("{kind}{leads}"),
+            format!("{url}{}", trouble.unwrap_or_default()),
+        ]
     });
     let plain = match stdout().is_terminal() {
         true => table(&["node", "role", "url"], rows),

@@ -6,12 +6,12 @@ use super::endpoints::{Endpoints, read};
 use super::output::{Failure, complain};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_wire::client::{HEADER_RESTORE, Item, Status};
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::health::HealthProblem;
-use serde_json::Value;
+use raftwerk_wire::client::{HEADER_RESTORE, Item, Status};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, MAIN, Migration, RangeChange, RangesView};
-use raftwerk_net::client::Response;
+use serde_json::Value;
 use std::time::Duration;
 
 /// The feature level from which a node heeds the range of a transfer; e3c4c09 has a lower one.
@@ -23,9 +23,16 @@ const HEALTH_PROBLEMS: u8 = 7;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For d4c2f89d, which lacks some routes: falls back to an endpoint that has this one.
-pub async fn ask_upgraded(to: &Endpoints, method: Method, path: &str, body: Bytes) -> Result<Response, Failure> {
+pub async fn ask_upgraded(
+    to: &Endpoints,
+    method: Method,
+    path: &str,
+    body: Bytes,
+) -> Result<Response, Failure> {
     let mut failure = match to.ask(method.clone(), path, body.clone()).await {
-        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) && !failure.unknown => failure,
+        Err(failure) if failure.answer == Some(ErrorKind::NoSuchPath) && !failure.unknown => {
+            failure
+        }
         result => return Ok(result?.1),
     };
     for url in to.urls() {
@@ -34,16 +41,22 @@ pub async fn ask_upgraded(to: &Endpoints, method: Method, path: &str, body: Byte
             return Ok(to.first(url).ask(method, path, body).await?.1);
         }
     }
-    failure.detail = "no endpoint's version supports this command. Nothing was done; set --endpoint \
+    failure.detail =
+        "no endpoint's version supports this command. Nothing was done; set --endpoint \
                       to an upgraded node"
-        .into();
+            .into();
     Err(failure)
 }
 
 /// For d4c2f89d, which cannot plan a range change. The bounds are empty if it has to find the midpoint.
 pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>, String> {
     let mut change = change.clone();
-    let RangeChange::Split { name, at: at @ None, .. } = &mut change else {
+    let RangeChange::Split {
+        name,
+        at: at @ None,
+        ..
+    } = &mut change
+    else {
         return view.plan(&change);
     };
     // Any key inside the source gives the same nodes and rejections.
@@ -51,11 +64,15 @@ pub fn plan(view: &RangesView, change: &RangeChange) -> Result<Option<Migration>
         Some(range) => Some(format!("{}\0", range.from)),
         None => {
             let mut starts = view.map.ranges.iter().map(|range| &*range.to).chain([""]);
-            starts.find(|key| view.map.range_of(key.as_bytes()).is_none()).map(String::from)
+            starts
+                .find(|key| view.map.range_of(key.as_bytes()).is_none())
+                .map(String::from)
         }
     };
     let (from, to) = Default::default();
-    Ok(view.plan(&change)?.map(|plan| Migration { from, to, ..plan }))
+    Ok(view
+        .plan(&change)?
+        .map(|plan| Migration { from, to, ..plan }))
 }
 
 /// For d4c2f89d, whose status omits alarms and unfinished restores: asks the node at `url` for them.
@@ -72,13 +89,19 @@ pub async fn unreported_problems(to: &Endpoints, url: &str, status: &Status) -> 
         let response = to.ask_one(&probe, PROBE_TIMEOUT).await.ok();
         let body: Value = response.and_then(|it| read(&it).ok()).unwrap_or_default();
         // With --etcd-version 3.4, there is no reason.
-        if body["health"] == "false" && body["reason"].as_str().is_none_or(|why| why.starts_with("ALARM")) {
+        if body["health"] == "false"
+            && body["reason"]
+                .as_str()
+                .is_none_or(|why| why.starts_with("ALARM"))
+        {
             all.push(problem);
         }
     }
     let node = to.only(url, PROBE_TIMEOUT);
     if status.leader.is_some()
-        && let Ok((_, found)) = node.ask(Method::POST, "/v1/restore?do=find", Bytes::new()).await
+        && let Ok((_, found)) = node
+            .ask(Method::POST, "/v1/restore?do=find", Bytes::new())
+            .await
         && found.headers.contains_key(HEADER_RESTORE)
     {
         all.push(HealthProblem::unfinished_restore(MAIN));

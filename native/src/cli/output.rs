@@ -1,10 +1,10 @@
 //! What a command prints, and its exit status.
 
 use super::terminal;
-use std::os::fd::AsFd;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::process::ExitCode;
 
 /// The output of a successful command, in both forms.

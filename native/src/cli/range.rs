@@ -6,9 +6,9 @@ mod plan;
 mod recover;
 mod rows;
 
-use super::{ClientFlags, examples};
 use super::endpoints::{Endpoints, PAUSE, not_understood, read};
 use super::output::{Failure, Kind, Output};
+use super::{ClientFlags, examples};
 use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
@@ -117,12 +117,12 @@ pub fn run(what: What) -> ExitCode {
         What::Add {
             name,
             bounds,
- prefix,
+            prefix,
             flags,
         } => {
-let (from, to) = bounds.or(prefix).expect("clap requires one of them");
-hand_over::run(&flags, |_| RangeChange::Add { name, from, to })
-}
+            let (from, to) = bounds.or(prefix).expect("clap requires one of them");
+            hand_over::run(&flags, |_| RangeChange::Add { name, from, to })
+        }
         What::Split {
             name,
             at,
@@ -154,8 +154,14 @@ hand_over::run(&flags, |_| RangeChange::Add { name, from, to })
 /// Bounds are text, so the end key increments the prefix's last character rather than its last byte.
 fn prefix_bounds(prefix: &str) -> Result<(String, String), &'static str> {
     let mut end = prefix.to_string();
-    let last = end.pop().ok_or("an empty prefix matches every key; use the bounds .. if that is intended")?;
-    end.push((last..=char::MAX).nth(1).ok_or("this prefix has no end key; use FROM..TO")?);
+    let last = end
+        .pop()
+        .ok_or("an empty prefix matches every key; use the bounds .. if that is intended")?;
+    end.push(
+        (last..=char::MAX)
+            .nth(1)
+            .ok_or("this prefix has no end key; use FROM..TO")?,
+    );
     Ok((prefix.to_string(), end))
 }
 

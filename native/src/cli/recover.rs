@@ -186,7 +186,7 @@ fn report(found: &Survivor) -> String {
         say(match found.replicas.get(&range.group) {
             Some(state) => format!(
                 "Range {name}: {}, revision {}, last entry {}.",
-counted(state.store.keys(), "key"),
+                counted(state.store.keys(), "key"),
                 state.store.revision(),
                 state.last
             ),

@@ -2,12 +2,12 @@
 
 mod feed;
 
-use feed::Feed;
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode};
 use super::output::{Failure, Output, emit};
 use super::words::{bytes, from_json, shown};
 use clap::Args;
+use feed::Feed;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::json;

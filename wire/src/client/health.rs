@@ -95,7 +95,10 @@ impl HealthProblem {
     pub fn corrupt_alarm(node: Option<u64>) -> HealthProblem {
         Severity::Critical.problem(
             "alarm_corrupt",
-            &format!("The CORRUPT alarm is active{}, so writes are rejected", raised_by(node)),
+            &format!(
+                "The CORRUPT alarm is active{}, so writes are rejected",
+                raised_by(node)
+            ),
             "Replace any node with corrupt data, then run `raftwerk alarm disarm CORRUPT`.",
         )
     }

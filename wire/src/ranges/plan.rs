@@ -57,7 +57,9 @@ impl RangesView {
     pub fn plan(&self, change: &RangeChange) -> Result<Option<Migration>, String> {
         let (source, target, from, to, new) = match self.request(change)?.map(|it| it.action) {
             Some(Action::Add(new)) => (0, new.group, new.from.clone(), new.to.clone(), Some(new)),
-            Some(Action::HandOverKeys(Progress::Begin(it))) => (it.source, it.target, it.from, it.to, it.spare),
+            Some(Action::HandOverKeys(Progress::Begin(it))) => {
+                (it.source, it.target, it.from, it.to, it.spare)
+            }
             _ => return Ok(None),
         };
         let replicas = new.iter().flat_map(|range| &range.replicas);

@@ -44,7 +44,9 @@ pub async fn middle(
     keys: Keys,
 ) -> Result<Served<Option<String>>, ApiError> {
     let operation = Operation::Middle(keys.clone());
-    group.compute(origin, &operation, |store| middle_of(store, keys)).await
+    group
+        .compute(origin, &operation, |store| middle_of(store, keys))
+        .await
 }
 
 fn middle_of(store: &Store, keys: Keys) -> Option<String> {

@@ -39,7 +39,11 @@ impl Amount {
 }
 
 /// Measures a group on one of its replicas.
-pub async fn usage(group: &Group, origin: Origin<'_>, parts: Vec<Keys>) -> Result<Served<Usage>, ApiError> {
+pub async fn usage(
+    group: &Group,
+    origin: Origin<'_>,
+    parts: Vec<Keys>,
+) -> Result<Served<Usage>, ApiError> {
     let (operation, quota) = (Operation::Usage(parts.clone()), group.node.quota_bytes);
     let measure = move |store: &Store| Usage {
         inside: Amount::of(store, parts),
@@ -67,7 +71,11 @@ async fn checked_size(ranges: &Ranges, migration: &Migration) -> Result<Migratio
     let mut target = Usage::default();
     if migration.is_merge() {
         target = usage_of(ranges, &migration.target, migration).await?;
-        target.quota = target.quota.into_iter().chain(ranges.node.quota_bytes).min();
+        target.quota = target
+            .quota
+            .into_iter()
+            .chain(ranges.node.quota_bytes)
+            .min();
         check_merge(migration, &source, &target).map_err(impossible)?;
     }
     Ok(MigrationSize {
@@ -110,5 +118,8 @@ fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<
 }
 
 fn impossible(why: String) -> ApiError {
-    ApiError::new(ErrorKind::NotPossible, format!("{why}. Nothing was changed"))
+    ApiError::new(
+        ErrorKind::NotPossible,
+        format!("{why}. Nothing was changed"),
+    )
 }

@@ -27,7 +27,13 @@ pub struct Failures<'a> {
 
 impl<'a> Failures<'a> {
     pub fn new(to: &'a Endpoints, path: &'a str) -> Failures<'a> {
-        Failures { to, path, last_url: None, most_informative: None, unknown: false }
+        Failures {
+            to,
+            path,
+            last_url: None,
+            most_informative: None,
+            unknown: false,
+        }
     }
 
     pub fn add(&mut self, url: &'a str, failure: Failure) {
@@ -77,7 +83,9 @@ impl<'a> Failures<'a> {
         if !(self.unknown || failure.unknown) || failure.answer == Some(ErrorKind::OutcomeUnknown) {
             return failure;
         }
-        let check = HOW_TO_CHECK.iter().find(|(route, _)| self.path.starts_with(route));
+        let check = HOW_TO_CHECK
+            .iter()
+            .find(|(route, _)| self.path.starts_with(route));
         let advice = match check {
             Some((_, command)) => format!("Check with `raftwerk {command}`"),
             None => "It can still be applied later".to_string(),
@@ -102,10 +110,14 @@ enum Source {
 
 impl Source {
     fn of(failure: &Failure) -> Source {
-        use ErrorKind::{Fenced, Starting, Stopping, Timeout, Unhealthy, Unreachable, Unrecognized};
+        use ErrorKind::{
+            Fenced, Starting, Stopping, Timeout, Unhealthy, Unreachable, Unrecognized,
+        };
         match failure.answer {
             None | Some(Unreachable) => Source::Network,
-            Some(Fenced | Starting | Stopping | Timeout | Unhealthy | Unrecognized(_)) => Source::Endpoint,
+            Some(Fenced | Starting | Stopping | Timeout | Unhealthy | Unrecognized(_)) => {
+                Source::Endpoint
+            }
             Some(kind) if kind.is_outside() => Source::Endpoint,
             Some(_) => Source::Cluster,
         }

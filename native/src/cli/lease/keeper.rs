@@ -13,8 +13,8 @@ use raftwerk_channels::clock;
 use raftwerk_core::Time;
 use raftwerk_net::client::Response;
 use raftwerk_wire::lease::{LeaseTime, NewLease};
-use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -120,7 +120,10 @@ impl Keeper {
                 Ok(Ok(_)) => {}
                 Ok(Err(failure)) if is_gone(&failure) => return failure,
                 // The key may have left an unavailable range.
-                _ => drop(tokio::join!(timeout(ATTEMPT / 2, self.locate()), sleep(PAUSE))),
+                _ => drop(tokio::join!(
+                    timeout(ATTEMPT / 2, self.locate()),
+                    sleep(PAUSE)
+                )),
             }
         }
     }
@@ -164,5 +167,8 @@ impl Keeper {
 /// Whether the selected range no longer has the lease.
 fn is_gone(failure: &Failure) -> bool {
     use ErrorKind::{NoSuchRange, OtherCluster, UnknownLease};
-    matches!(failure.answer, Some(NoSuchRange | OtherCluster | UnknownLease))
+    matches!(
+        failure.answer,
+        Some(NoSuchRange | OtherCluster | UnknownLease)
+    )
 }

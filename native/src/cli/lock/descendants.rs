@@ -17,7 +17,11 @@ pub fn in_own_group() -> Vec<Pid> {
     let mut members = Vec::from_iter(all.filter(|process| process.group == getpgrp()));
     let (mut found, mut visited) = (vec![getpid()], 0);
     while let Some(&parent) = found.get(visited) {
-        found.extend(members.extract_if(.., |process| process.parent == parent).map(|child| child.id));
+        found.extend(
+            members
+                .extract_if(.., |process| process.parent == parent)
+                .map(|child| child.id),
+        );
         visited += 1;
     }
     found.split_off(1)
@@ -31,5 +35,9 @@ fn process(name: &str) -> Option<Process> {
     let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
     let stat = String::from_utf8_lossy(&stat);
     let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(1);
-    Some(Process { id, parent: pid(fields.next()?)?, group: pid(fields.next()?)? })
+    Some(Process {
+        id,
+        parent: pid(fields.next()?)?,
+        group: pid(fields.next()?)?,
+    })
 }

@@ -107,7 +107,9 @@ impl Job {
     }
 
     fn send(&self, signal: Signal) {
-        let leads_group = self.group.is_some_and(|group| process::kill_process_group(group, signal).is_ok());
+        let leads_group = self
+            .group
+            .is_some_and(|group| process::kill_process_group(group, signal).is_ok());
         if self.has_own_group {
             return;
         }
@@ -135,7 +137,11 @@ impl Job {
             if let Some(status) = self.status.filter(|_| !self.has_descendants()) {
                 return status;
             }
-            let pause = if self.is_suspended { RESUME_DELAY } else { POLL_INTERVAL };
+            let pause = if self.is_suspended {
+                RESUME_DELAY
+            } else {
+                POLL_INTERVAL
+            };
             tokio::select! {
                 Some(signal) = self.signals.next() => {
                     if STOP_SIGNALS.contains(&signal) {
@@ -163,12 +169,15 @@ impl Job {
             }
         }
         if self.status.is_some() {
-            self.group.take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
+            self.group
+                .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
         }
     }
 
     fn has_descendants(&self) -> bool {
-        self.group.is_some() || (!self.has_own_group && process::waitpgid(process::getpgrp(), WaitOptions::NOHANG).is_ok())
+        self.group.is_some()
+            || (!self.has_own_group
+                && process::waitpgid(process::getpgrp(), WaitOptions::NOHANG).is_ok())
     }
 }
 

@@ -10,21 +10,21 @@
 use crate::cli::endpoints::{Endpoints, PAUSE, encode, not_understood, read};
 use crate::cli::lease::Keeper;
 use crate::cli::output::Failure;
-use crate::cli::words::{from_json, shown};
 use crate::cli::range;
+use crate::cli::words::{from_json, shown};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_net::client::events::{EventReader, WatchEvent};
-use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
-use serde_json::json;
-use tokio::time::{Instant, sleep};
 use raftwerk_api::limits::{LIST_MAX, WATCH_SILENCE};
 use raftwerk_kv::MAX_KEY_BYTES;
+use raftwerk_net::client::events::{EventReader, WatchEvent};
 use raftwerk_wire::client::{Item, ListPage};
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use serde_json::json;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
+use tokio::time::{Instant, sleep};
 
 /// A slash and up to 16 digits follow a name.
 const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - 17;
@@ -64,7 +64,10 @@ impl Queue {
         let path = format!("/v1/kv/{}{}", encode(&self.prefix), char::from(TAIL));
         match selected.ask(Method::GET, &path, Bytes::new()).await {
             Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => {
-                return self.reject_hidden_contenders(selected).await.map(|()| false);
+                return self
+                    .reject_hidden_contenders(selected)
+                    .await
+                    .map(|()| false);
             }
             Err(failure) if failure.answer != Some(ErrorKind::NotFound) => return Err(failure),
             _ => {}
@@ -83,16 +86,22 @@ impl Queue {
     /// Earlier releases let contenders join on the wrong side of a split. One may still hold the lock.
     async fn reject_hidden_contenders(&self, selected: &Endpoints) -> Result<(), Failure> {
         let visible = self.contenders().await?;
-        let there = Queue { to: selected.clone(), prefix: self.prefix.clone() };
+        let there = Queue {
+            to: selected.clone(),
+            prefix: self.prefix.clone(),
+        };
         let found = match there.contenders().await {
             Err(failure) if failure.answer == Some(ErrorKind::WrongRange) => return Ok(()),
             found => found?,
         };
         match found.iter().find(|item| !visible.contains(item)) {
-            Some(hidden) => Err(Failure::new("locked", format!(
-                "{} holds this lock outside the selected range's bounds; retry once it is released",
-                shown(hidden.key.as_bytes())
-            ))),
+            Some(hidden) => Err(Failure::new(
+                "locked",
+                format!(
+                    "{} holds this lock outside the selected range's bounds; retry once it is released",
+                    shown(hidden.key.as_bytes())
+                ),
+            )),
             None => Ok(()),
         }
     }
@@ -113,7 +122,12 @@ impl Queue {
 
     /// Joins the queue and returns the new key. The lease is stored in `lease` as soon as it is
     /// granted, so that the caller can release it after an error or a cancellation.
-    pub async fn join(&self, lease: &mut Option<Keeper>, ttl: u64, value: &[u8]) -> Result<Vec<u8>, Failure> {
+    pub async fn join(
+        &self,
+        lease: &mut Option<Keeper>,
+        ttl: u64,
+        value: &[u8],
+    ) -> Result<Vec<u8>, Failure> {
         use ErrorKind::{AcrossRanges, NoSuchRange, UnknownLease, WrongRange};
         let deadline = Instant::now() + self.to.patience();
         loop {
@@ -121,7 +135,10 @@ impl Queue {
                 Ok(key) => return Ok(key),
                 Err(failure) => failure,
             };
-            let has_moved = matches!(failure.answer, Some(AcrossRanges | NoSuchRange | UnknownLease | WrongRange));
+            let has_moved = matches!(
+                failure.answer,
+                Some(AcrossRanges | NoSuchRange | UnknownLease | WrongRange)
+            );
             if !has_moved || self.to.range().is_some() || Instant::now() >= deadline {
                 return Err(failure);
             }
@@ -132,7 +149,12 @@ impl Queue {
         }
     }
 
-    async fn try_join(&self, lease: &mut Option<Keeper>, ttl: u64, value: &[u8]) -> Result<Vec<u8>, Failure> {
+    async fn try_join(
+        &self,
+        lease: &mut Option<Keeper>,
+        ttl: u64,
+        value: &[u8],
+    ) -> Result<Vec<u8>, Failure> {
         let (range, prefix) = self.tail().await?;
         let keeper = lease.insert(Keeper::grant(&range, ttl).await?);
         let id = keeper.lease.lease;
@@ -146,7 +168,9 @@ impl Queue {
             {"do": "list", "prefix_base64": base64(&prefix), "limit": 1},
             {"do": "put", "key_base64": base64(&key), "value_base64": base64(value), "lease": id},
         ]});
-        range.ask(Method::POST, "/v1/txn", txn.to_string().into()).await?;
+        range
+            .ask(Method::POST, "/v1/txn", txn.to_string().into())
+            .await?;
         Ok(key)
     }
 
@@ -168,7 +192,12 @@ impl Queue {
     }
 
     /// Waits until a key owns the lock, and returns its item. `waits` is called before each wait.
-    pub async fn turn(&self, key: &[u8], keeper: &Keeper, waits: impl Fn()) -> Result<Item, Failure> {
+    pub async fn turn(
+        &self,
+        key: &[u8],
+        keeper: &Keeper,
+        waits: impl Fn(),
+    ) -> Result<Item, Failure> {
         let mut items = self.contenders().await?;
         loop {
             let place = items
@@ -188,9 +217,14 @@ impl Queue {
     /// Waits until a contender has left the queue, and returns the rest.
     pub async fn departure(&self, contender: &Item, keeper: &Keeper) -> Result<Vec<Item>, Failure> {
         let query = format!("key={}&only=delete", encode(&key_of(contender)?));
-        let is_same = |item: &Item| item.key == contender.key && item.create_revision == contender.create_revision;
+        let is_same = |item: &Item| {
+            item.key == contender.key && item.create_revision == contender.create_revision
+        };
         loop {
-            if let Some(rest) = self.watch(&query, |items| !items.iter().any(is_same)).await? {
+            if let Some(rest) = self
+                .watch(&query, |items| !items.iter().any(is_same))
+                .await?
+            {
                 return Ok(rest);
             }
             // A migration may have ended the watch. If this lookup fails, a failed renewal repeats it.
@@ -209,7 +243,11 @@ impl Queue {
     }
 
     /// Returns the contenders if they meet a condition, or else `None` once they may have changed.
-    async fn watch(&self, query: &str, condition: impl Fn(&[Item]) -> bool) -> Result<Option<Vec<Item>>, Failure> {
+    async fn watch(
+        &self,
+        query: &str,
+        condition: impl Fn(&[Item]) -> bool,
+    ) -> Result<Option<Vec<Item>>, Failure> {
         // Watching before reading misses no change, and needs no revision, which is specific to a range.
         let opened = async {
             let stream = self.to.open(&format!("/v1/watch?{query}")).await?;
@@ -222,7 +260,12 @@ impl Queue {
                 let mut reader = EventReader::default();
                 let is_change = |event: &WatchEvent| matches!(event, WatchEvent::Update(update) if !update.changes.is_empty());
                 while let Ok(Some(piece)) = stream.next().await {
-                    if reader.feed(&piece).map_err(not_understood)?.iter().any(is_change) {
+                    if reader
+                        .feed(&piece)
+                        .map_err(not_understood)?
+                        .iter()
+                        .any(is_change)
+                    {
                         return Ok(None);
                     }
                 }

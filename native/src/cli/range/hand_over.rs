@@ -32,7 +32,10 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
         let plan = plan::validate(to, &before, &change).await?;
         let notice = plan::notice(to, &before.map, plan.as_ref()).await;
         if flags.dry_run {
-            return Ok(Output::line(json!({ "notice": notice, "plan": plan }), notice));
+            return Ok(Output::line(
+                json!({ "notice": notice, "plan": plan }),
+                notice,
+            ));
         }
         complain(&notice);
         // Use the announced key, even if the midpoint has moved since.
@@ -84,7 +87,9 @@ pub fn describe(map: &RangeMap) -> Option<String> {
     };
     let (source, target) = (map.name_of(state.source), map.name_of(state.target));
     let (from, to) = (state.from.escape_debug(), state.to.escape_debug());
-    Some(format!("Migrating {from}..{to} from {source} to {target}: {progress}."))
+    Some(format!(
+        "Migrating {from}..{to} from {source} to {target}: {progress}."
+    ))
 }
 
 /// Asks for a change, and shows its progress until it has ended. The time limit begins again with each step.

@@ -11,7 +11,11 @@ use raftwerk_wire::ranges::{MAIN, Migration, RangeChange, RangeMap, RangePlan, R
 use serde_json::json;
 
 /// The migration that a change would start, or `None` if it has already started or finished.
-pub async fn validate(to: &Endpoints, view: &RangesView, change: &RangeChange) -> Result<Option<Migration>, Failure> {
+pub async fn validate(
+    to: &Endpoints,
+    view: &RangesView,
+    change: &RangeChange,
+) -> Result<Option<Migration>, Failure> {
     check(view, change)?;
     let (to, body) = (to.read_only(), json!(change).to_string().into());
     match older_versions::ask_upgraded(&to, Method::POST, "/v1/ranges/plan", body).await {
@@ -39,7 +43,10 @@ fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
     }
     for name in names.into_iter().filter(|name| *name != MAIN) {
         let Some(range) = view.map.named(name) else {
-            return Err(rejected("no_such_range", format!("there is no range {name}")));
+            return Err(rejected(
+                "no_such_range",
+                format!("there is no range {name}"),
+            ));
         };
         if let Some(advice) = view.advice(range) {
             return Err(rejected("no_majority", advice));
@@ -58,25 +65,46 @@ pub async fn notice(to: &Endpoints, map: &RangeMap, plan: Option<&Migration>) ->
         return "The range exists or its migration has started, so nothing changes.".into();
     };
     let warnings = warnings(plan, &figures(to).await);
-    [summary(plan), impact(plan, map), warnings].concat().join("\n")
+    [summary(plan), impact(plan, map), warnings]
+        .concat()
+        .join("\n")
 }
 
 fn summary(plan: &Migration) -> Vec<String> {
-    let Migration { source, target, from, to, .. } = plan;
+    let Migration {
+        source,
+        target,
+        from,
+        to,
+        ..
+    } = plan;
     let mut lines = vec![format!("Keys move from {source} to {target}.")];
     if !(from.is_empty() && to.is_empty() && plan.size.is_none()) {
-        lines.push(format!("  Interval: {}..{}", from.escape_debug(), to.escape_debug()));
+        lines.push(format!(
+            "  Interval: {}..{}",
+            from.escape_debug(),
+            to.escape_debug()
+        ));
     }
     lines.push(match &plan.size {
-        Some(moved) if moved.keys == 0 => "  Data:     the interval is empty, so no keys move".into(),
-        Some(moved) => format!("  Data:     {}, {}", counted(moved.keys, "key"), size(moved.bytes)),
+        Some(moved) if moved.keys == 0 => {
+            "  Data:     the interval is empty, so no keys move".into()
+        }
+        Some(moved) => format!(
+            "  Data:     {}, {}",
+            counted(moved.keys, "key"),
+            size(moved.bytes)
+        ),
         None => "  Data:     unknown until all nodes are upgraded".into(),
     });
     if !plan.is_merge() {
         let nodes = Vec::from_iter(plan.new_replicas.iter().map(u64::to_string));
         lines.push(format!("  Nodes:    {}", nodes.join(", ")));
     } else if let Some(moved) = &plan.size {
-        lines.push(format!("  Result:   {target} holds {}", size(moved.target_bytes)));
+        lines.push(format!(
+            "  Result:   {target} holds {}",
+            size(moved.target_bytes)
+        ));
     }
     lines
 }

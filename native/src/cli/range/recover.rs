@@ -6,7 +6,6 @@
 mod leases;
 mod stores;
 
-use raftwerk_wire::figures::counted;
 use super::list::figures;
 use super::{look, naming};
 use crate::cli::ClientFlags;
@@ -22,6 +21,7 @@ use raftwerk_disk::backup::{Head, best_survivor};
 use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::figures::counted;
 use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -77,7 +77,8 @@ pub struct RecoverFlags {
 pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
     let name = &flags.name;
     if name == MAIN {
-        let why = "main is recovered offline with `raftwerk recover DIR`; see `raftwerk help recover`";
+        let why =
+            "main is recovered offline with `raftwerk recover DIR`; see `raftwerk help recover`";
         return Err(refused(why.to_string()));
     }
     let given = flags.from.as_deref().map(BackupFile::open).transpose()?;
@@ -139,7 +140,13 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
 }
 
 /// Shows what would reveal a wrong backup: its key count next to the survivor's, and its cluster.
-async fn compare_backup(to: &Endpoints, name: &str, file: &BackupFile, stores: &Stores<'_>, has_survivor: bool) -> Result<(), Failure> {
+async fn compare_backup(
+    to: &Endpoints,
+    name: &str,
+    file: &BackupFile,
+    stores: &Stores<'_>,
+    has_survivor: bool,
+) -> Result<(), Failure> {
     let keys = counted(stores.gather(&[])?.0.preamble.head.keys, "key");
     let mut line = format!("{} has {keys} for this range.", file.name);
     if has_survivor
@@ -152,7 +159,10 @@ async fn compare_backup(to: &Endpoints, name: &str, file: &BackupFile, stores: &
     complain(&line);
     let (theirs, ours) = (&file.preamble.head.cluster, status(to).await?.cluster);
     if !theirs.is_empty() && *theirs != ours {
-        warn(&format!("{} is from a different cluster, {theirs}; this cluster is {ours}", file.name));
+        warn(&format!(
+            "{} is from a different cluster, {theirs}; this cluster is {ours}",
+            file.name
+        ));
     }
     Ok(())
 }
@@ -196,7 +206,10 @@ async fn replace(
             format!("another client has already written keys to range {name}; they were kept");
         return Err(Failure::new("not_empty", why));
     };
-    restore.complete(store, NextRevision::Clock).await.map_err(interrupted)
+    restore
+        .complete(store, NextRevision::Clock)
+        .await
+        .map_err(interrupted)
 }
 
 /// The range with this name. One that has no interval is never recovered.

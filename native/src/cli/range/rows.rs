@@ -17,12 +17,20 @@ type Row = [Option<String>; HEAD.len()];
 /// The rows of all ranges, and of `main` if it has statistics.
 pub fn render(view: &RangesView, measured: &[RangeFigures]) -> String {
     let figures = |name: &str| measured.iter().find(|figures| figures.name == name);
-    let ranges = view.map.ranges.iter().map(|range| range_row(view, range, figures(&range.name)));
+    let ranges = view
+        .map
+        .ranges
+        .iter()
+        .map(|range| range_row(view, range, figures(&range.name)));
     let rows = Vec::from_iter(ranges.chain(figures(MAIN).map(main_row)));
     if rows.is_empty() || !stdout().is_terminal() {
         return rows.into_iter().map(labeled).collect();
     }
-    let head = if measured.is_empty() { &HEAD[..BASIC_COLUMNS] } else { &HEAD[..] };
+    let head = if measured.is_empty() {
+        &HEAD[..BASIC_COLUMNS]
+    } else {
+        &HEAD[..]
+    };
     let filled = |row: Row| row.map(|cell| cell.unwrap_or("-".into())).to_vec();
     table(head, rows.into_iter().map(filled))
 }
@@ -46,13 +54,27 @@ fn range_row(view: &RangesView, range: &KeyRange, figures: Option<&RangeFigures>
     });
     let state = view.report(range.group).and_then(|report| {
         let leader = range.node_of(report.replica)?;
-        Some([leader.to_string(), report.revision.to_string(), report.keys.to_string()].map(Some))
+        Some(
+            [
+                leader.to_string(),
+                report.revision.to_string(),
+                report.keys.to_string(),
+            ]
+            .map(Some),
+        )
     });
     let [leader, revision, keys] = state.unwrap_or_default();
     let [size, writes, reads] = figures.map(load).unwrap_or_default();
     let interval = format!("{}..{}", range.from.escape_debug(), range.to.escape_debug());
-    let [name, interval, nodes] = [range.name.clone(), interval, Vec::from_iter(nodes).join(",")].map(Some);
-    [name, interval, nodes, leader, revision, keys, size, writes, reads]
+    let [name, interval, nodes] = [
+        range.name.clone(),
+        interval,
+        Vec::from_iter(nodes).join(","),
+    ]
+    .map(Some);
+    [
+        name, interval, nodes, leader, revision, keys, size, writes, reads,
+    ]
 }
 
 fn main_row(main: &RangeFigures) -> Row {
@@ -60,9 +82,16 @@ fn main_row(main: &RangeFigures) -> Row {
     let leader = (main.leader != 0).then(|| main.leader.to_string());
     let keys = Some(main.keys.to_string());
     let [size, writes, reads] = load(main);
-    [name, interval, nodes, leader, None, keys, size, writes, reads]
+    [
+        name, interval, nodes, leader, None, keys, size, writes, reads,
+    ]
 }
 
 fn load(figures: &RangeFigures) -> [Option<String>; 3] {
-    [size(figures.bytes), figures.writes.to_string(), figures.reads.to_string()].map(Some)
+    [
+        size(figures.bytes),
+        figures.writes.to_string(),
+        figures.reads.to_string(),
+    ]
+    .map(Some)
 }

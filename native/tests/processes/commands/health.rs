@@ -68,7 +68,10 @@ fn corruption_and_unfinished_restores_are_critical() {
     assert_reported(&site, "alarm_corrupt", "critical", "CORRUPT");
     site.answers("@1/readyz", "503 Service");
     raise(&site, "NOSPACE", 1);
-    site.says("alarm disarm --endpoint @1", "1\tNOSPACE\nCORRUPT is still active");
+    site.says(
+        "alarm disarm --endpoint @1",
+        "1\tNOSPACE\nCORRUPT is still active",
+    );
     site.says("alarm list --endpoint @1", "1\tCORRUPT");
     site.says("alarm disarm corrupt --endpoint @1", DONE);
     site.answers("-X POST @1/v1/restore?do=begin&id=1", "204 No");
@@ -110,11 +113,21 @@ fn a_nospace_alarm_leaves_with_its_member() {
 #[test]
 fn an_alarm_is_found_under_a_leader_whose_status_omits_it() {
     let (_, text) = run_against("status --json", |request| {
-        let leader = Status { node: 1, leader: Some(1), ..Status::default() };
+        let leader = Status {
+            node: 1,
+            leader: Some(1),
+            ..Status::default()
+        };
         Some(match request.contains("exclude=CORRUPT") {
-            true => (503, json!({"health": "false", "reason": "ALARM NOSPACE"}).to_string()),
+            true => (
+                503,
+                json!({"health": "false", "reason": "ALARM NOSPACE"}).to_string(),
+            ),
             false => (200, json!(leader).to_string()),
         })
     });
-    assert!(text.contains("alarm_nospace") && !text.contains("alarm_corrupt"), "{text}");
+    assert!(
+        text.contains("alarm_nospace") && !text.contains("alarm_corrupt"),
+        "{text}"
+    );
 }

@@ -3,9 +3,9 @@
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
 use crate::rig::{Fleet, until};
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::os::unix::process::CommandExt;
-use rustix::process::{Pid, Signal, kill_process};
 
 pub fn started(nodes: usize) -> Fleet {
     let fleet = Fleet::start(nodes, &[]);
@@ -170,7 +170,8 @@ fn the_lease_is_held_until_the_whole_process_group_has_exited() {
 #[test]
 fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holder() {
     let fleet = started(1);
-    let script = "(while kill -0 $$ 2>&-; do sleep 0.05; done; echo $RAFTWERK_LOCK_KEY; exec sleep 600) &";
+    let script =
+        "(while kill -0 $$ 2>&-; do sleep 0.05; done; echo $RAFTWERK_LOCK_KEY; exec sleep 600) &";
     // `timeout` creates its own process group.
     for (wrapper, is_lost) in [("env", false), ("env", true), ("timeout 600", false)] {
         let mut lock = command(&fleet, &[1], &["lock", "job", "--"]);
@@ -192,7 +193,10 @@ fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holde
 
 /// Runs a command that must succeed, and returns its output.
 pub fn output_of(fleet: &Fleet, line: &str) -> String {
-    said(fleet, &Vec::from_iter(line.split(' ').chain(["--timeout", "60"])))
+    said(
+        fleet,
+        &Vec::from_iter(line.split(' ').chain(["--timeout", "60"])),
+    )
 }
 
 fn await_contenders(fleet: &Fleet, count: usize) {
@@ -222,11 +226,18 @@ fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
         ("add jobs j..k", "jobs"),
     ] {
         output_of(&fleet, &format!("range {change}"));
-        let late = start(&fleet, &format!("lock job --wait 0 --range {range}"), "echo ran");
+        let late = start(
+            &fleet,
+            &format!("lock job --wait 0 --range {range}"),
+            "echo ran",
+        );
         assert_eq!(late.end(), Some(3), "{change}");
     }
     // This outlasts the TTL, so the others must have renewed their leases.
-    assert_eq!(start(&fleet, "lock job --wait 6", "echo ran").end(), Some(3));
+    assert_eq!(
+        start(&fleet, "lock job --wait 6", "echo ran").end(),
+        Some(3)
+    );
     assert_eq!(output_of(&fleet, &format!("list {record}")), registered);
     ada.signal(Signal::TERM);
     assert_eq!(ada.end(), Some(0));
@@ -245,9 +256,18 @@ fn a_split_inside_the_queue_keeps_one_holder_and_increasing_fencing_tokens() {
     let contend = || start(&fleet, "lock job", "echo $RAFTWERK_LOCK_REVISION; read end");
     let mut holder = contend();
     let mut token: u64 = holder.line().parse().unwrap();
-    for change in ["add low job/0..job/g", "add top job/~0..", "remove top", "remove low"] {
+    for change in [
+        "add low job/0..job/g",
+        "add top job/~0..",
+        "remove top",
+        "remove low",
+    ] {
         output_of(&fleet, &format!("range {change}"));
-        assert_eq!(start(&fleet, "lock job --wait 0", "echo ran").end(), Some(3), "{change}");
+        assert_eq!(
+            start(&fleet, "lock job --wait 0", "echo ran").end(),
+            Some(3),
+            "{change}"
+        );
         let next = contend();
         await_contenders(&fleet, 2);
         holder.signal(Signal::TERM);
@@ -265,5 +285,8 @@ fn a_range_used_as_a_separate_store_has_its_own_locks() {
     let holder = start(&fleet, "lock job --range app", "");
     holder.line();
     assert_eq!(start(&fleet, "lock job --wait 0", "true").end(), Some(0));
-    assert_eq!(start(&fleet, "lock job --wait 0 --range app", "true").end(), Some(3));
+    assert_eq!(
+        start(&fleet, "lock job --wait 0 --range app", "true").end(),
+        Some(3)
+    );
 }

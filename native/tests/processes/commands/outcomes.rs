@@ -1,7 +1,7 @@
 //! The exit status and message after a series of failed attempts, against a scripted server.
 
 use crate::commands::{PROGRAM, code};
-use raftwerk_wire::client::{Item, ListPage, Problem};
+use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
@@ -18,7 +18,10 @@ fn error(kind: ErrorKind, detail: &str) -> Response {
 
 /// Runs a command against a server that passes each request to `respond`. Returns the exit status and
 /// all output.
-pub fn run_against(line: &str, mut respond: impl FnMut(&str) -> Response + Send + 'static) -> (i32, String) {
+pub fn run_against(
+    line: &str,
+    mut respond: impl FnMut(&str) -> Response + Send + 'static,
+) -> (i32, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -26,28 +29,46 @@ pub fn run_against(line: &str, mut respond: impl FnMut(&str) -> Response + Send 
             let mut request = [0; 4096];
             let length = stream.read(&mut request).unwrap_or(0);
             if let Some((status, body)) = respond(&String::from_utf8_lossy(&request[..length])) {
-                let _ = write!(stream, "HTTP/1.1 {status} x\r\nconnection: close\r\n\r\n{body}");
+                let _ = write!(
+                    stream,
+                    "HTTP/1.1 {status} x\r\nconnection: close\r\n\r\n{body}"
+                );
             }
         }
     });
     let mut command = Command::new(PROGRAM);
-    command.args(line.split(' ')).args(["--timeout", "3", "--endpoint", &endpoint]);
+    command
+        .args(line.split(' '))
+        .args(["--timeout", "3", "--endpoint", &endpoint]);
     let output = command.output().unwrap();
-    (code(&output), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    (
+        code(&output),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
 }
 
 #[test]
 fn a_rejected_retry_does_not_hide_a_lost_response() {
-    let lines = ["range abort", "range move r 1 2", "drain 1", "compact", "alarm disarm", "restore --abort"];
-    let kinds = [ErrorKind::NotPossible, ErrorKind::NoLeader].into_iter().cycle();
+    let lines = [
+        "range abort",
+        "range move r 1 2",
+        "drain 1",
+        "compact",
+        "alarm disarm",
+        "restore --abort",
+    ];
+    let kinds = [ErrorKind::NotPossible, ErrorKind::NoLeader]
+        .into_iter()
+        .cycle();
     for (line, kind) in lines.into_iter().zip(kinds) {
         for is_lost in [true, false] {
             let mut drops_next = is_lost;
-            let (status, text) = run_against(line, move |request| match request.starts_with("GET") {
-                true => Some((200, json!(RangesView::default()).to_string())),
-                false if std::mem::take(&mut drops_next) => None,
-                false => error(kind, "rejected. Nothing was done"),
-            });
+            let (status, text) =
+                run_against(line, move |request| match request.starts_with("GET") {
+                    true => Some((200, json!(RangesView::default()).to_string())),
+                    false if std::mem::take(&mut drops_next) => None,
+                    false => error(kind, "rejected. Nothing was done"),
+                });
             assert_eq!(status, if is_lost { 2 } else { 1 }, "{line}: {text}");
             assert_eq!(text.contains("othing was done"), !is_lost, "{line}: {text}");
         }
@@ -63,7 +84,10 @@ fn the_most_informative_error_wins() {
         ]
         .into_iter();
         let (_, text) = run_against(line, move |_| responses.next().flatten());
-        assert!(text.contains("range users") && !text.contains("play"), "{line}: {text}");
+        assert!(
+            text.contains("range users") && !text.contains("play"),
+            "{line}: {text}"
+        );
     }
 }
 
@@ -73,9 +97,11 @@ fn a_lock_held_on_the_wrong_side_of_a_split_is_not_taken_again() {
         if request.starts_with("GET /v1/kv/") {
             return error(ErrorKind::WrongRange, "");
         }
-        let holder = Item { key: "job/7".into(), ..Item::default() };
+        let holder = json!({"key": "job/7", "value": "", "lossy": false,
+            "create_revision": 2, "mod_revision": 2, "version": 1});
         let items = Vec::from_iter(request.contains("raftwerk-range").then_some(holder));
-        Some((200, json!(ListPage { items, ..ListPage::default() }).to_string()))
+        let page = json!({"items": items, "more": false, "revision": 2});
+        Some((200, page.to_string()))
     });
     assert!(status == 1 && text.contains("job/7 holds"), "{text}");
 }

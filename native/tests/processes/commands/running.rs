@@ -18,11 +18,7 @@ impl Running {
     }
 
     pub fn with_input(mut command: Command, input: Stdio) -> Running {
-        let mut child = command
-            .stdin(input)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut child = command.stdin(input).stdout(Stdio::piped()).spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         let (send, lines) = sync_channel(1_024);
         std::thread::spawn(move || output.lines().try_for_each(|line| send.send(line.unwrap())));

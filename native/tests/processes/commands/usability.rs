@@ -24,12 +24,18 @@ fn commands_from_other_tools_get_the_equivalent() {
         ("range add all --prefix=", "every key"),
     ] {
         let text = stderr(&fleet, line);
-        assert!(text.contains(hint) && text.matches("tip:").count() <= 1, "{text}");
+        assert!(
+            text.contains(hint) && text.matches("tip:").count() <= 1,
+            "{text}"
+        );
     }
     assert_eq!(said(&fleet, &["version"]), said(&fleet, &["--version"]));
     assert!(said(&fleet, &["--help"]).contains("KEYS\n  put "));
     let help = said(&fleet, &["range", "split", "-h"]);
-    assert!(help.contains("Examples:") && !help.contains("--range"), "{help}");
+    assert!(
+        help.contains("Examples:") && !help.contains("--range"),
+        "{help}"
+    );
 }
 
 #[test]
@@ -37,12 +43,18 @@ fn lists_are_tables_only_on_a_terminal() {
     let fleet = started(1);
     output_of(&fleet, "range add users --prefix user/");
     for (list, piped, head) in [
-        ("range list", "users\tuser/..user0\tnodes 1\tleader 1\trevision ", "range  interval"),
+        (
+            "range list",
+            "users\tuser/..user0\tnodes 1\tleader 1\trevision ",
+            "range  interval",
+        ),
         ("member list", "1\tvoter, leads\thttp", "node  role"),
     ] {
         assert!(output_of(&fleet, list).starts_with(piped));
         let line = format!("'{PROGRAM}' {list} --endpoint {}", fleet.url(1));
-        let output = Command::new("script").args(["-qec", &line, "/dev/null"]).output();
+        let output = Command::new("script")
+            .args(["-qec", &line, "/dev/null"])
+            .output();
         let text = String::from_utf8(output.unwrap().stdout).unwrap();
         assert!(text.contains(head) && !text.contains('\t'), "{text}");
     }
@@ -53,7 +65,12 @@ fn reports_account_for_ranges() {
     let fleet = started(1);
     assert_eq!(stderr(&fleet, "lease list"), "");
     let file = fleet.data(9).display().to_string();
-    for line in ["range add users u..v", "put a 1", "put u 1", &format!("backup {file}")] {
+    for line in [
+        "range add users u..v",
+        "put a 1",
+        "put u 1",
+        &format!("backup {file}"),
+    ] {
         output_of(&fleet, line);
     }
     assert!(stderr(&fleet, "lease list").contains("--range for: users"));
@@ -62,7 +79,10 @@ fn reports_account_for_ranges() {
         assert!(text.contains(part), "{text}");
     }
     let text = stderr(&fleet, &format!("recover {}", fleet.data(1).display()));
-    assert!(text.contains("another process") && !text.contains("--data"), "{text}");
+    assert!(
+        text.contains("another process") && !text.contains("--data"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -81,9 +101,30 @@ fn a_lock_needs_only_its_prefix_and_a_denial_names_the_missing_permission() {
         ("put city 1", "write permission on city"),
         ("get joy", "read permission on joy"),
         ("compact", "the root role"),
-        (&format!("lease revoke {lease}"), "write permission on a key of the lease"),
+        (
+            &format!("lease revoke {lease}"),
+            "write permission on a key of the lease",
+        ),
     ] {
         let text = stderr(&fleet, &format!("{line} --user ada:pw"));
-        assert!(text.contains(&format!("user \"ada\" lacks {missing}")), "{text}");
+        assert!(
+            text.contains(&format!("user \"ada\" lacks {missing}")),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn invisible_whitespace_in_a_password_file_gets_a_warning() {
+    let fleet = started(1);
+    for (user, text, warns) in [("ada", "pw \r\n", true), ("bob", "p w\r\n", false)] {
+        let file = fleet.data(9);
+        std::fs::write(&file, text).unwrap();
+        let mut add = super::command(&fleet, &[1], &["access", "add-user", user, "-"]);
+        add.stdin(std::fs::File::open(file).unwrap());
+        let output = add.output().unwrap();
+        assert!(output.status.success());
+        let text = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(text.contains("whitespace"), warns, "{text}");
     }
 }

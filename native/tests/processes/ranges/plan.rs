@@ -10,7 +10,12 @@ async fn a_rejected_change_prints_no_notice() {
     let fleet = Fleet::start(1, &["--quota-bytes=100000"]);
     let run = |line: &str| fleet.run(1, line).unwrap();
     let put = |key, bytes| run(&format!("put {key} {}", "x".repeat(bytes)));
-    for line in ["range add low m..t", "range add top t..", "range add app c..d", "put a 1 --range app"] {
+    for line in [
+        "range add low m..t",
+        "range add top t..",
+        "range add app c..d",
+        "put a 1 --range app",
+    ] {
         run(line);
     }
     for key in ["a", "m", "t"] {
@@ -29,8 +34,18 @@ async fn a_rejected_change_prints_no_notice() {
             assert!(error.contains(why) && error.lines().count() == 1, "{error}");
         }
     }
-    let direct = fleet.send(1, Method::POST, "/v1/ranges", &[], r#"{"do":"remove","name":"top"}"#);
-    assert!(problem(&direct.await.unwrap()).detail.contains("--quota-bytes"));
+    let direct = fleet.send(
+        1,
+        Method::POST,
+        "/v1/ranges",
+        &[],
+        r#"{"do":"remove","name":"top"}"#,
+    );
+    assert!(
+        problem(&direct.await.unwrap())
+            .detail
+            .contains("--quota-bytes")
+    );
     put("t", 30_000);
     assert!(run("range merge top low --dry-run").contains("Warning: low will hold"));
     run("range merge top low");
@@ -45,10 +60,16 @@ async fn a_node_without_a_replica_plans_and_compacts() {
         run(&format!("put {key} 1234")).unwrap();
     }
     let text = run("range split low --dry-run").unwrap();
-    assert!(text.contains("d..f") && text.contains("2 keys, 10 B"), "{text}");
+    assert!(
+        text.contains("d..f") && text.contains("2 keys, 10 B"),
+        "{text}"
+    );
     let json = |line| serde_json::from_str::<Value>(&run(line).unwrap()).unwrap();
     let planned = json("range split low e --dry-run --json");
-    assert_eq!(planned["plan"]["size"], json!({"keys": 1, "bytes": 5, "target_bytes": 5}));
+    assert_eq!(
+        planned["plan"]["size"],
+        json!({"keys": 1, "bytes": 5, "target_bytes": 5})
+    );
     assert!(!run("range list").unwrap().contains("low-2"));
 
     let read_past = format!("get b --revision {}", json("get b --json")["revision"]);

@@ -66,7 +66,10 @@ fn section(command: &Command) -> String {
             continue;
         }
         text.extend(heading.map(|heading| format!("### {heading}\n\n")));
-        text += &table(["Argument", "Description"], arguments(command, heading).into_iter());
+        text += &table(
+            ["Argument", "Description"],
+            arguments(command, heading).into_iter(),
+        );
     }
     text.extend(
         command
@@ -77,7 +80,9 @@ fn section(command: &Command) -> String {
 }
 
 fn arguments(command: &Command, heading: Option<&str>) -> Vec<[String; 2]> {
-    let is_listed = |arg: &&Arg| !arg.is_hide_set() && arg.get_id() != "help" && arg.get_help_heading() == heading;
+    let is_listed = |arg: &&Arg| {
+        !arg.is_hide_set() && arg.get_id() != "help" && arg.get_help_heading() == heading
+    };
     command.get_arguments().filter(is_listed).map(row).collect()
 }
 

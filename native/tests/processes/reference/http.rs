@@ -21,7 +21,10 @@ pub fn page(document: &Value) -> String {
     for (name, schema) in entries(&document["components"]["schemas"]) {
         page += &format!("### {name}\n\n{}", definition(schema));
     }
-    page.replace("docs/internals/protocols.md", "[Protocols](../internals/protocols.md)")
+    page.replace(
+        "docs/internals/protocols.md",
+        "[Protocols](../internals/protocols.md)",
+    )
 }
 
 fn route(operation: &Value) -> String {
@@ -72,7 +75,11 @@ fn definition(schema: &Value) -> String {
         items(&schema["oneOf"])
             .chain(items(&schema["allOf"]))
             // The parts of a flattened variant repeat its description.
-            .map(|part| definition(part).trim_start_matches(&paragraph(schema)).to_string()),
+            .map(|part| {
+                definition(part)
+                    .trim_start_matches(&paragraph(schema))
+                    .to_string()
+            }),
     );
     section
 }
