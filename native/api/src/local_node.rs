@@ -74,7 +74,9 @@ impl LocalNode {
             pins: Arc::default(),
             problems: watch::Sender::default(),
             watch_progress_ms: options.watch_progress_ms,
-            history_time: options.history_time.map_or(Duration::MAX, |time| Duration::from_micros(time.0)),
+            history_time: options
+                .history_time
+                .map_or(Duration::MAX, |time| Duration::from_micros(time.0)),
             quota_bytes: options.quota_bytes,
             memory_bytes: options.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.memory_bytes)),

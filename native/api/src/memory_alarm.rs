@@ -21,7 +21,11 @@ use tracing::{info, warn};
 pub async fn keep(groups: &Groups) {
     let (main, (report, usage)) = (&groups.main, watch::channel(None));
     // Apart, so that a cluster without a leader does not delay the measurements.
-    tokio::join!(measure(main, report), compact_as_follower(groups, usage), follow(main));
+    tokio::join!(
+        measure(main, report),
+        compact_as_follower(groups, usage),
+        follow(main)
+    );
 }
 
 async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {

@@ -84,7 +84,8 @@ fn available_below(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
     let mut limits = Vec::from_iter(kibibytes(&read("proc/meminfo".as_ref()), "MemTotal:"));
     for line in read("proc/self/cgroup".as_ref()).lines() {
-        let (mount, files, group): (_, &[&str], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+        let (mount, files, group): (_, &[&str], _) = match line.splitn(3, ':').collect::<Vec<_>>()[..]
+        {
             // Above `memory.high`, the kernel throttles the process.
             [_, "", group] => ("sys/fs/cgroup", &["memory.max", "memory.high"], group),
             [_, "memory", group] => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"], group),
@@ -93,9 +94,9 @@ fn available_below(root: &Path) -> Option<u64> {
         // A container may have its own group at the root of the mount, which is the last of these.
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             for file in files {
-            let limit = read(&Path::new(mount).join(group).join(file));
-            limits.extend(limit.trim().parse::<u64>());
-}
+                let limit = read(&Path::new(mount).join(group).join(file));
+                limits.extend(limit.trim().parse::<u64>());
+            }
         }
     }
     limits.into_iter().min()

@@ -150,7 +150,9 @@ async fn whole_or_merge(
     let highest = file.preamble.head.highest_revision();
     let start = match flags.revision {
         Some(chosen) if chosen <= highest => {
-            let why = format!("--revision must exceed the backup's revision, {highest}. Nothing was changed");
+            let why = format!(
+                "--revision must exceed the backup's revision, {highest}. Nothing was changed"
+            );
             return Err(Failure::new("usage", why));
         }
         Some(chosen) => NextRevision::Chosen(chosen),

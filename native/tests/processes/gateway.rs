@@ -10,7 +10,9 @@ use tokio::time::timeout;
 async fn one_connection_carries_many_watches_with_open_bodies() {
     let fleet = Fleet::start(1, &[]);
     fleet.leader_of(&[1]).await;
-    let socket = TcpStream::connect(fleet.url(1).replace("http://", "")).await.unwrap();
+    let socket = TcpStream::connect(fleet.url(1).replace("http://", ""))
+        .await
+        .unwrap();
     socket.set_nodelay(true).unwrap();
     let (client, connection) = h2::client::handshake(socket).await.unwrap();
     tokio::spawn(connection);
@@ -25,14 +27,26 @@ async fn one_connection_carries_many_watches_with_open_bodies() {
         send(r#"{"cancel_request":{}}"#);
         let mut text = String::new();
         while !text.contains("canceled") {
-            let chunk = timeout(BOUND, responses.data()).await.unwrap().unwrap().unwrap();
-            responses.flow_control().release_capacity(chunk.len()).unwrap();
+            let chunk = timeout(BOUND, responses.data())
+                .await
+                .unwrap()
+                .unwrap()
+                .unwrap();
+            responses
+                .flow_control()
+                .release_capacity(chunk.len())
+                .unwrap();
             text += &String::from_utf8_lossy(&chunk);
         }
         open.push((requests, responses));
     }
-    let metrics = fleet.send(1, hyper::Method::GET, "/metrics", &[], "").await.unwrap();
+    let metrics = fleet
+        .send(1, hyper::Method::GET, "/metrics", &[], "")
+        .await
+        .unwrap();
     let metrics = String::from_utf8_lossy(&metrics.body);
-    let started = metrics.lines().find(|line| line.starts_with("grpc_server_started_total"));
+    let started = metrics
+        .lines()
+        .find(|line| line.starts_with("grpc_server_started_total"));
     assert!(started.unwrap().ends_with(&format!(" {}", open.len())));
 }

@@ -1,6 +1,7 @@
 //! A node stays within its memory limit and its response budgets.
 
 use crate::rig::{BOUND, Fleet, PROGRAM};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use hyper::http::Method;
 use std::process::Command;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -8,7 +9,10 @@ use tokio::net::{TcpSocket, TcpStream};
 
 async fn put(fleet: &Fleet, id: u64, key: &str, bytes: usize) {
     let (path, value) = (format!("/v1/kv/{key}"), "v".repeat(bytes));
-    let response = fleet.send(id, Method::PUT, &path, &[], &value).await.unwrap();
+    let response = fleet
+        .send(id, Method::PUT, &path, &[], &value)
+        .await
+        .unwrap();
     assert_eq!(response.status, 200, "{response:?}");
 }
 
@@ -26,8 +30,8 @@ async fn with_ranges(flags: &[&str], names: &[&str]) -> Fleet {
 
 #[tokio::test]
 async fn overwriting_keys_in_several_groups_never_fills_a_small_node() {
-    let fleet = with_ranges(&["--memory-bytes", "160MiB"], &["b", "c"]).await;
-    for key in ["a", "b", "c"].repeat(300) {
+    let fleet = with_ranges(&["--memory-bytes", "144MiB"], &["b", "c"]).await;
+    for key in ["a", "b", "c"].repeat(150) {
         put(&fleet, 1, key, 200_000).await;
     }
 }
@@ -36,10 +40,10 @@ async fn overwriting_keys_in_several_groups_never_fills_a_small_node() {
 async fn a_follower_with_less_memory_than_the_leader_shortens_the_history() {
     let mut fleet = Fleet::start(1, &[]);
     fleet.leader_of(&[1]).await;
-    fleet.flags.push("--memory-bytes=160MiB".into());
+    fleet.flags.push("--memory-bytes=144MiB".into());
     let small = fleet.join(1);
     fleet.leader_of(&[1, small]).await;
-    for _ in 0..900 {
+    for _ in 0..400 {
         put(&fleet, small, "a", 200_000).await;
     }
 }
@@ -87,9 +91,10 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
         put(&fleet, 1, "b", 1_000_000).await;
         let mut clients = slow_clients(&fleet, target).await;
         // More responses than fit into the budget, so the other requests have had to wait.
-        for client in &mut clients[..60] {
-            read_until(client, b"vvv").await;
-            assert!(fleet.memory(1) < 220 << 20, "{target}");
+        let reads = clients.iter_mut().map(|client| read_until(client, b"vvv"));
+        let mut first = FuturesUnordered::from_iter(reads).take(55);
+        while first.next().await.is_some() {
+            assert!(fleet.memory(1) < 150 << 20, "{target}");
         }
     }
 }

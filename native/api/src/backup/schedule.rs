@@ -107,22 +107,34 @@ impl Backups {
 
     /// Where backups go while they would shadow those of a lost cluster.
     pub fn unrestored_dir(&self) -> PathBuf {
-        self.schedule.dir.join(format!("unrestored-{}", self.cluster))
+        self.schedule
+            .dir
+            .join(format!("unrestored-{}", self.cluster))
     }
 
     /// Whether the newest file holds data that this cluster does not continue.
     fn would_shadow(&self, revision: u64, is_restored: bool) -> bool {
-        let newest = files_in(&self.schedule.dir).filter(|one| one.is_complete).max();
-        newest.filter(|one| self.predates(one)).is_some_and(|newest| {
-            // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
-            // that it was once behind, which a replaced node never is.
-            let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
-            !is_restored && (is_new || revision < newest.revision)
-        })
+        let newest = files_in(&self.schedule.dir)
+            .filter(|one| one.is_complete)
+            .max();
+        newest
+            .filter(|one| self.predates(one))
+            .is_some_and(|newest| {
+                // A wiped cluster may keep its ID and overtake the old revision. The subdirectory records
+                // that it was once behind, which a replaced node never is.
+                let is_new = newest.cluster != self.cluster || self.unrestored_dir().exists();
+                !is_restored && (is_new || revision < newest.revision)
+            })
     }
 
     /// Writes a backup unless the cluster is unused, and then removes the old ones.
-    fn save(&self, write: Content, time: u64, revision: u64, is_restored: bool) -> Result<Option<PathBuf>, String> {
+    fn save(
+        &self,
+        write: Content,
+        time: u64,
+        revision: u64,
+        is_restored: bool,
+    ) -> Result<Option<PathBuf>, String> {
         let would_shadow = self.would_shadow(revision, is_restored);
         let dir = &match would_shadow {
             true => self.unrestored_dir(),
@@ -135,7 +147,10 @@ impl Backups {
             return Ok(None);
         }
         self.is_unrestored.store(would_shadow, Relaxed);
-        let path = dir.join(format!("{}-node{}-{time}-r{revision}.backup", self.cluster, self.node));
+        let path = dir.join(format!(
+            "{}-node{}-{time}-r{revision}.backup",
+            self.cluster, self.node
+        ));
         // The disk may be full, for example until a lower --backup-keep takes effect.
         self.prune(revision);
         let partial = Partial::begin(&path)?;
@@ -161,20 +176,26 @@ impl Backups {
         // By revision first, since the clock may have been set back.
         surplus.sort_by_key(|one| (one.revision, one.time));
         surplus.truncate(surplus.len().saturating_sub(self.schedule.keep));
-        surplus.extend(self.files().filter(|one| !one.is_complete && self.is_abandoned(one)));
+        surplus.extend(
+            self.files()
+                .filter(|one| !one.is_complete && self.is_abandoned(one)),
+        );
         surplus.into_iter().map(|one| one.path).collect()
     }
 
     /// A writer locks its partial file, but not every network file system shares locks between hosts.
     fn is_abandoned(&self, partial: &Saved) -> bool {
         let written = modified(&partial.path);
-        let is_old = written.is_some_and(|at| at < self.created || at + ABANDONED < SystemTime::now());
-        (self.is_own(partial) || is_old) && File::open(&partial.path).is_ok_and(|file| file.try_lock_shared().is_ok())
+        let is_old =
+            written.is_some_and(|at| at < self.created || at + ABANDONED < SystemTime::now());
+        (self.is_own(partial) || is_old)
+            && File::open(&partial.path).is_ok_and(|file| file.try_lock_shared().is_ok())
     }
 
     /// The complete backups written from this data directory.
     fn saved(&self) -> impl Iterator<Item = Saved> {
-        self.files().filter(|one| one.is_complete && self.is_own(one) && !self.predates(one))
+        self.files()
+            .filter(|one| one.is_complete && self.is_own(one) && !self.predates(one))
     }
 
     fn files(&self) -> impl Iterator<Item = Saved> {
@@ -205,14 +226,16 @@ fn files_in(dir: &Path) -> impl Iterator<Item = Saved> + use<> {
         let [cluster, node, time, revision] = Vec::from_iter(name.split('-'))[..] else {
             return None;
         };
-        ["backup", "backup.partial"].contains(&ending).then_some(Saved {
-            time: time.parse().ok()?,
-            revision: revision.strip_prefix('r')?.parse().ok()?,
-            cluster: cluster.to_string(),
-            node: node.strip_prefix("node")?.parse().ok()?,
-            is_complete: ending == "backup",
-            path: path.clone(),
-        })
+        ["backup", "backup.partial"]
+            .contains(&ending)
+            .then_some(Saved {
+                time: time.parse().ok()?,
+                revision: revision.strip_prefix('r')?.parse().ok()?,
+                cluster: cluster.to_string(),
+                node: node.strip_prefix("node")?.parse().ok()?,
+                is_complete: ending == "backup",
+                path: path.clone(),
+            })
     })
 }
 
@@ -326,7 +349,11 @@ mod tests {
 
     fn after_a_loss(dir: &Path, cluster: &str) -> Backups {
         std::fs::write(dir.join("c-node2-7-r5.backup"), "").unwrap();
-        let schedule = BackupSchedule { dir: dir.into(), interval: 1, keep: 1 };
+        let schedule = BackupSchedule {
+            dir: dir.into(),
+            interval: 1,
+            keep: 1,
+        };
         Backups::new(schedule, cluster, 1, dir)
     }
 
@@ -370,10 +397,21 @@ mod tests {
             }
             store
         };
-        let import = [ImportStep::Begin, ImportStep::Finish { keys: 0, revision: 5 }];
-        assert!(is_restored(&after(import.map(|step| Command::Import { id: 1, step }))));
+        let import = [
+            ImportStep::Begin,
+            ImportStep::Finish {
+                keys: 0,
+                revision: 5,
+            },
+        ];
+        assert!(is_restored(&after(
+            import.map(|step| Command::Import { id: 1, step })
+        )));
         let parts = vec![Keys::prefix(b"a")];
-        let migration = [HandOverStep::Receive { parts }, HandOverStep::Keep { revision: 5 }];
+        let migration = [
+            HandOverStep::Receive { parts },
+            HandOverStep::Keep { revision: 5 },
+        ];
         let mut store = after(migration.map(|step| Command::HandOver { id: 1, step }));
         assert!(store.origin() > 0 && !is_restored(&store));
         store.skip_to(store.revision() + LOST_REVISIONS);

@@ -111,7 +111,9 @@ pub async fn compact(
 /// Returns false if a client has already requested this compaction or a later one.
 async fn record_compaction(call: &Call, revision: u64) -> Result<bool, Status> {
     let group = call.group.number();
-    let record = |Settings { compacted, ranges, .. }: &mut Settings| {
+    let record = |Settings {
+                      compacted, ranges, ..
+                  }: &mut Settings| {
         let is_new = compacted.get(&group) < Some(&revision);
         if is_new {
             compacted.retain(|group, _| *group == MAIN || ranges.group(*group).is_some());

@@ -71,7 +71,11 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
         let part = call.part(name);
         let read = || async {
             let found = list::read(&group, &part, listing).await?.result;
-            let bytes: usize = found.items.iter().map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len()).sum();
+            let bytes: usize = found
+                .items
+                .iter()
+                .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
+                .sum();
             if merger.bytes + bytes > SMALL_MERGE_BYTES {
                 permit.get_or_init(|| LARGE_MERGES.acquire()).await;
             }

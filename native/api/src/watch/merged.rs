@@ -189,7 +189,12 @@ impl Merged {
 
     fn progress(&self, range: Option<String>, revision: u64) -> Bytes {
         let id = self.id();
-        let update = WatchUpdate { revision, changes: Vec::new(), range, covered: Some(id.clone()) };
+        let update = WatchUpdate {
+            revision,
+            changes: Vec::new(),
+            range,
+            covered: Some(id.clone()),
+        };
         let data = serde_json::to_string(&update).unwrap_or_default();
         format!("event: progress\nid: {id}\ndata: {data}\n\n").into()
     }
@@ -229,7 +234,9 @@ impl Part {
         };
         let start = source.start().await?;
         if let Some(start) = start {
-            self.call.headers.insert(HEADER_LAST_EVENT, start.revision.into());
+            self.call
+                .headers
+                .insert(HEADER_LAST_EVENT, start.revision.into());
         } else if self.follows {
             return Err(ApiError::no_leader());
         }

@@ -49,7 +49,10 @@ impl Source {
             Some(Item::Progress(revision)) => revision,
             Some(Item::Changes(update)) => first.insert(update).revision,
         };
-        Ok(Some(Start { revision, has_changes: first.is_some() }))
+        Ok(Some(Start {
+            revision,
+            has_changes: first.is_some(),
+        }))
     }
 
     /// The next piece of the event after its [`head`]. Returns `None` when the event is complete.
@@ -79,7 +82,11 @@ pub struct Events {
 
 impl Events {
     fn new(body: Body) -> Events {
-        Events { body: body.into_data_stream(), unread: Bytes::new(), open_lines: 0 }
+        Events {
+            body: body.into_data_stream(),
+            unread: Bytes::new(),
+            open_lines: 0,
+        }
     }
 
     async fn start(&mut self) -> Result<Option<Start>, ApiError> {
@@ -94,12 +101,22 @@ impl Events {
             }
             if let Some(revision) = revision_in(&text) {
                 self.open_lines = 2;
-                return Ok(Some(Start { revision, has_changes: true }));
+                return Ok(Some(Start {
+                    revision,
+                    has_changes: true,
+                }));
             }
             if text.ends_with(b"\n\n") {
-                match EventReader::default().feed(&text).map_err(unreadable)?.pop() {
+                match EventReader::default()
+                    .feed(&text)
+                    .map_err(unreadable)?
+                    .pop()
+                {
                     Some(WatchEvent::Update(update)) if update.changes.is_empty() => {
-                        return Ok(Some(Start { revision: update.revision, has_changes: false }));
+                        return Ok(Some(Start {
+                            revision: update.revision,
+                            has_changes: false,
+                        }));
                     }
                     Some(WatchEvent::Update(_)) => {
                         return Err(unreadable("an event has an unknown format".to_string()));
@@ -154,20 +171,36 @@ mod tests {
     #[tokio::test]
     async fn remote_events_are_split_wherever_their_chunks_end() {
         let changes = "{\"did\":\"delete\",\"key\":\"[\\n\"}]}\n\n";
-        let text = format!("event: progress\n{}]}}\n\n:\n\n{}{changes}", head(4), head(15));
+        let text = format!(
+            "event: progress\n{}]}}\n\n:\n\n{}{changes}",
+            head(4),
+            head(15)
+        );
         let text = [text.as_bytes(), &end(&ApiError::stopping())].concat();
         for length in 1..=text.len() {
-            let chunks = Vec::from_iter(text.chunks(length).map(|chunk| io::Result::Ok(chunk.to_vec())));
+            let chunks = Vec::from_iter(
+                text.chunks(length)
+                    .map(|chunk| io::Result::Ok(chunk.to_vec())),
+            );
             let mut events = Events::new(Body::from_stream(futures_util::stream::iter(chunks)));
             for (revision, expected) in [(4, ""), (15, changes)] {
                 let (has_changes, mut rest) = (!expected.is_empty(), Vec::new());
-                assert_eq!(events.start().await.unwrap(), Some(Start { revision, has_changes }));
+                assert_eq!(
+                    events.start().await.unwrap(),
+                    Some(Start {
+                        revision,
+                        has_changes
+                    })
+                );
                 while let Some(piece) = events.piece().await.unwrap() {
                     rest.extend(piece);
                 }
                 assert_eq!(rest, expected.as_bytes());
             }
-            assert_eq!(events.start().await.unwrap_err().kind(), ErrorKind::Stopping);
+            assert_eq!(
+                events.start().await.unwrap_err().kind(),
+                ErrorKind::Stopping
+            );
         }
     }
 }

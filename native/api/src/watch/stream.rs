@@ -34,7 +34,10 @@ pub fn body(feed: Feed) -> Body {
 
 impl Stream {
     pub fn new(feed: Feed) -> Stream {
-        Stream { feed, inside_event: false }
+        Stream {
+            feed,
+            inside_event: false,
+        }
     }
 
     /// The next piece of the response.

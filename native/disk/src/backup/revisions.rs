@@ -47,7 +47,10 @@ impl RevisionClock {
     /// The next revision of a store that may have lost everything after `revision`.
     #[must_use]
     pub fn after_loss(self, revision: u64) -> u64 {
-        self.at(revision, SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
+        self.at(
+            revision,
+            SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
+        )
     }
 
     fn at(self, revision: u64, now: Duration) -> u64 {
@@ -97,10 +100,18 @@ mod tests {
     #[test]
     fn a_restore_is_never_below_one_by_an_older_version() {
         let earlier = NOW.as_micros() as u64 - 1;
-        for (version, revision, is_long) in [("0.1.0", 7, true), ("0.4.0", earlier, true), ("0.4.0", 7, false), ("", 7, false)] {
+        for (version, revision, is_long) in [
+            ("0.1.0", 7, true),
+            ("0.4.0", earlier, true),
+            ("0.4.0", 7, false),
+            ("", 7, false),
+        ] {
             let head = Head {
                 version: version.into(),
-                ranges: vec![SavedRange { revision, ..SavedRange::default() }],
+                ranges: vec![SavedRange {
+                    revision,
+                    ..SavedRange::default()
+                }],
                 ..Head::default()
             };
             assert_eq!(RevisionClock::of(&head).at(7, NOW) > earlier, is_long);

@@ -118,8 +118,7 @@ impl GroupState {
         member: NodeId,
         clock: RevisionClock,
     ) -> io::Result<Write> {
-        self.store
-            .skip_to(clock.after_loss(self.store.revision()));
+        self.store.skip_to(clock.after_loss(self.store.revision()));
         let state = self.store.encode();
         let mut meta = SnapshotMeta {
             last: self.last,

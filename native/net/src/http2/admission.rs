@@ -36,7 +36,10 @@ pub struct Permit<'a> {
 
 impl Admission {
     pub fn new() -> Admission {
-        Admission { running: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION), exempt: Semaphore::new(1) }
+        Admission {
+            running: Semaphore::new(HTTP2_REQUESTS_OF_CONNECTION),
+            exempt: Semaphore::new(1),
+        }
     }
 
     /// Accepts a request with these headers, unless the queue is full.
@@ -44,11 +47,19 @@ impl Admission {
         if let Ok(connection) = self.running.try_acquire()
             && let Ok(_node) = self.exempt.try_acquire().or_else(|_| RUNNING.try_acquire())
         {
-            return Some(Ticket::Admitted(Permit { connection: Some(connection), _node }));
+            return Some(Ticket::Admitted(Permit {
+                connection: Some(connection),
+                _node,
+            }));
         }
-        let headers = fields.iter().map(|(name, value)| HEADER_BYTES + name.len() + value.len());
+        let headers = fields
+            .iter()
+            .map(|(name, value)| HEADER_BYTES + name.len() + value.len());
         let bytes = u32::try_from(REQUEST_BYTES + headers.sum::<usize>()).ok()?;
-        Some(Ticket::Queued(self, QUEUED_BYTES.try_acquire_many(bytes).ok()?))
+        Some(Ticket::Queued(
+            self,
+            QUEUED_BYTES.try_acquire_many(bytes).ok()?,
+        ))
     }
 
     async fn wait(&self) -> Option<Permit<'_>> {
@@ -67,7 +78,9 @@ impl<'a> Ticket<'a> {
         match self {
             Ticket::Admitted(permit) => Some(permit),
             // Boxed, so that the future of an ordinary request stays small.
-            Ticket::Queued(admission, _bytes) => Box::pin(timeout(QUEUE_WAIT, admission.wait())).await.ok()?,
+            Ticket::Queued(admission, _bytes) => {
+                Box::pin(timeout(QUEUE_WAIT, admission.wait())).await.ok()?
+            }
         }
     }
 }

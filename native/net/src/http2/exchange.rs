@@ -203,8 +203,8 @@ async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_
     let has_more = |piece: bytes::BytesMut| !piece.is_empty();
     let rest = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
     if response.extensions().get::<Duplex>().is_none() {
- let _ = timeout(FIRST_REQUEST_TIMEOUT, rest).await;
-}
+        let _ = timeout(FIRST_REQUEST_TIMEOUT, rest).await;
+    }
     let (head, body) = response.into_parts();
     streams.lock().headers(id, &block(head));
     let body = if is_head { Body::empty() } else { body };

@@ -239,7 +239,7 @@ fn between_nodes(
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     let mut nodes = NodeConfigs {
         accept: accepting(
-&sources.given,
+            &sources.given,
             Arc::clone(&identity),
             Arc::clone(&verifier),
             &[NODE_PROTOCOL],
@@ -262,7 +262,9 @@ fn accepting(
     verifier: Arc<dyn ClientCertVerifier>,
     protocols: &[&[u8]],
 ) -> Result<Arc<ServerConfig>, String> {
-    let mut config = given.protocols.server()?
+    let mut config = given
+        .protocols
+        .server()?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();

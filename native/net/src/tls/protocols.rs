@@ -2,7 +2,7 @@
 
 use clap::Args;
 use std::sync::Arc;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ConfigBuilder, ServerConfig, SupportedCipherSuite, WantsVerifier};
 
@@ -30,8 +30,13 @@ impl Protocols {
     /// # Errors
     /// They leave nothing to negotiate.
     pub fn server(&self) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>, String> {
-        let versions = match (self.tls_min_version.as_deref(), self.tls_max_version.as_deref()) {
-            (Some("TLS1.3"), Some("TLS1.2")) => return Err("--tls-min-version exceeds --tls-max-version".to_string()),
+        let versions = match (
+            self.tls_min_version.as_deref(),
+            self.tls_max_version.as_deref(),
+        ) {
+            (Some("TLS1.3"), Some("TLS1.2")) => {
+                return Err("--tls-min-version exceeds --tls-max-version".to_string());
+            }
             (Some("TLS1.3"), _) => vec![&TLS13],
             (_, Some("TLS1.2")) => vec![&TLS12],
             _ => vec![&TLS13, &TLS12],
@@ -42,12 +47,18 @@ impl Protocols {
     }
 
     fn provider(&self) -> Result<CryptoProvider, String> {
-        let mut provider = ring::default_provider();
-        if !provider.cipher_suites.iter().any(|suite| self.allows(suite)) {
+        let mut provider = Arc::unwrap_or_clone(super::provider());
+        if !provider
+            .cipher_suites
+            .iter()
+            .any(|suite| self.allows(suite))
+        {
             let names = Vec::from_iter(provider.cipher_suites.iter().map(name)).join(", ");
             return Err(format!("--cipher-suites must include one of {names}"));
         }
-        provider.cipher_suites.retain(|suite| suite.tls13().is_some() || self.allows(suite));
+        provider
+            .cipher_suites
+            .retain(|suite| suite.tls13().is_some() || self.allows(suite));
         Ok(provider)
     }
 
@@ -61,5 +72,9 @@ impl Protocols {
 }
 
 fn name(suite: &SupportedCipherSuite) -> String {
-    suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_")
+    suite
+        .suite()
+        .as_str()
+        .unwrap_or_default()
+        .replace("TLS13_", "TLS_")
 }

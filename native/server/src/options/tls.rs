@@ -14,7 +14,10 @@ impl NodeOptions {
             return urls.values_mut().for_each(|url| url.tls = true);
         }
         let join = self.join.iter().filter_map(|url| PeerUrl::parse(url).ok());
-        let without_certificates = TlsOptions { protocols: self.tls.protocols.clone(), ..TlsOptions::default() };
+        let without_certificates = TlsOptions {
+            protocols: self.tls.protocols.clone(),
+            ..TlsOptions::default()
+        };
         let what = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),

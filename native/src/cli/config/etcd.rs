@@ -228,6 +228,9 @@ impl EtcdSettings {
                 _ => Ok(()),
             };
         }
+        if name.contains([',', '=']) {
+            return Err(format!("the name {name:?} must not contain `,` or `=`"));
+        }
         let flags = flags.map_err(|why| format!("--initial-cluster: {why}"))?;
         match self.value("initial-cluster-state").unwrap_or("new") {
             "new" => flags
@@ -253,7 +256,8 @@ impl Given {
     fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
         let (value, switch, written) = (self.value.as_str(), boolean(&self.value), &self.written);
         if name.ends_with("-urls") && urls::has_unix_socket(value) {
-            let why = "Unix sockets are not supported; use a loopback URL such as http://127.0.0.1:2379";
+            let why =
+                "Unix sockets are not supported; use a loopback URL such as http://127.0.0.1:2379";
             return Err(why.to_string());
         }
         match meaning(name).ok_or("this setting is unknown")? {

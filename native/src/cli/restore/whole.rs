@@ -16,9 +16,8 @@ use raftwerk_disk::backup::{self, Bad, Head, Preamble, RevisionClock, SavedRange
 use raftwerk_disk::identity::new_id;
 use raftwerk_kv::Lease;
 use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage, Status};
-use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::figures::counted;
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::path::Path;
 
@@ -96,7 +95,11 @@ impl Restore {
             Some(ErrorKind::TooOld) => &failure.detail,
             // This step creates the backup's ranges one by one.
             Some(kind) if kind.status() >= 500 && !head.ranges.is_empty() => {
-                return Err(interrupted(failure, "Some ranges may have been created", AGAIN));
+                return Err(interrupted(
+                    failure,
+                    "Some ranges may have been created",
+                    AGAIN,
+                ));
             }
             _ => return Err(failure),
         };
@@ -104,7 +107,11 @@ impl Restore {
     }
 
     /// Sends the backup, and puts it in force.
-    pub async fn complete(mut self, file: &BackupFile, start: NextRevision) -> Result<Output, Failure> {
+    pub async fn complete(
+        mut self,
+        file: &BackupFile,
+        start: NextRevision,
+    ) -> Result<Output, Failure> {
         let head = &file.preamble.head;
         let prepared = async {
             self.add_all(file).await?;
@@ -150,12 +157,18 @@ impl Restore {
             format!(
                 "wrote {keys} of {keys} keys (revision {}) with {} and {}; \
                  {goes_on} goes on at revision {revision}",
-                head.revision, counted(leases, "lease"), counted(users, "user")
+                head.revision,
+                counted(leases, "lease"),
+                counted(users, "user")
             ),
         );
         let warning = match start {
-            NextRevision::Clock if by_clock - highest == backup::LOST_REVISIONS => Some(AHEAD_OF_CLOCK),
-            NextRevision::Clock if clock > RevisionClock::covering(head.revision) => Some(LONG_REVISIONS),
+            NextRevision::Clock if by_clock - highest == backup::LOST_REVISIONS => {
+                Some(AHEAD_OF_CLOCK)
+            }
+            NextRevision::Clock if clock > RevisionClock::covering(head.revision) => {
+                Some(LONG_REVISIONS)
+            }
             _ => None,
         };
         let notes = Vec::from_iter(note(file).into_iter().chain(warning));
@@ -166,13 +179,18 @@ impl Restore {
     /// The highest revision in the backup, in the scheduled backups next to it, or in the other groups of a
     /// single range's cluster. A key migration may have carried it into any group.
     async fn highest_known(&self, file: &BackupFile) -> Result<u64, Failure> {
-        let (head, path) = (&file.preamble.head, Path::new(&file.name).canonicalize().ok());
+        let (head, path) = (
+            &file.preamble.head,
+            Path::new(&file.name).canonicalize().ok(),
+        );
         let dir = path.as_deref().and_then(Path::parent);
-        let saved = dir.map_or(0, BackupSchedule::highest_revision_in).max(head.highest_revision());
+        let saved = dir
+            .map_or(0, BackupSchedule::highest_revision_in)
+            .max(head.highest_revision());
         if head.range.is_empty() {
             return Ok(saved);
         }
-        let main = range::naming(&self.to, MAIN)?;
+        let main = self.to.in_range(None);
         let status: Status = read(&main.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
         let reports = range::look(&main).await?.reports;
         let ranges = reports.iter().map(|report| report.revision);
@@ -258,7 +276,9 @@ pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
     if let Err(mut failure) = to.ask(Method::POST, path, Bytes::new()).await {
         // Ranges are aborted one by one, so some may have been.
         if failure.answer.is_some_and(|kind| kind.status() >= 500) {
-            failure.unknown |= !range::look(&to).await.is_ok_and(|view| view.map.ranges.is_empty());
+            failure.unknown |= !range::look(&to)
+                .await
+                .is_ok_and(|view| view.map.ranges.is_empty());
         }
         return Err(failure);
     }

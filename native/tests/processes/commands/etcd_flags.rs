@@ -195,11 +195,24 @@ fn no_setting_of_etcd_is_ignored_in_silence() {
             "",
             "put that directory on the fast disk",
         ),
-        ("--data-dir d --cipher-suites TLS_RSA_WITH_RC4_128_SHA", "", "must include one of"),
-("--data-dir d --tls-min-version TLS1.3 --tls-max-version TLS1.2", "", "exceeds"),
-("--listen-client-urls unix://etcd.sock:0", "", "Unix sockets are not supported"),
+        (
+            "--data-dir d --cipher-suites TLS_RSA_WITH_RC4_128_SHA",
+            "",
+            "must include one of",
+        ),
+        (
+            "--data-dir d --tls-min-version TLS1.3 --tls-max-version TLS1.2",
+            "",
+            "exceeds",
+        ),
+        (
+            "--listen-client-urls unix://etcd.sock:0",
+            "",
+            "Unix sockets are not supported",
+        ),
         ("--config-file etcd.yml", allowed, "a dedicated peer CA"),
         ("--config-file etcd.yml", "client-cert-aut: true", "unknown"),
+        ("--config-file etcd.yml", "name: a,b", "must not contain"),
         ("--client-cert-auth", "", "--client-ca"),
         ("--initial-cluster a=http://h:1", "", "check --name"),
         ("--initial-cluster-state existing", "", "--join"),
@@ -354,10 +367,20 @@ async fn only_a_compaction_by_a_client_makes_another_one_fail() {
         said(&fleet, &["put", "a", "", "--timeout", "60"]);
     }
     let status = async |id, method, revision| {
-        let (path, body) = (format!("/v3/kv/{method}"), json!({"key": "YQ==", "revision": revision}).to_string());
-        fleet.send(id, Method::POST, &path, &[], &body).await.unwrap().status
+        let (path, body) = (
+            format!("/v3/kv/{method}"),
+            json!({"key": "YQ==", "revision": revision}).to_string(),
+        );
+        fleet
+            .send(id, Method::POST, &path, &[], &body)
+            .await
+            .unwrap()
+            .status
     };
-    crate::rig::wait_for("automatic compaction", async || status(1, "range", 2).await == 400).await;
+    crate::rig::wait_for("automatic compaction", async || {
+        status(1, "range", 2).await == 400
+    })
+    .await;
     for revision in [2, 3] {
         assert_eq!(status(1, "compaction", revision).await, 200);
         assert_eq!(status(2, "compaction", revision).await, 400);
@@ -368,14 +391,18 @@ async fn only_a_compaction_by_a_client_makes_another_one_fail() {
 fn tls_versions_and_cipher_suites_are_enforced() {
     let tls12 = |cipher| format!("--tls-max 1.2 --ciphers ECDHE-ECDSA-{cipher}");
     let (aes, chacha) = (tls12("AES128-GCM-SHA256"), tls12("CHACHA20-POLY1305"));
-    let suites = "--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
+    let suites =
+        "--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
     for (flags, accepted, rejected) in [
         (suites, &*chacha, &*aes),
         ("--tls-min-version TLS1.3", "--tlsv1.3", &*aes),
         ("--tls-max-version TLS1.2", &*aes, "--tlsv1.3"),
     ] {
         let site = Site::new();
-        let _node = site.node(1, &format!("--listen https://@1 --initial-cluster 1=https://@1 {flags}"));
+        let _node = site.node(
+            1,
+            &format!("--listen https://@1 --initial-cluster 1=https://@1 {flags}"),
+        );
         let probe = "--cacert n1/tls/ca.pem https://@1/healthz";
         site.answers(&format!("{accepted} {probe}"), "status: 0");
         site.answers(&format!("{rejected} {probe}"), "status: 35");

@@ -275,8 +275,19 @@ async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
     let (file, url) = (old.data(1).with_extension("backup"), new.url(1));
     done(&["put", "a", "1", "--endpoint", &old.url(1)]);
     done(&["backup", text(&file), "--endpoint", &old.url(1)]);
-    let restore = |revision| ["restore", text(&file), "--endpoint", &url, "--revision", revision];
-    let too_low = std::process::Command::new(new.program(1)).args(restore("2")).output();
+    let restore = |revision| {
+        [
+            "restore",
+            text(&file),
+            "--endpoint",
+            &url,
+            "--revision",
+            revision,
+        ]
+    };
+    let too_low = std::process::Command::new(new.program(1))
+        .args(restore("2"))
+        .output();
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 

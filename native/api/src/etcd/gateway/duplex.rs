@@ -16,7 +16,10 @@ const INCOMPLETE: Status = Code::Unavailable.says("the request body was interrup
 
 /// Yields each message as soon as it has arrived.
 pub fn messages(method: MethodDescriptor, body: Body) -> Messages {
-    let reader = Reader { body: body.into_data_stream(), unread: Bytes::new() };
+    let reader = Reader {
+        body: body.into_data_stream(),
+        unread: Bytes::new(),
+    };
     let objects = stream::try_unfold(reader, |mut reader| async {
         // The client may pause between objects, but not within one.
         while reader.unread.trim_ascii_start().is_empty() {
@@ -27,7 +30,10 @@ pub fn messages(method: MethodDescriptor, body: Body) -> Messages {
         let object = timeout(BODY_TIMEOUT, reader.object()).await;
         Ok::<_, Status>(Some((object.or(Err(INCOMPLETE))??, reader)))
     });
-    objects.map_ok(move |object| requests(&method, object)).try_flatten().boxed()
+    objects
+        .map_ok(move |object| requests(&method, object))
+        .try_flatten()
+        .boxed()
 }
 
 struct Reader {
@@ -92,7 +98,10 @@ mod tests {
     use super::*;
 
     fn open(text: &[u8], length: usize) -> Messages {
-        let chunks = Vec::from_iter(text.chunks(length).map(|chunk| std::io::Result::Ok(chunk.to_vec())));
+        let chunks = Vec::from_iter(
+            text.chunks(length)
+                .map(|chunk| std::io::Result::Ok(chunk.to_vec())),
+        );
         let body = Body::from_stream(stream::iter(chunks).chain(stream::pending()));
         messages(super::super::find("/v3/lease/keepalive").unwrap().1, body)
     }
@@ -107,7 +116,9 @@ mod tests {
             }
             assert!(messages.next().await.unwrap().is_err());
         }
-        let endless = open(&vec![b'{'; 2 * GATEWAY_FRAME_BYTES], 1_000).next().await;
+        let endless = open(&vec![b'{'; 2 * GATEWAY_FRAME_BYTES], 1_000)
+            .next()
+            .await;
         assert_eq!(endless.unwrap().unwrap_err().code, Code::ResourceExhausted);
     }
 }

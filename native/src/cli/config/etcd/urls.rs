@@ -13,7 +13,8 @@ pub fn dual_stack(urls: &str) -> String {
 
 /// Whether a list contains a `unix:` or `unixs:` URL.
 pub fn has_unix_socket(urls: &str) -> bool {
-    urls.split(',').any(|url| matches!(url.trim().split_once(':'), Some(("unix" | "unixs", _))))
+    urls.split(',')
+        .any(|url| matches!(url.trim().split_once(':'), Some(("unix" | "unixs", _))))
 }
 
 /// Splits a list into the URL that peers are most likely to reach, and the rest.

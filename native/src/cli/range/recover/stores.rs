@@ -1,9 +1,9 @@
 //! The saved stores from which a recovered range gets its keys, and the intervals that each of them had.
 
-use crate::cli::backup::{RevisionClock, BackupFile, Kind};
+use crate::cli::backup::{BackupFile, Kind};
 use crate::cli::older_versions;
 use crate::cli::output::Failure;
-use raftwerk_disk::backup::{Head, Preamble};
+use raftwerk_disk::backup::{Head, Preamble, RevisionClock};
 use raftwerk_kv::{Keys, Lease};
 use raftwerk_wire::ranges::{Donor, HandOver, KeyRange, range_keys, without};
 
@@ -109,7 +109,9 @@ impl<'a> Stores<'a> {
             head: Head {
                 range: self.range.name.clone(),
                 revision: revisions.fold(0, u64::max),
-                version: decisive.map(|head| head.version.clone()).unwrap_or_default(),
+                version: decisive
+                    .map(|head| head.version.clone())
+                    .unwrap_or_default(),
                 ..Head::default()
             },
             leases: own.unwrap_or_default(),
