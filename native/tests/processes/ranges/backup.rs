@@ -49,7 +49,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
         .args(["inspect", &file])
         .output();
     let inspected = String::from_utf8(inspected.unwrap().stdout).unwrap();
-    assert!(inspected.contains("range low, b..f, revision 6: 4 keys, 1 lease\n"));
+    assert!(inspected.contains("range low, b..f, revision 8: 4 keys, 1 lease\n"));
 
     // It has one of the ranges already, and an interrupted restore.
     let new = Fleet::start(4, &[]);

@@ -26,11 +26,11 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
     let low = ("raftwerk-range", "low".to_string());
     assert_eq!(
         post("/ranges/low/v3/kv/put", &[], b.clone()).await["header"]["revision"],
-        "2"
+        "4"
     );
     assert_eq!(
         post("/v3/kv/put", std::slice::from_ref(&low), c.clone()).await["header"]["revision"],
-        "3"
+        "5"
     );
     assert_eq!(fleet.run(1, "get b").unwrap(), "v");
     let future = post(
@@ -63,7 +63,7 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
     let reads = json!({"compare": [compare], "success": [{"request_range": {"key": "Yw=="}}]});
     let found = post("/ranges/low/v3/kv/txn", &[], reads.clone()).await;
     let range = &found["responses"][0]["response_range"];
-    assert_eq!(range["kvs"][0]["mod_revision"], "3", "{found}");
+    assert_eq!(range["kvs"][0]["mod_revision"], "5", "{found}");
 
     for (path, body) in [
         ("user/add", json!({"name": "root", "password": "r"})),
@@ -97,7 +97,7 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
     ];
     assert_eq!(
         post("/v3/kv/put", &headers, b.clone()).await["header"]["revision"],
-        "4"
+        "6"
     );
     assert_eq!(
         post("/v3/kv/put", &headers, c).await["message"],
@@ -110,13 +110,13 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
     fleet.run(node, "put b w --user app:a").unwrap();
     fleet.run(node, "put c w --user app:a").unwrap_err();
     fleet
-        .run(node, "watch c --from 1 --no-follow --user app:a")
+        .run(node, "watch c --from 4 --no-follow --user app:a")
         .unwrap_err();
     assert_eq!(
         fleet
-            .run(node, "watch b --from 5 --no-follow --user app:a")
+            .run(node, "watch b --from 7 --no-follow --user app:a")
             .unwrap(),
-        "low:5\tput\tb\tw\n"
+        "low:7\tput\tb\tw\n"
     );
 
     // Only a node with a replica knows that the lease 7 stands for the key c.
@@ -127,7 +127,7 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
     let granted = post("/v3/lease/grant", &root, json!({"ID": 7, "TTL": 600})).await;
     assert_eq!(granted["ID"], "7", "{granted}");
     let put = post("/v3/kv/put", &root, json!({"key": "Yw==", "lease": 7})).await;
-    assert_eq!(put["header"]["revision"], "6", "{put}");
+    assert_eq!(put["header"]["revision"], "8", "{put}");
     for (path, body) in [
         ("lease/revoke", json!({"ID": 7})),
         ("kv/put", json!({"key": "Yg==", "lease": 7})),
@@ -177,7 +177,10 @@ async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy
     let watches = [watch("aA=="), watch("YQ==")];
     fleet.run(1, "range add middle g..k").unwrap();
     fleet.run(1, "put a v").unwrap();
-    let expected = [["\"canceled\":true", "in range middle"], ["events", "YQ=="]];
+    let expected = [
+        ["\"canceled\":true", "compact_revision"],
+        ["events", "YQ=="],
+    ];
     for ((mut curl, mut lines), parts) in watches.into_iter().zip(expected) {
         let line = lines.next().unwrap().unwrap();
         assert!(parts.iter().all(|part| line.contains(part)), "{line}");

@@ -119,9 +119,10 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     assert!(run("range add all ..m --dry-run").contains("nothing changes"));
     assert!(!run("range split all-2 --dry-run").contains("snapshot save"));
 
-    run("put b outside --range all-2");
-    assert!(refusal("range merge all-2 all").contains("keys outside its bounds"));
-    run("del b --range all-2");
+    assert!(refusal("put b outside --range all-2").contains("are in range all,"));
+    run("put /skydns/b outside --range all-2");
+    assert!(refusal("range merge all-2 all").contains("/skydns/b"));
+    run("del /skydns/b --range all-2");
     run("range merge all all-2");
     run("range remove all-2");
     assert_eq!(everything(&fleet, 1).await, before);

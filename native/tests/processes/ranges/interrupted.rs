@@ -121,7 +121,7 @@ impl Fleet {
             let source = range(source).and_then(|it| view.report(it.group));
             // The seal has raised the revision of the source above those of the writes.
             view.map.hand_over.is_some()
-                && source.is_some_and(|report| report.revision > 3)
+                && source.is_some_and(|report| report.revision > 5)
                 && range(name).is_some_and(|it| view.advice(it).is_some())
                 && others
                     .iter()

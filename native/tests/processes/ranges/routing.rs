@@ -50,7 +50,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
                     .revisions
                     .iter()
                     .map(|part| (&part.range[..], part.revision));
-                assert!(limit < 100 || covered.eq([("main", 16), ("low", 7), ("high", 6)]));
+                assert!(limit < 100 || covered.eq([("main", 20), ("low", 9), ("high", 10)]));
                 listed.extend(page.items.into_iter().map(|item| item.key));
                 next = page.next;
             }
@@ -160,11 +160,14 @@ async fn any_node_transfers_the_lead_of_a_range_and_placement_leaves_it_there() 
 }
 
 #[tokio::test]
-async fn a_watch_over_ranges_outlives_a_move_and_takes_in_a_new_range() {
-    let (fleet, view) = Fleet::partitioned().await;
+async fn a_watch_over_ranges_outlives_a_move_and_ends_as_compacted_at_a_new_range() {
+    let fleet = Fleet::start(5, &[super::PARTITIONED[0], "--ranges=low=b..f,high=m..t"]);
+    fleet.until(1, |view| view.reports.len() == 2).await;
+    let view = fleet.settled(1, 5).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
     let mut watch = fleet
         .command(node, "watch --prefix  --from 1 --count 6")
+        .stderr(std::process::Stdio::piped())
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
@@ -184,10 +187,7 @@ async fn a_watch_over_ranges_outlives_a_move_and_takes_in_a_new_range() {
         )
         .unwrap();
     put("c", "low:3");
-    fleet.run(1, "range add last x..").unwrap();
-    put("y", "last:2");
     put("g", "main:3");
-    assert!(watch.wait().unwrap().success());
     let past = fleet
         .run(3, "watch --prefix  --from 1 --no-follow")
         .unwrap();
@@ -195,4 +195,8 @@ async fn a_watch_over_ranges_outlives_a_move_and_takes_in_a_new_range() {
     past.sort_unstable();
     all.sort();
     assert_eq!(past, all);
+
+    fleet.run(1, "range add last x..").unwrap();
+    let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
+    assert!(error.contains("compacted"), "{error}");
 }

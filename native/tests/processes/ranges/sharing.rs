@@ -112,7 +112,7 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
     );
     assert!(found.identity.unwrap().format > 1, "the release refuses it");
     let shared = found.shared.unwrap();
-    assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 3);
+    assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 5);
     assert_eq!(shared.replicas[0].range.as_deref(), Some("low"));
     let mut command = std::process::Command::new(fleet.program(1));
     command.args(["inspect", "--entries", "3..", "--of", "low"]);
@@ -122,7 +122,7 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
         said.contains("range low: term 1, vote for node 1"),
         "{said}"
     );
-    assert!(last.starts_with("3\t") && last.contains("after"), "{said}");
+    assert!(last.starts_with("5\t") && last.contains("after"), "{said}");
 
     for (part, refusal) in [
         ("log", "its files were deleted"),
