@@ -19,6 +19,7 @@ fn render(metrics: &Metrics) -> String {
             ("backup_age_seconds", "Age", 0),
             ("alarms", "Alarms", 0),
             ("memory_full", "Full", 0),
+            ("problems_critical", "Problems", 0),
         ],
         ranges: vec![
             range("here", Some(Default::default())),
