@@ -7,14 +7,14 @@ use raftwerk_kv::{Keys, Range, Store};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::figures::{counted, size};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{Migration, MigrationSize, RangeChange, range_keys};
+use raftwerk_wire::ranges::{Migration, MigrationSize, RangeChange, range_keys, without};
 use serde::{Deserialize, Serialize};
 
-/// The current keys of a group, inside some intervals and in total.
+/// The current keys of a group, inside and outside some intervals.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Usage {
     inside: Amount,
-    total: Amount,
+    outside: Amount,
     /// The quota of the node that measured them.
     quota: Option<u64>,
 }
@@ -23,12 +23,21 @@ pub struct Usage {
 struct Amount {
     keys: u64,
     bytes: u64,
+    first_key: Option<String>,
 }
 
 impl Amount {
     fn of(store: &Store, parts: Vec<Keys>) -> Amount {
         let mut amount = Amount::default();
         for part in parts {
+            if amount.first_key.is_none() {
+                let first = store.read(&Range {
+                    limit: 1,
+                    ..Range::of(part.clone())
+                });
+                let first = first.ok().and_then(|mut found| found.items.pop());
+                amount.first_key = first.map(|item| String::from_utf8_lossy(&item.key).into());
+            }
             for length in store.lengths_read(&Range::of(part)) {
                 amount.keys += 1;
                 amount.bytes += length as u64;
@@ -46,8 +55,8 @@ pub async fn usage(
 ) -> Result<Served<Usage>, ApiError> {
     let (operation, quota) = (Operation::Usage(parts.clone()), group.node.quota_bytes);
     let measure = move |store: &Store| Usage {
+        outside: Amount::of(store, without(&[Keys::all()], &parts)),
         inside: Amount::of(store, parts),
-        total: Amount::of(store, vec![Keys::all()]),
         quota,
     };
     group.compute(origin, &operation, measure).await
@@ -81,7 +90,7 @@ async fn checked_size(ranges: &Ranges, migration: &Migration) -> Result<Migratio
     Ok(MigrationSize {
         keys: source.inside.keys,
         bytes: source.inside.bytes,
-        target_bytes: target.total.bytes + source.inside.bytes,
+        target_bytes: target.outside.bytes + source.inside.bytes,
     })
 }
 
@@ -93,18 +102,18 @@ async fn usage_of(ranges: &Ranges, name: &str, migration: &Migration) -> Result<
 
 fn check_merge(migration: &Migration, source: &Usage, target: &Usage) -> Result<(), String> {
     for (name, blocking) in [
-        (&migration.source, source.total.keys - source.inside.keys),
-        (&migration.target, target.inside.keys),
+        (&migration.source, &source.outside),
+        (&migration.target, &target.inside),
     ] {
-        if blocking > 0 {
+        if let Some(key) = &blocking.first_key {
             return Err(format!(
-                "{name} has keys outside its bounds, and the merge would lose {}; review them with \
-                 `raftwerk list --range {name}`",
-                counted(blocking, "key")
+                "{name} has keys outside its bounds, such as {key:?}, and the merge would lose {}; \
+                 review them with `raftwerk list --range {name}`",
+                counted(blocking.keys, "key")
             ));
         }
     }
-    let merged = target.total.bytes + source.inside.bytes;
+    let merged = target.outside.bytes + source.inside.bytes;
     match target.quota {
         Some(quota) if merged >= quota && source.inside.keys > 0 => Err(format!(
             "{} would hold {} with a quota of {}, so the whole cluster would reject new data; \
