@@ -104,7 +104,7 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-switch-early",
         what: "The map changes before the last piece is copied.",
         noticed: "is lost in a hand-over",
-        seed: 6,
+        seed: 0,
     },
     Planted {
         fault: Fault::KeepsOldRevision,
@@ -118,7 +118,7 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-no-fence",
         what: "The source accepts its former keys again, from a node with an old map.",
         noticed: "is stale",
-        seed: 12,
+        seed: 18,
     },
     Planted {
         fault: Fault::AbortsLate,
@@ -139,14 +139,14 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-lease-copy",
         what: "A lease is handed over only if it has keys in the interval.",
         noticed: "has lost a copy",
-        seed: 127,
+        seed: 137,
     },
     Planted {
         fault: Fault::RevocationMissesCopy,
         name: "keys-lease-revoked",
         what: "A revocation leaves out one copy of its lease.",
         noticed: "outlives the revocation",
-        seed: 33,
+        seed: 1,
     },
     Planted {
         fault: Fault::SealBeforeSession,
@@ -167,7 +167,7 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-other-watch",
         what: "A slow watch of other keys is ended by a hand-over and the next compaction.",
         noticed: "is overtaken",
-        seed: 3,
+        seed: 1,
     },
     Planted {
         fault: Fault::RetiresUnknown,
@@ -198,14 +198,14 @@ const IN_RESCUES: [Planted; 13] = [
         name: "backup-trusts-hold",
         what: "The round during which writes are held back is not compared with another.",
         noticed: "and lacks an earlier one",
-        seed: 18,
+        seed: 20,
     },
     Planted {
         fault: Fault::BackupOfStaleReads,
         name: "backup-stale",
         what: "The rounds read any replica, without asking its leader.",
         noticed: "a value of another time",
-        seed: 11,
+        seed: 9,
     },
     Planted {
         fault: Fault::BackupByOldMap,
@@ -219,14 +219,14 @@ const IN_RESCUES: [Planted; 13] = [
         name: "backup-interval-never",
         what: "During a hand-over, neither group saves the interval.",
         noticed: "a backup lacks a key",
-        seed: 6,
+        seed: 4,
     },
     Planted {
         fault: Fault::BackupKeepsAllStaged,
         name: "backup-interval-twice",
         what: "During a hand-over, both groups save the interval.",
         noticed: "a backup has a key twice",
-        seed: 18,
+        seed: 5,
     },
     Planted {
         fault: Fault::RecoveryFromWorst,
@@ -240,7 +240,7 @@ const IN_RESCUES: [Planted; 13] = [
         name: "recover-applied",
         what: "A survivor is saved without the entries that it has not applied.",
         noticed: "loses a write that has survived",
-        seed: 18,
+        seed: 1,
     },
     Planted {
         fault: Fault::RecoveryReusesIds,
@@ -254,14 +254,14 @@ const IN_RESCUES: [Planted; 13] = [
         name: "recover-old-revision",
         what: "The new group goes on at the revision of the keys that it has got.",
         noticed: "but clients have seen",
-        seed: 10,
+        seed: 3,
     },
     Planted {
         fault: Fault::RecoveryWithoutFence,
         name: "recover-no-fence",
         what: "The new group serves keys that the lost one had handed over, for a node with an old map.",
         noticed: "is misrouted",
-        seed: 124,
+        seed: 55,
     },
     Planted {
         fault: Fault::ConfirmsWithoutAnswer,
