@@ -1,7 +1,7 @@
 //! What must always hold, and whether it does: the checks that run after every event of a
 //! simulated run. A violation is named in a banner that leads to the event.
 
-use crate::action::{Action, Mode};
+use crate::action::Action;
 use crate::lessons::words::translated;
 use crate::panel::PanelProps;
 use raftwerk_wire::view::CheckView;
@@ -12,9 +12,9 @@ use yew::prelude::*;
 pub fn Checks(props: &PanelProps) -> Html {
     let checks = &props.view.checks;
     if checks.is_empty() {
-        let text = match props.mode {
-            Mode::Playground => "No check has run yet.",
-            Mode::Live => {
+        let text = match props.caps.invariants {
+            true => "No check has run yet.",
+            false => {
                 "These checks compare all nodes at the same moment, so they run only in the \
                  playground and the simulator. A live node that sees a broken rule stops and \
                  reports it."
@@ -67,7 +67,7 @@ pub fn Banner(props: &PanelProps) -> Html {
                 <path class="mark" d="M12 9V14.5M12 17.3V18.2" />
             </svg>
             <p><b>{ format!("{} is violated. ", violation.check) }</b>{ &violation.detail }</p>
-            if props.mode == Mode::Playground {
+            if props.caps.replay {
                 <button onclick={props.does(Action::Seek(violation.event))}>
                     { "Go to the event" }</button>
             }

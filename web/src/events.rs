@@ -2,11 +2,11 @@
 //! other routine are folded into a count; a click goes to the moment. A real cluster commits all the
 //! time and reports only a sample of that, so there it is routine, too, and is not counted.
 
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::lessons::words::translated;
 use crate::live;
 use crate::palette::term_class;
-use crate::panel::{PanelProps, ago, moment};
+use crate::panel::{PanelProps};
 use raftwerk_core::trace::{Cause, Kind, Timer};
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::explain;
@@ -57,10 +57,10 @@ pub fn Events(props: &PanelProps) -> Html {
     let known = |id: &u64| props.view.nodes.iter().any(|card| card.id == *id);
     let only = (*only).filter(known);
     let faults: &[Landmark] = if only.is_none() { &props.faults } else { &[] };
-    let shown = match (*all, props.mode) {
+    let shown = match (*all, props.caps.reported) {
         (true, _) => Shown::All,
-        (false, Mode::Playground) => Shown::Folded,
-        (false, Mode::Live) => Shown::Notable,
+        (false, false) => Shown::Folded,
+        (false, true) => Shown::Notable,
     };
     let lines = lines(&props.events, faults, only, shown);
     translated! {
@@ -91,11 +91,11 @@ pub fn Events(props: &PanelProps) -> Html {
 }
 
 fn empty(props: &PanelProps) -> &'static str {
-    match (props.events.is_empty(), props.mode) {
-        (true, Mode::Playground) => "Nothing has happened yet. Press play, or step forward.",
-        (true, Mode::Live) => "No node has reported an event yet.",
-        (false, Mode::Playground) => "No recent events on this node.",
-        (false, Mode::Live) => "Nothing but routine has happened lately.",
+    match (props.events.is_empty(), props.caps.reported) {
+        (true, false) => "Nothing has happened yet. Press play, or step forward.",
+        (true, true) => "No node has reported an event yet.",
+        (false, false) => "No recent events on this node.",
+        (false, true) => "Nothing but routine has happened lately.",
     }
 }
 
@@ -232,10 +232,7 @@ fn one(props: &PanelProps, event: &EventView) -> Html {
 
 /// A moment of the run, or how long ago it was on a real cluster.
 pub fn when(props: &PanelProps, time: u64) -> String {
-    match props.mode {
-        Mode::Playground => moment(time),
-        Mode::Live => ago(props.view.now, time),
-    }
+    props.caps.timestamp(props.view.now, time)
 }
 
 /// Something that was done to the run, and what it means where that is not plain.

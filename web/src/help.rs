@@ -2,7 +2,8 @@
 
 mod signs;
 
-use crate::action::{Action, Mode};
+use crate::cluster::Capabilities;
+use crate::action::Action;
 use crate::keys::{Does, KEYS, Row};
 use crate::lessons::words::translated;
 use yew::prelude::*;
@@ -11,7 +12,7 @@ use yew::prelude::*;
 #[derive(Properties, PartialEq)]
 pub struct HelpProps {
     /// Where the view comes from: not every key works there.
-    pub mode: Mode,
+    pub caps: Capabilities,
     /// Whether the screen of ranges is open: it has fewer keys, and signs of its own.
     pub ranges: bool,
     /// Whether single characters are keys.
@@ -33,10 +34,10 @@ pub fn Help(props: &HelpProps) -> Html {
             }
         });
     }
-    let mode = props.mode;
+    let caps = props.caps;
     let works = |row: &Row| !props.ranges || row.keys[0].1.is_for_ranges();
-    let key = |row: &Row| match row.what(mode).filter(|_| works(row)) {
-        Some(_) if props.ranges && mode == Mode::Playground && row.keys[0].1 == Does::BackTime => {
+    let key = |row: &Row| match row.what(caps.replay).filter(|_| works(row)) {
+        Some(_) if props.ranges && caps.replay && row.keys[0].1 == Does::BackTime => {
             html! { <><dt>{ row.caps() }</dt><dd>{ "back, forward 250 ms" }</dd></> }
         }
         Some(what) => html! { <><dt>{ row.caps() }</dt><dd>{ what }</dd></> },

@@ -13,7 +13,7 @@ mod node;
 mod peers;
 mod store;
 
-use crate::action::{Action, Faults, Mode, Selection};
+use crate::action::{Action, Faults, Selection};
 use crate::keys::{self, Does};
 use crate::knobs;
 use crate::lessons::words::{translated, words};
@@ -118,10 +118,10 @@ fn actions(
         return html! {};
     }
     let key = key.into();
-    let title = match (props.mode, props.lock()) {
+    let title = match (props.caps.guarded, props.lock()) {
         (_, Some(why)) => why.to_string(),
-        (Mode::Live, None) => what.first().map_or_else(String::new, executor),
-        (Mode::Playground, None) => label.to_string(),
+        (true, None) => what.first().map_or_else(String::new, executor),
+        (false, None) => label.to_string(),
     };
     let title = key.map_or(title.clone(), |key| keys::tip(&title, key));
     let act = props.act.clone();
@@ -140,11 +140,11 @@ fn actions(
 
 /// Says in live mode that the controls are locked, or that clicks reach real processes.
 fn lock_hint(props: &PanelProps) -> Html {
-    let text = match (props.mode, props.lock()) {
+    let text = match (props.caps.guarded, props.lock()) {
         _ if props.supported == Faults::None => return html! {},
-        (Mode::Playground, _) => return html! {},
-        (Mode::Live, Some(why)) => why,
-        (Mode::Live, None) => "Changes are unlocked. These actions affect real processes.",
+        (false, _) => return html! {},
+        (true, Some(why)) => why,
+        (true, None) => "Changes are unlocked. These actions affect real processes.",
     };
     html! { <p class="soft hint">{ text }</p> }
 }

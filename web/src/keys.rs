@@ -8,7 +8,7 @@ pub mod page;
 pub mod read;
 mod table;
 
-use crate::action::Mode;
+use crate::cluster::Capabilities;
 use std::cell::Cell;
 pub use table::KEYS;
 use yew::prelude::*;
@@ -110,8 +110,8 @@ impl Does {
 
 /// Whether the key of this name is left to the rest of the page on the screen of ranges.
 #[must_use]
-pub fn works_on_ranges(name: &str, mode: Mode) -> bool {
-    asked(name, mode).is_none_or(Does::is_for_ranges)
+pub fn works_on_ranges(name: &str, caps: Capabilities) -> bool {
+    asked(name, caps).is_none_or(Does::is_for_ranges)
 }
 
 /// Whether a key works while real processes are watched.
@@ -141,11 +141,11 @@ pub struct Row {
 impl Row {
     /// What it does in this mode; `None`: nothing.
     #[must_use]
-    pub fn what(&self, mode: Mode) -> Option<&'static str> {
-        match (mode, self.live) {
-            (Mode::Playground, _) | (Mode::Live, Live::Same) => Some(self.what),
-            (Mode::Live, Live::As(what)) => Some(what),
-            (Mode::Live, Live::Not) => None,
+    pub fn what(&self, caps: Capabilities) -> Option<&'static str> {
+        match (caps.replay, self.live) {
+            (true, _) | (false, Live::Same) => Some(self.what),
+            (false, Live::As(what)) => Some(what),
+            (false, Live::Not) => None,
         }
     }
 
@@ -168,8 +168,8 @@ fn rows() -> impl Iterator<Item = &'static Row> {
 
 /// What the key of this name asks for, in this mode.
 #[must_use]
-pub fn asked(name: &str, mode: Mode) -> Option<Does> {
-    let rows = rows().filter(|row| row.what(mode).is_some());
+pub fn asked(name: &str, caps: Capabilities) -> Option<Does> {
+    let rows = rows().filter(|row| row.what(caps).is_some());
     let mut keys = rows.flat_map(|row| row.keys.iter());
     keys.find(|(key, _)| *key == name).map(|(_, does)| *does)
 }
@@ -257,8 +257,8 @@ mod tests {
 
     #[test]
     fn what_no_real_cluster_can_do_is_no_key_there() {
-        assert_eq!(asked("D", Mode::Playground), Some(Does::Drop));
-        assert_eq!(asked("D", Mode::Live), None);
-        assert_eq!(asked("X", Mode::Live), Some(Does::Crash));
+        assert_eq!(asked("D", Capabilities::SIMULATED), Some(Does::Drop));
+        assert_eq!(asked("D", Capabilities::LIVE), None);
+        assert_eq!(asked("X", Capabilities::LIVE), Some(Does::Crash));
     }
 }

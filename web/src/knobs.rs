@@ -9,7 +9,7 @@ mod links;
 mod members;
 mod timeouts;
 
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::membership::{self, Part};
 use crate::panel::PanelProps;
 use links::LinkKnobs;
@@ -23,7 +23,7 @@ use yew::prelude::*;
 /// All of them, below the list of nodes.
 pub fn all(props: &PanelProps) -> Html {
     let settings = props.view.settings.as_ref();
-    let Some(settings) = settings.filter(|_| props.mode == Mode::Playground) else {
+    let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
         return html! {};
     };
     let (act, view) = (&props.act, &*props.view);
@@ -66,7 +66,7 @@ pub fn all(props: &PanelProps) -> Html {
 /// The knobs of one link.
 pub fn of_link(props: &PanelProps, one: u64, other: u64) -> Html {
     let settings = props.view.settings.as_ref();
-    let Some(settings) = settings.filter(|_| props.mode == Mode::Playground) else {
+    let Some(settings) = settings.filter(|_| props.caps.reconfigure) else {
         return html! {};
     };
     html! {

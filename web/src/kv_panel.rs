@@ -7,7 +7,8 @@ mod answers;
 
 pub use answers::operations;
 
-use crate::action::{Action, Mode, Selection};
+use crate::cluster::Capabilities;
+use crate::action::{Action, Selection};
 use crate::keys::{self, Does};
 use crate::lessons::words::translated;
 use crate::panel::PanelProps;
@@ -189,10 +190,10 @@ fn submit(
     let (form, op, wrong) = (form.clone(), chosen.op.clone(), wrong.clone());
     let (act, view) = (props.act.clone(), props.view.clone());
     let client = chosen.client(&view);
-    let mode = props.mode;
+    let caps = props.caps;
     Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
-        match read(&form, &op, client, &view, mode) {
+        match read(&form, &op, client, &view, caps) {
             Ok(what) => {
                 wrong.set(None);
                 act.emit(Action::Do(what));
@@ -309,7 +310,7 @@ fn read(
     op: &str,
     client: u64,
     view: &ClusterView,
-    mode: Mode,
+    caps: Capabilities,
 ) -> Result<Intervention, String> {
     let choice = |field: &NodeRef| {
         field
@@ -329,18 +330,18 @@ fn read(
     };
     op.validate()?;
     let node = choice(&form.node).parse().ok();
-    let node = node.or_else(|| asked(view, client, mode));
+    let node = node.or_else(|| asked(view, client, caps));
     let node = node.ok_or("No node is known yet.")?;
     Ok(Intervention::Ask { client, node, op })
 }
 
 /// The node that a client asks by default: the leader it knows. Without one it asks any node; in
 /// live mode, the newest leader in the picture.
-fn asked(view: &ClusterView, client: u64, mode: Mode) -> Option<u64> {
+fn asked(view: &ClusterView, client: u64, caps: Capabilities) -> Option<u64> {
     let believed = view.clients.iter().find(|other| other.id == client);
     let believed = believed.and_then(|client| client.leader);
-    let any = || match (mode, u64::try_from(view.nodes.len())) {
-        (Mode::Playground, Ok(count)) if count > 0 => {
+    let any = || match (caps.reported, u64::try_from(view.nodes.len())) {
+        (false, Ok(count)) if count > 0 => {
             let at = usize::try_from((client - 1) % count).ok()?;
             view.nodes.get(at).map(|card| card.id)
         }

@@ -11,7 +11,7 @@ mod ghosts;
 mod keyboard;
 mod summary;
 
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::panel::PanelProps;
 use crate::size::use_size;
 use extent::Extent;
@@ -128,7 +128,7 @@ pub fn Logs(props: &PanelProps) -> Html {
                         <button class="small" id="logs-latest" onclick={jump}>
                             { look.say("Jump to latest") }</button>
                     }
-                    if props.mode == Mode::Playground { { switch(props) } }
+                    if !props.caps.reported { { switch(props) } }
                 </div>
             }
             if props.view.nodes.is_empty() {

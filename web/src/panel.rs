@@ -3,7 +3,8 @@
 //! Panels show what the core, the simulator or a live node reported; they compute no protocol
 //! state. What they emit is an [`Action`], and the app alone carries it out.
 
-use crate::action::{Action, Faults, Mode, Selection, locked};
+use crate::cluster::Capabilities;
+use crate::action::{Action, Faults, Selection};
 use crate::look::Look;
 use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
@@ -25,7 +26,7 @@ pub struct PanelProps {
     #[prop_or_default]
     pub selection: Selection,
     /// Which source feeds the picture.
-    pub mode: Mode,
+    pub caps: Capabilities,
     /// Whether changes to the live cluster are unlocked.
     #[prop_or_default]
     pub unlocked: bool,
@@ -60,7 +61,7 @@ impl PartialEq for PanelProps {
         Rc::ptr_eq(&self.view, &other.view)
             && Rc::ptr_eq(&self.events, &other.events)
             && self.selection == other.selection
-            && self.mode == other.mode
+            && self.caps == other.caps
             && self.supported == other.supported
             && (self.unlocked, self.past) == (other.unlocked, other.past)
             && self.calm == other.calm
@@ -79,7 +80,7 @@ impl PanelProps {
     /// Why nothing can be done to real processes now, if so.
     #[must_use]
     pub fn lock(&self) -> Option<&'static str> {
-        locked(self.mode, self.unlocked, self.past)
+        self.caps.lock_reason( self.unlocked, self.past)
     }
 
     /// An event by number.

@@ -1,6 +1,7 @@
 //! Sharing what is shown: its link, what there is to say about this moment, and files.
 
-use crate::action::{Action, Mode};
+use crate::cluster::Capabilities;
+use crate::action::Action;
 use crate::files::{self, Read};
 use crate::keys::{self, Does};
 use crate::lessons::words::translated;
@@ -22,7 +23,7 @@ pub struct ShareProps {
     /// This moment, as it is printed.
     pub moment: AttrValue,
     /// Whose moment it is.
-    pub mode: Mode,
+    pub caps: Capabilities,
     /// Whether it is that of a recording, which is a file already.
     pub recorded: bool,
     /// Whether it is that of the ranges, whose runs always fit into a link and have no remarks.
@@ -36,7 +37,7 @@ pub struct ShareProps {
 /// The panel below *Share*.
 #[function_component]
 pub fn Share(props: &ShareProps) -> Html {
-    let playground = props.mode == Mode::Playground && !props.ranges;
+    let playground = props.caps.replay && !props.ranges;
     let input = use_node_ref();
     translated! {
         <section id="share" class="popover" aria-label="Share">
@@ -62,7 +63,7 @@ fn link(props: &ShareProps) -> Html {
     };
     let copy = props.act.reform(|_: MouseEvent| Action::CopyLink);
     let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
-    let about = if props.mode == Mode::Live {
+    let about = if !props.caps.replay {
         "It shows this cluster, now or at the moment you look at."
     } else if link.len() > LONG {
         "Some programs cut links as long as this one; a file is safe."
@@ -112,7 +113,7 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
     });
     html! { <>
         <div class="row">
-            if props.mode == Mode::Playground {
+            if props.caps.replay {
                 <button id="save-run" onclick={save}>{ "Save this run" }</button>
             } else if !props.recorded {
                 <a id="save-past" href="v1/past" download="raftwerk-recording.json">

@@ -25,7 +25,8 @@ pub mod shapes;
 mod sprite;
 mod tools;
 
-use crate::action::{Action, Faults, Mode, ONLY_NOW, Selection};
+use crate::cluster::Capabilities;
+use crate::action::{Action, Faults, ONLY_NOW, Selection};
 use crate::look::{Look, Name};
 use crate::membership;
 use crate::message;
@@ -77,7 +78,7 @@ pub struct StageProps {
     /// What is selected.
     pub selection: Selection,
     /// Where the view comes from.
-    pub mode: Mode,
+    pub caps: Capabilities,
     /// Whether it has the action bar.
     pub actions: bool,
     /// The faults that the cluster supports.
@@ -198,7 +199,7 @@ impl Component for Stage {
         }
         if let Some((target, _)) = self.card {
             let away = props.selection != old.selection && props.selection != target.selection();
-            if away && target != Target::Stage || props.mode != old.mode || props.picked.is_some() {
+            if away && target != Target::Stage || props.caps != old.caps || props.picked.is_some() {
                 self.card = None;
             }
         }
@@ -321,7 +322,7 @@ impl Component for Stage {
                         act={props.act.clone()} />
                 }
                 if has_bar || props.picked.is_some() {
-                    <ActionBar view={Picture(props.view.0.clone())} mode={props.mode} faults={props.faults} {selection}
+                    <ActionBar view={Picture(props.view.0.clone())} caps={props.caps} faults={props.faults} {selection}
                         picked={props.picked.clone()} resume={props.actions && !look.details} act={props.act.clone()} />
                 }
                 { self.card(ctx) }
@@ -404,7 +405,7 @@ impl Stage {
         let Some(at) = self.geometry.place(card.id) else {
             return html! {};
         };
-        let mut face = Face::of(card, props.mode == Mode::Live, &props.look);
+        let mut face = Face::of(card, props.caps.reported, &props.look);
         face.outside = outside.contains(&card.id);
         // Of the past, states are kept seconds apart: an old one has its age, but is no sign of trouble.
         if props.past && !std::mem::take(&mut face.old) {
@@ -424,7 +425,7 @@ impl Stage {
             return html! {};
         };
         let lock = props.past.then_some(ONLY_NOW);
-        let Some(mut content) = offers::card(&props.view, target, props.mode, lock) else {
+        let Some(mut content) = offers::card(&props.view, target, props.caps, lock) else {
             return html! {};
         };
         content.items.retain(|item| {

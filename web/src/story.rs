@@ -4,7 +4,8 @@
 //! Each figure has its own run. It asks for frames only from a press of its button to its next sentence,
 //! and stops when it leaves the screen. After its last sentence, the reader can take it over.
 
-use crate::action::{Action, Course, Mode, Selection};
+use crate::cluster::Capabilities;
+use crate::action::{Action, Course, Selection};
 use crate::driver::Driver;
 use crate::figure::Figure;
 use crate::lessons::{self, LessonStrip, words::words};
@@ -158,7 +159,7 @@ impl Component for Chapter {
             events: Rc::default(),
             faults: Rc::default(),
             selection: Selection::Nothing,
-            mode: Mode::Playground,
+            caps: Capabilities::SIMULATED,
             unlocked: false,
             supported: Default::default(),
             past: false,
@@ -174,7 +175,7 @@ impl Component for Chapter {
             stage: html! {
                 <Stage view={Picture(self.driver.view())} look={look.clone()} selection={self.free.selection}
                     actions={is_free} picked={self.free.picked.clone()}
-                    mode={Mode::Playground} past=false {calm} menu=0 layout={self.layout.clone()}
+                    caps={Capabilities::SIMULATED} past=false {calm} menu=0 layout={self.layout.clone()}
                     move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()} large=true act={act.clone()} />
             },
             words: html! {

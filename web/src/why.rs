@@ -1,7 +1,7 @@
 //! Why the last event happened: what, the comparison that decided it, the rule; then the chain
 //! of causes down to a timer, a client or a start. All words come from `wire::explain`.
 
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::events::{sentence, when};
 use crate::lessons::words::translated;
 use crate::live;
@@ -29,7 +29,7 @@ pub fn Why(props: &PanelProps) -> Html {
     let here = props.events.last().map(|event| event.step);
     let chosen = (*pinned)
         .clone()
-        .filter(|event| props.mode == Mode::Live || here == Some(event.step));
+        .filter(|event| !props.caps.replay || here == Some(event.step));
     let is_chosen = chosen.is_some();
     let since = newest.as_ref().map_or(0, |event| event.step);
     if let Some(fault) = fault_after(props, since).filter(|_| !is_chosen) {
@@ -80,7 +80,7 @@ fn newest(props: &PanelProps) -> Option<EventView> {
     let is_notable = |EventView { event, .. }: &&EventView| {
         node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
     };
-    let is_running = props.mode == Mode::Live && !props.past;
+    let is_running = !props.caps.replay && !props.past;
     if let Some(event) = props.events.iter().rfind(is_notable).filter(|_| is_running) {
         return Some(event.clone());
     }
@@ -113,7 +113,7 @@ fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
             </div>
             <p class="what">{ sentence(&fault.text) }</p>
             if let Some(meaning) = meaning { <p class="compared">{ meaning }</p> }
-            if props.mode == Mode::Playground {
+            if props.caps.replay {
                 <p class="rule">{ "This was done from outside, not by a rule of Raft." }</p>
             }
         </section>
@@ -121,13 +121,13 @@ fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
 }
 
 fn nothing(props: &PanelProps) -> &'static str {
-    match (props.mode, props.selection) {
-        (Mode::Playground, Selection::Node(_)) => "Nothing has happened on this node yet.",
-        (Mode::Live, Selection::Node(_)) => {
+    match (props.caps.replay, props.selection) {
+        (true, Selection::Node(_)) => "Nothing has happened on this node yet.",
+        (false, Selection::Node(_)) => {
             "This node has reported no event since the page was opened."
         }
-        (Mode::Playground, _) => "Nothing has happened yet. Press play, or step forward.",
-        (Mode::Live, _) => "No node has reported an event yet.",
+        (true, _) => "Nothing has happened yet. Press play, or step forward.",
+        (false, _) => "No node has reported an event yet.",
     }
 }
 
@@ -202,16 +202,16 @@ fn beginning(begun: &Cause) -> String {
 
 fn one(props: &PanelProps, event: EventView, pinned: &UseStateHandle<Option<EventView>>) -> Html {
     let text = explain(&event.event).what;
-    let (act, mode, pinned) = (props.act.clone(), props.mode, pinned.clone());
+    let (act, caps, pinned) = (props.act.clone(), props.caps, pinned.clone());
     let (key, step, kept) = (event.id, event.step, event);
     let time = when(props, kept.event.at.0);
-    let hint = match mode {
-        Mode::Playground => "Go to this moment",
-        Mode::Live => "Explain this event",
+    let hint = match caps.replay {
+        true => "Go to this moment",
+        false => "Explain this event",
     };
     let onclick = Callback::from(move |_: MouseEvent| {
         pinned.set(Some(kept.clone()));
-        if mode == Mode::Playground {
+        if caps.replay {
             act.emit(Action::Seek(step));
         }
     });

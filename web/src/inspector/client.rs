@@ -18,7 +18,7 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
         if client.current.is_none() && client.done.is_empty() {
             <p class="empty">{ "No requests yet." }</p>
         } else {
-            <ol class="operations">{ operations(client, props.view.now, props.mode) }</ol>
+            <ol class="operations">{ operations(client, props.view.now, props.caps) }</ol>
         }
     </> }
 }

@@ -2,7 +2,6 @@
 //! it.
 
 use super::fact;
-use crate::action::Mode;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, node_link, source};
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
@@ -124,7 +123,7 @@ fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
             ]
         }
     };
-    let title = (props.mode == Mode::Live).then(|| source(card));
+    let title = (props.caps.reported).then(|| source(card));
     html! {
         <tr key={card.id} {title} class={classes!(card.view.is_none().then_some("unknown"))}>
             <th scope="row">{ node_link(props, card.id) }</th>

@@ -1,7 +1,7 @@
 //! A link: the state of each direction, what is on it, and cutting or restoring it.
 
 use super::{action, actions, fact, lock_hint};
-use crate::action::{Action, Mode};
+use crate::action::Action;
 use crate::keys::Does;
 use crate::knobs;
 use crate::lessons::words::words;
@@ -26,7 +26,7 @@ pub fn pane(props: &PanelProps, from: u64, to: u64) -> Html {
             { cut(props, from, to, Some(Does::CutOne)) }
             { cut(props, to, from, None) }
             { both(props, from, to) }
-            if props.mode == Mode::Playground {
+            if props.caps.message_faults {
                 { clog(props, from, to, Some(Does::Hold)) }
                 { clog(props, to, from, None) }
             }
@@ -53,8 +53,8 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
         (false, true) => "clogged",
         (false, false) => "open",
     };
-    let who = match props.mode {
-        Mode::Live if cut => format!(", says S{from}"),
+    let who = match props.caps.reported {
+        true if cut => format!(", says S{from}"),
         _ => String::new(),
     };
     let flights = || {

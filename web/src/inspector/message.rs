@@ -1,7 +1,7 @@
 //! A message on the way: all its fields, and what can be done to it.
 
 use super::{action, fact};
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::keys::Does;
 use crate::message::{self, Message};
 use crate::palette::term_class;
@@ -56,15 +56,15 @@ fn ends(props: &PanelProps, way: Way) -> Html {
 
 fn times(props: &PanelProps, flight: &Message) -> Html {
     let now = props.view.now;
-    match (props.mode, flight.due) {
-        (Mode::Playground, due) => html! { <>
+    match (props.caps.reported, flight.due) {
+        (false, due) => html! { <>
             { fact("sent", moment(flight.sent)) }
             { fact(if flight.lost { "lost before" } else { "arrives" },
                 due.map_or_else(|| "when it is released".to_string(), |due| {
                     format!("{}, in {}", moment(due), span(due.saturating_sub(now)))
                 })) }
         </> },
-        (Mode::Live, due) => {
+        (true, due) => {
             let ago = coarse(now.saturating_sub(flight.sent));
             let (from, to) = flight.ends();
             let state = match (flight.lost, due) {
@@ -81,7 +81,7 @@ fn times(props: &PanelProps, flight: &Message) -> Html {
 }
 
 fn buttons(props: &PanelProps, flight: &Message) -> Html {
-    if props.mode == Mode::Live {
+    if !props.caps.message_faults {
         return html! {
             <p class="soft hint">
                 { "Real messages cannot be held. Cut the link to drop later ones." }</p>

@@ -5,7 +5,7 @@ use super::members::members;
 use super::peers::{self, hearsay};
 use super::store::StorePane;
 use super::{action, lock_hint};
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::keys::Does;
 use crate::lessons::words::translated;
 use crate::membership;
@@ -35,7 +35,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
         return unknown(props, card);
     };
     // A real node has set its timers anew since it reported them.
-    let now = if props.mode == Mode::Live {
+    let now = if props.caps.reported {
         view.clock
     } else {
         props.view.now
@@ -73,9 +73,9 @@ pub fn NodePane(props: &PanelProps) -> Html {
         if view.role == Role::Leader && runs {
             { peers::table(props, view) }
         }
-        if props.mode == Mode::Live { { hearsay(props, id) } }
+        if props.caps.reported { { hearsay(props, id) } }
         if runs {
-            <StorePane store={view.store.clone()} node={id} live={props.mode == Mode::Live} />
+            <StorePane store={view.store.clone()} node={id} live={props.caps.reported} />
         }
         <Why ..props.clone() />
         if runs { { rules(view) } }
@@ -96,7 +96,7 @@ fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
                 if card.condition == NodeCondition::Frozen {
                     <p class="soft">{ "frozen: neither sends nor receives" }</p>
                 }
-                if props.mode == Mode::Live {
+                if props.caps.reported {
                     <p class="source" data-age={card.age.to_string()}>
                         if props.past { { "as it was then" } } else { { source_line(card) } }</p>
                 }
@@ -150,7 +150,7 @@ fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
         "Isolate"
     };
     let runs = card.condition != NodeCondition::Crashed;
-    let transfer = offers::transfer_to(view, id).filter(|_| props.mode == Mode::Playground);
+    let transfer = offers::transfer_to(view, id).filter(|_| props.caps.reconfigure);
     html! { <>
         <div class="actions" role="group" aria-label={format!("Actions for S{id}")}>
             { action(props, crash_label, Does::Crash, crash) }
@@ -170,7 +170,7 @@ fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
 
 /// How its part in the cluster can change.
 fn membership_buttons(props: &PanelProps, id: u64) -> Html {
-    if props.mode == Mode::Live {
+    if !props.caps.reconfigure {
         return html! {};
     }
     let button = |(label, does): (String, Vec<Action>)| {

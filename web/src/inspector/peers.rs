@@ -1,6 +1,5 @@
 //! What a leader knows of its peers, and in live mode what others say about a node.
 
-use crate::action::Mode;
 use crate::panel::{PanelProps, coarse, node_link, span};
 use raftwerk_core::trace::{Pace, Role};
 use raftwerk_wire::view::{NodeCondition, NodeView, PeerView};
@@ -20,7 +19,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
         let heard = match peer.heard {
             None => "not yet".to_string(),
-            Some(at) if props.mode == Mode::Live => span(view.clock.saturating_sub(at)),
+            Some(at) if props.caps.reported => span(view.clock.saturating_sub(at)),
             Some(at) => span(props.view.now.saturating_sub(at)),
         };
         let flight = format!(

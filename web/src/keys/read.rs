@@ -1,7 +1,8 @@
 //! From a key press to what is to be carried out, given what is shown and selected.
 
+use crate::cluster::Capabilities;
 use super::{Does, asked};
-use crate::action::{Action, LOCKED, Mode, Selection};
+use crate::action::{Action, LOCKED, Selection};
 use crate::message;
 use crate::screen::Screen;
 use crate::stage::{offers, partition};
@@ -39,7 +40,7 @@ pub struct Place<'a> {
     /// What is selected.
     pub at: Selection,
     /// Where the view comes from.
-    pub mode: Mode,
+    pub caps: Capabilities,
     /// Whether changes to the live cluster are unlocked.
     pub unlocked: bool,
     /// Whether a lesson is under way.
@@ -49,8 +50,8 @@ pub struct Place<'a> {
 /// What the key of this name means here; `None`: nothing.
 #[must_use]
 pub fn read(name: &str, place: Place<'_>) -> Option<Wish> {
-    let does = asked(name, place.mode)?;
-    if place.mode == Mode::Live && !place.unlocked && does.is_fault() {
+    let does = asked(name, place.caps)?;
+    if place.caps.guarded && !place.unlocked && does.is_fault() {
         return one(Action::Toast(LOCKED.to_string()));
     }
     match does {
@@ -258,11 +259,11 @@ mod tests {
         }
     }
 
-    fn press_in(mode: Mode, unlocked: bool, key: &str, at: Selection) -> Option<Wish> {
+    fn press_in(caps: Capabilities, unlocked: bool, key: &str, at: Selection) -> Option<Wish> {
         let place = Place {
             view: &five(),
             at,
-            mode,
+            caps,
             unlocked,
             lesson: false,
         };
@@ -270,7 +271,7 @@ mod tests {
     }
 
     fn press(key: &str, at: Selection) -> Option<Wish> {
-        press_in(Mode::Playground, false, key, at)
+        press_in(Capabilities::SIMULATED, false, key, at)
     }
 
     #[test]
@@ -309,7 +310,7 @@ mod tests {
 
     #[test]
     fn real_processes_must_be_unlocked_for_faults() {
-        let (live, node) = (Mode::Live, Selection::Node(2));
+        let (live, node) = (Capabilities::LIVE, Selection::Node(2));
         let toast = one(Action::Toast(LOCKED.to_string()));
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
             assert_eq!(press_in(live, false, key, node), toast, "{key}");
@@ -330,7 +331,7 @@ mod tests {
         let place = Place {
             view: &five(),
             at: Selection::Nothing,
-            mode: Mode::Playground,
+            caps: Capabilities::SIMULATED,
             unlocked: false,
             lesson: true,
         };

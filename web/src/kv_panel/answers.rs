@@ -1,9 +1,9 @@
 //! What clients asked and what came of it: request, wait, answer, or no answer in time.
 
-use crate::action::Mode;
+use crate::cluster::Capabilities;
 use crate::lessons::words::words;
 use crate::long::Long;
-use crate::panel::{PanelProps, ago, moment, span};
+use crate::panel::{PanelProps, span};
 use crate::stage::clients;
 use raftwerk_wire::view::{ClientView, OperationView};
 use yew::prelude::*;
@@ -28,7 +28,7 @@ pub fn list(props: &PanelProps) -> Html {
         html! { <li key={format!("{client}-{}-{}", op.started, op.ended.is_some())}
             data-outcome={outcome(op)} data-client={client.to_string()}>
             <span class="who">{ format!("C{client}") }</span>
-            { operation(op, view.now, props.mode) }
+            { operation(op, view.now, props.caps) }
         </li> }
     });
     html! { <>
@@ -42,10 +42,10 @@ pub fn list(props: &PanelProps) -> Html {
 }
 
 /// The operations of one client, as list items.
-pub fn operations(client: &ClientView, now: u64, mode: Mode) -> Html {
+pub fn operations(client: &ClientView, now: u64, caps: Capabilities) -> Html {
     let all = client.current.iter().chain(client.done.iter().rev());
     let lines =
-        all.map(|op| html! { <li data-outcome={outcome(op)}>{ operation(op, now, mode) }</li> });
+        all.map(|op| html! { <li data-outcome={outcome(op)}>{ operation(op, now, caps) }</li> });
     html! { <>{ for lines }</> }
 }
 
@@ -57,7 +57,7 @@ fn outcome(op: &OperationView) -> String {
     }
 }
 
-fn operation(op: &OperationView, now: u64, mode: Mode) -> Html {
+fn operation(op: &OperationView, now: u64, caps: Capabilities) -> Html {
     let outcome = outcome(op);
     let label = match outcome.as_str() {
         "unknown" => "unknown",
@@ -69,17 +69,10 @@ fn operation(op: &OperationView, now: u64, mode: Mode) -> Html {
         .mode
         .as_ref()
         .map_or(String::new(), |mode| format!(", {mode} read"));
-    let (took, when) = match (op.ended, mode) {
-        (None, _) => (span(now.saturating_sub(op.started)), String::new()),
-        (Some(end), Mode::Playground) => (
-            span(end.saturating_sub(op.started)),
-            format!(" \u{b7} {}", moment(end)),
-        ),
-        (Some(end), Mode::Live) => (
-            span(end.saturating_sub(op.started)),
-            format!(" \u{b7} {}", ago(now, end)),
-        ),
-    };
+    let (took, when) = match op.ended {
+None => (span(now.saturating_sub(op.started)), String::new()),
+Some(end) => (span(end.saturating_sub(op.started)), format!(" \u{b7} {}", caps.timestamp(now, end))),
+};
     // A time is never broken over two lines.
     let when = when.replace(' ', "\u{a0}").replacen('\u{a0}', " ", 1);
     let where_and_when = format!(" at S{}{read}{when}", op.node);

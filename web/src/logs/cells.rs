@@ -3,7 +3,7 @@
 use super::extent::{COMMAND, Extent};
 use super::ghosts::Ghost;
 use super::leader;
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::look::{Look, Name, command, cut, is_housekeeping};
 use crate::membership;
 use crate::palette::term_class;
@@ -174,7 +174,7 @@ fn row(
             data-row={id.to_string()}>
             { name(props, card) }
             if let Some(view) = &card.view {
-                if props.mode == Mode::Live && extent.end(view.log.last) < sight.0 + extent.names() + 8.0 {
+                if props.caps.reported && extent.end(view.log.last) < sight.0 + extent.names() + 8.0 {
                     { earlier(card, view) }
                 }
                 { snapshot(view, extent, look) }
@@ -244,9 +244,9 @@ fn name(props: &PanelProps, card: &NodeCard) -> Html {
         }
         (Some(_), _) => (String::new(), "follower"),
     };
-    let title = match props.mode {
-        Mode::Live => source(card),
-        Mode::Playground => props.look.say(title),
+    let title = match props.caps.reported {
+        true => source(card),
+        false => props.look.say(title),
     };
     let leads = note == "leader";
     let look = &props.look;

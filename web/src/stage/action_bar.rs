@@ -1,7 +1,8 @@
 //! The buttons below the cluster (Write, Read, Crash, Partition, Heal), the latest result and a hint.
 
+use crate::cluster::Capabilities;
 use super::{clients, offers, partition};
-use crate::action::{Action, Faults, Mode, Selection};
+use crate::action::{Action, Faults, Selection};
 use crate::lessons::words::{translated, words};
 use crate::look::cut;
 use crate::picture::Picture;
@@ -19,7 +20,7 @@ const MAX_RESULT: usize = 160;
 #[derive(Properties, PartialEq)]
 pub struct ActionBarProps {
     pub view: Picture,
-    pub mode: Mode,
+    pub caps: Capabilities,
     pub faults: Faults,
     pub selection: Selection,
     /// The nodes chosen for one side of a partition, while the user is choosing.
@@ -62,11 +63,7 @@ impl Component for ActionBar {
     fn update(&mut self, ctx: &Context<Self>, button: Button) -> bool {
         let props = ctx.props();
         let (view, picked) = (&*props.view, props.picked.as_deref().unwrap_or_default());
-        // A real cluster may have a key `x` that matters.
-        let key = String::from(match props.mode {
-            Mode::Playground => "x",
-            Mode::Live => "raftwerk-demo",
-        });
+        let key = String::from(props.caps.demo_key);
         let crash = |node| Action::Do(Intervention::Crash(node));
         let actions = match button {
             Button::Write => {
@@ -241,7 +238,7 @@ fn latest_operation(view: &ClusterView) -> Option<&OperationView> {
 
 /// For example "put x=1 → committed".
 fn result(op: &OperationView) -> String {
-    let response = match (&op.answer, op.outcome.as_deref(), &op.mode) {
+    let response = match (&op.answer, op.outcome.as_deref(), &op.caps.reported) {
         (None, ..) => words().say(&format!("waiting for S{}", op.node)),
         (_, Some("ok"), None) => words().say("committed"),
         (Some(answer), ..) => clients::answer(answer, words()),

@@ -1,8 +1,9 @@
 //! What the card of a node, a link, a message or the empty stage offers.
 
+use crate::cluster::Capabilities;
 use super::card::{Content, Item};
 use super::{partition, shapes};
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use crate::keys::Does;
 use crate::membership::{self, Part};
 use crate::message::{self, Message};
@@ -42,12 +43,12 @@ impl Target {
 /// The card for a target; `None` when there is nothing to say any more. `lock` says why nothing can be
 /// done.
 #[must_use]
-pub fn card(view: &ClusterView, target: Target, mode: Mode, lock: Option<&str>) -> Option<Content> {
+pub fn card(view: &ClusterView, target: Target, caps: Capabilities, lock: Option<&str>) -> Option<Content> {
     let mut content = match target {
-        Target::Node(id) => node(view, id, mode)?,
-        Target::Link(from, to) => link(view, from, to, mode),
-        Target::Message(id) => on_the_way(view, id, mode)?,
-        Target::Cut | Target::Stage => stage(view, mode),
+        Target::Node(id) => node(view, id, caps)?,
+        Target::Link(from, to) => link(view, from, to, caps),
+        Target::Message(id) => on_the_way(view, id, caps)?,
+        Target::Cut | Target::Stage => stage(view, caps),
     };
     if !content.items.is_empty() {
         content.locked = lock.map(ToString::to_string);
@@ -195,7 +196,7 @@ fn isolated(view: &ClusterView, id: u64) -> bool {
         && others.all(|other| is_cut(view, id, other.id) && is_cut(view, other.id, id))
 }
 
-fn node(view: &ClusterView, id: u64, mode: Mode) -> Option<Content> {
+fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let card = view.nodes.iter().find(|card| card.id == id)?;
     let role = match (&card.view, membership::part(view, id)) {
         (None, _) => "unknown",
@@ -236,7 +237,7 @@ fn node(view: &ClusterView, id: u64, mode: Mode) -> Option<Content> {
         };
         items.push(act(label, Does::Isolate, isolate_or_reconnect(view, id)));
     }
-    if mode == Mode::Playground {
+    if caps.reconfigure {
         let offers = membership::offers(view, id).into_iter();
         items.extend(offers.map(|(label, does)| Item::new(label, None, does)));
     }
@@ -248,7 +249,7 @@ fn node(view: &ClusterView, id: u64, mode: Mode) -> Option<Content> {
     })
 }
 
-fn link(view: &ClusterView, from: u64, to: u64, mode: Mode) -> Content {
+fn link(view: &ClusterView, from: u64, to: u64, caps: Capabilities) -> Content {
     let (there, back) = (is_cut(view, from, to), is_cut(view, to, from));
     let note = match (there, back) {
         (false, false) => "open both ways".to_string(),
@@ -281,7 +282,7 @@ fn link(view: &ClusterView, from: u64, to: u64, mode: Mode) -> Content {
     let toggle = toggle_link(view, from, to);
     items.push(Item::new(label, Some(Does::CutBoth), toggle));
     // A real network cannot be asked to hold back what it has.
-    if mode == Mode::Playground {
+    if caps.message_faults {
         let word = clog_word(view, from, to);
         let does = Action::Do(clog_or_unclog(view, from, to));
         let label = format!("{word} S{from} to S{to}");
@@ -312,7 +313,7 @@ fn clog_note(view: &ClusterView, from: u64, to: u64) -> Option<String> {
     Some(format!("S{from} to S{to} is clogged, {} wait", clog.held))
 }
 
-fn on_the_way(view: &ClusterView, id: u64, mode: Mode) -> Option<Content> {
+fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let flight = message::find(view, id)?;
     let content = flight.content;
     let answer = match (content.reply, content.accepted) {
@@ -337,9 +338,9 @@ fn on_the_way(view: &ClusterView, id: u64, mode: Mode) -> Option<Content> {
     let rows = content.fields.clone();
     let act = |label: &str, key, what| Item::new(label, Some(key), vec![Action::Do(what)]);
     // A real network cannot be asked to lose one chosen message.
-    let items = match mode {
-        Mode::Live => Vec::new(),
-        Mode::Playground => vec![
+    let items = match caps.message_faults {
+        false => Vec::new(),
+        true => vec![
             act("Deliver now", Does::Deliver, I::Deliver(id)),
             act("Drop", Does::Drop, I::Drop(id)),
             act("Duplicate", Does::Duplicate, I::Duplicate(id)),
@@ -359,7 +360,7 @@ fn on_the_way(view: &ClusterView, id: u64, mode: Mode) -> Option<Content> {
     })
 }
 
-fn stage(view: &ClusterView, mode: Mode) -> Content {
+fn stage(view: &ClusterView, caps: Capabilities) -> Content {
     let mut items = vec![Item::new(
         "Partition\u{2026}",
         Some(Does::Partition),
@@ -372,7 +373,7 @@ fn stage(view: &ClusterView, mode: Mode) -> Content {
             vec![Action::Do(I::Heal)],
         ));
     }
-    if mode == Mode::Playground {
+    if caps.reconfigure {
         items.push(Item::new("Add a node", None, membership::add_node(view)));
     }
     let nodes = |down: bool| {

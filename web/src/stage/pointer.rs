@@ -3,7 +3,7 @@
 use super::gesture::{self, Outcome};
 use super::offers::{self, Target};
 use super::{Msg, Stage, partition};
-use crate::action::{Action, Mode, Selection};
+use crate::action::{Action, Selection};
 use gloo_timers::callback::Timeout;
 use raftwerk_sim::Intervention;
 use web_sys::{Element, PointerEvent};
@@ -142,7 +142,7 @@ impl Stage {
             _ if props.picked.is_some() => return false,
             Target::Node(id) => vec![Action::Do(offers::crash_or_restart(&props.view, id))],
             Target::Link(from, to) => offers::toggle_link(&props.view, from, to),
-            Target::Message(id) if props.mode == Mode::Playground => {
+            Target::Message(id) if props.caps.message_faults => {
                 vec![Action::Do(Intervention::Deliver(id))]
             }
             _ => return false,
