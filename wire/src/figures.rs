@@ -22,6 +22,12 @@ pub const COUNTED: usize = 10_000;
 pub struct Figures {
     /// Collection time in Unix milliseconds.
     pub taken: u64,
+    /// Cluster ID. Older versions omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The caller's user name, if it is authenticated with the `root` role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// Cluster-wide samples, one per second, oldest first. Seconds without data are omitted.
     pub seconds: Vec<Second>,
     /// Members, sorted by ID.

@@ -76,6 +76,11 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let mut figures = Figures {
         taken: End::now().date,
         hidden: viewer.is_none(),
+        cluster: Some(sampler.node.cluster.clone()),
+        user: match &viewer {
+            Some(Caller::User(name, _)) => Some(name.clone()),
+            _ => None,
+        },
         ..from_settings(&settings, viewer.is_some())
     };
     let mut samples = Vec::new();

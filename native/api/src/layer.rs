@@ -8,6 +8,7 @@ use super::{Answer, ApiOptions, PageFn};
 use super::{accepted, chosen, cors, figures};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_OF_CONNECTION};
 use crate::login::supervisor;
+use crate::sign_in::{self, Visit};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
@@ -69,15 +70,27 @@ pub async fn layer(
     let shown = request.headers().get(header::AUTHORIZATION);
     let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
     let checked = front.guard.check(request.method(), request.headers());
-    let mut response = match checked.and_then(|()| check_cluster(&front.node, &request)) {
-        Err(error) => error.into_response(),
-        Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
-        Ok(()) => route(&front, request, next)
-            .await
-            .unwrap_or_else(IntoResponse::into_response),
+    let visit = Visit::of(&request);
+    let challenge = checked.is_ok() && sign_in::wants_challenge(&request);
+    let result = match checked.and_then(|()| check_cluster(&front.node, &request)) {
+        Err(error) => Err(error),
+        Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => {
+            Ok(Response::default())
+        }
+        Ok(()) if visit == Some(Visit::SignOut) => Ok(sign_in::sign_out_page()),
+        Ok(()) => route(&front, request, next).await,
     };
+    let mut response = result.unwrap_or_else(|error| match visit {
+        Some(_) => sign_in::error_page(&error),
+        None => error.into_response(),
+    });
+    if challenge && response.status() == StatusCode::FORBIDDEN {
+        *response.status_mut() = StatusCode::UNAUTHORIZED;
+    }
     if response.status() == StatusCode::UNAUTHORIZED {
-        let scheme = HeaderValue::from_static(if has_token { "Bearer" } else { BASIC });
+        // The browser's password dialog would hide the sign-in form.
+        let no_dialog = has_token || visit == Some(Visit::Console);
+        let scheme = HeaderValue::from_static(if no_dialog { "Bearer" } else { BASIC });
         response
             .headers_mut()
             .insert(header::WWW_AUTHENTICATE, scheme);

@@ -77,6 +77,7 @@ mod recent;
 pub mod relay;
 mod restore;
 mod sessions;
+mod sign_in;
 mod status;
 pub mod subscriber;
 mod txn;
