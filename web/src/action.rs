@@ -12,17 +12,7 @@ use raftwerk_sim::{Intervention, Op};
 pub const LOCKED: &str = "Changes are locked. Press Unlock changes in the top bar.";
 
 /// Shown when it is requested at a moment of the past.
-pub const ONLY_NOW: &str = "This is a moment of the past: nothing in it can be changed.";
-
-/// Why nothing can be done to real processes now, if so: the controls are locked, or the past is shown.
-#[must_use]
-pub fn locked(mode: Mode, unlocked: bool, past: bool) -> Option<&'static str> {
-    match mode {
-        Mode::Live if past => Some(ONLY_NOW),
-        Mode::Live if !unlocked => Some(LOCKED),
-        _ => None,
-    }
-}
+pub const ONLY_NOW: &str = "History is read-only. Select Back to now to make changes.";
 
 /// The faults that a cluster supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +33,7 @@ impl Faults {
         use Intervention::{Crash, Freeze, Restart, Thaw};
         match (self, action) {
             (Faults::None, Action::Do(_) | Action::Pick(Some(_))) => Some(
-                "Fault injection needs nodes started with --enable-chaos, and the view of the main range.",
+                "Test requests and faults require --enable-chaos and the main range. To edit keys, use Data.",
             ),
             (Faults::Network, Action::Do(Crash(_) | Restart(_) | Freeze(_) | Thaw(_))) => {
                 Some("Only raftwerk play can stop and start node processes.")
@@ -53,7 +43,7 @@ impl Faults {
     }
 }
 
-/// Which source feeds the stage.
+/// A navigation target. Behavior depends on [`crate::cluster::Capabilities`] instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// The simulator in this page.
@@ -197,6 +187,8 @@ pub enum Action {
     StartLoad,
     /// Open or close the playground's panels.
     Details(bool),
+    /// Open or close the Figure 2 panel, in views without tabs.
+    Figure2(bool),
     /// Put a node elsewhere on the stage: as parts of its width and height.
     Place {
         /// Which.

@@ -20,6 +20,7 @@ use crate::rules;
 use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed, preset};
 use crate::stage::layout::Layout;
+use crate::text::t;
 use raftwerk_sim::{IN_ADDRESS, MAX_NODES, Recording, Setup};
 use wasm_bindgen::prelude::Closure;
 use wasm_bindgen::{JsCast, JsValue};
@@ -49,6 +50,7 @@ const PARAMETERS: &[&str] = &[
     "group",
     "data",
     "key",
+    "check",
 ];
 /// The address changes at most this often (milliseconds): browsers refuse more than 100 changes in
 /// half a minute.
@@ -86,6 +88,8 @@ pub enum Start {
     Lesson(String),
     /// Where it was left.
     Recorded(Box<Recording>),
+    /// As the recording that `raftwerk check --open` serves.
+    Check,
     /// As the page's first one, because the link is wrong; here is why.
     Wrong(String),
     /// Not at all, because the link names no lesson or rule; this is said.
@@ -118,12 +122,13 @@ impl Place {
             .and_then(Result::err)
             .map(|why| Err(why.to_string()));
         let run = match (recorded.or(damaged), lesson) {
+            _ if get("check").is_some() => Start::Check,
             (Some(Ok(recording)), _) => Start::Recorded(Box::new(recording)),
             (Some(Err(why)), _) => Start::Wrong(why),
             (None, Some(id)) if lessons::find(&id).is_ok() => Start::Lesson(id),
-            (None, Some(_)) => Start::Unknown("There is no lesson of that name."),
+            (None, Some(_)) => Start::Unknown(t!("app.unknown-lesson")),
             (None, None) if ranges.is_none() && get("break").is_some_and(|id| !id.is_empty()) => {
-                Start::Unknown("There is no rule of that name.")
+                Start::Unknown(t!("app.unknown-rule"))
             }
             (None, None) => Start::New(Box::new(setup(get))),
         };

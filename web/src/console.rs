@@ -14,6 +14,7 @@ mod curves;
 pub mod drill;
 pub mod figures;
 pub mod health;
+pub mod identity;
 mod tables;
 
 use crate::action::Action;
@@ -106,22 +107,23 @@ fn note(props: &ConsoleProps) -> Option<String> {
     let known = &props.known;
     let Some(figures) = &known.figures else {
         return match props.reel.taken {
-            Some(_) => Some("A recording has no curves, leases, watchers or users.".to_string()),
+            Some(_) => {
+                Some("Recordings do not include charts, leases, watchers or users.".to_string())
+            }
             None => known.problem.clone(),
         };
     };
     if let Some(age) = known.too_old() {
         let why = known.problem.as_deref().unwrap_or_default();
-        return Some(format!("These figures are {age} old. {why}"));
+        return Some(format!("These metrics are {age} old. {why}"));
     }
     if props.reel.cursor.is_some() {
         return Some(
-            "Role and lag are those of the moment shown; all else below is of now.".into(),
+            "Role and lag are from the selected moment. Everything else below is current.".into(),
         );
     }
     let older = figures.nodes.iter().any(|node| node.older);
     older.then(|| {
-        "Nodes of an older version measure nothing: of their requests, only writes are counted."
-            .into()
+        "Nodes that run an older version report no metrics. Only their writes are counted.".into()
     })
 }

@@ -108,11 +108,11 @@ fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) ->
 /// Says why something could not be read.
 fn failed(failure: &Failure) -> Html {
     let next = match failure.status {
-        401 => "Reload the page to log in.",
+        401 => "Reload the page to sign in.",
         _ if failure.is_final() => "",
-        _ => "The page keeps trying.",
+        _ => "Retrying.",
     };
-    let text = format!("This cannot be read: {}. {next}", failure.why);
+    let text = format!("Could not load the data: {}. {next}", failure.why);
     html! { <p class="wrong" role="alert">{ text }</p> }
 }
 
@@ -240,7 +240,7 @@ impl Component for Data {
                     </div>
                     { self.search(ctx) }
                     if props.past {
-                        <p class="note">{ "These are the keys of now, not of the moment chosen in Cluster." }</p>
+                        <p class="note">{ "Showing current keys, not the moment selected under Cluster." }</p>
                     }
                     { for self.failure.iter().map(failed) }
                     { for self.listed.iter().map(|listed| listed.view(props, &turn)) }
@@ -296,9 +296,9 @@ impl Data {
                 <label class="check">
                     <input id="data-values" type="checkbox" checked={self.wanted.values}
                         onchange={link.callback(|_| Msg::Values)} />
-                    { "Also in values" }
+                    { "Include values" }
                 </label>
-                <div class="choices" role="group" aria-label="What is listed">
+                <div class="choices" role="group" aria-label="List mode">
                     { for [Show::Folders, Show::Keys, Show::Deleted].map(show) }
                 </div>
             </div>

@@ -12,15 +12,13 @@ mod record;
 
 use crate::replicas::Replicas;
 use crate::speed::{FASTEST, SLOWEST};
+use crate::text::t;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{Claim, History, Intervention, Setup};
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 use std::rc::Rc;
 use web_sys::Performance;
-
-/// Up to so many committed entries, the stage of a lesson gets the logs, too.
-const SHORT_LOG: u64 = 16;
 
 /// Milliseconds since the page was opened.
 #[must_use]
@@ -203,7 +201,7 @@ impl Driver {
     }
 
     /// Takes the picture anew, after an event or a jump.
-    fn refresh(&mut self) {
+    pub fn refresh(&mut self) {
         let mut stage = self.history.stage(self.playhead as u64, self.chosen);
         // Nodes may be drawn with their values.
         for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
@@ -211,9 +209,8 @@ impl Driver {
                 view.store = StoreView::of(store);
             }
         }
-        // In a short lesson, a node that has applied nothing is drawn with what its log holds.
-        if self.lesson.is_some() && stage.committed <= SHORT_LOG {
-            stage.nodes = self.history.view(self.playhead as u64).nodes;
+        if let Some(lesson) = &mut self.lesson {
+            lesson.check_goals(&self.history);
         }
         self.view = Rc::new(self.judged(stage));
     }
@@ -237,11 +234,14 @@ impl Driver {
         };
         let mut aside = false;
         if let Some(lesson) = &mut self.lesson {
+            if !lesson.allows(&what) {
+                return Err(t!("challenge.forbidden").to_string());
+            }
             if lesson.accepts(&self.history, &what) {
                 self.play(true);
                 return Ok(None);
             }
-            aside = lesson.is_at_its_end(&self.history);
+            aside = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
         let now = (self.playhead as u64).max(self.history.now());
         let outcome = if aside {
@@ -249,8 +249,12 @@ impl Driver {
         } else {
             self.history.act(what, now)
         };
-        if aside && outcome.is_ok() {
-            self.play(true);
+        if outcome.is_ok()
+            && let Some(lesson) = &mut self.lesson
+            && (aside || lesson.is_challenge())
+        {
+            let ended = lesson.check_goals(&self.history);
+            self.play(!ended);
         }
         self.clamp();
         self.refresh();

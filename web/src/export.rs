@@ -12,6 +12,7 @@ pub use menu::ExportMenu;
 pub use picture::colours;
 
 use crate::look::Look;
+use crate::text::t;
 use raftwerk_wire::view::{ClusterView, EventView};
 
 /// Most events in a file; the newest stay.
@@ -46,7 +47,7 @@ pub fn save_picture(
     look: &Look,
     caption: &str,
 ) -> Result<(), String> {
-    let picture = picture::take(view, look, caption).ok_or("There is no picture on the page.")?;
+    let picture = picture::take(view, look, caption).ok_or(t!("export.no-picture"))?;
     match export {
         Export::Png => save::png("raftwerk.png", picture),
         _ => save::text("raftwerk.svg", "image/svg+xml", &picture.svg),
@@ -59,7 +60,7 @@ pub fn save_picture(
 /// Why the browser cannot do it.
 pub fn save_events(export: Export, all: &[EventView]) -> Result<(), String> {
     if all.is_empty() {
-        return Err("No event has happened yet.".to_string());
+        return Err(t!("export.no-events").to_string());
     }
     match export {
         Export::Json => save::text("raftwerk.json", "application/json", &events::json(all)),

@@ -1,6 +1,9 @@
 //! Runs as files: saved, opened, and dropped on the page.
 
+use crate::live::http::send;
 use crate::live::recorded::{self, MAX_PAST};
+use crate::live::requests::Request;
+use crate::text::t;
 use js_sys::{Array, Uint8Array};
 use raftwerk_sim::{Recording, too_large};
 use raftwerk_wire::past::ClusterPast;
@@ -44,14 +47,8 @@ pub fn open(file: &File, done: Callback<Read>) {
     let bytes = JsFuture::from(file.array_buffer());
     wasm_bindgen_futures::spawn_local(async move {
         done.emit(match bytes.await {
-            Ok(bytes) => {
-                let bytes = Uint8Array::new(&bytes).to_vec();
-                match recorded::read(&bytes) {
-                    Some(past) => past.map(Opened::Past),
-                    None => Recording::from_file(&bytes).map(|run| Opened::Run(Box::new(run))),
-                }
-            }
-            Err(_) => Err("The browser cannot read this file.".to_string()),
+            Ok(bytes) => parse(&Uint8Array::new(&bytes).to_vec()),
+            Err(_) => Err(t!("app.unreadable-file").to_string()),
         });
     });
 }
@@ -79,5 +76,27 @@ pub fn accept(done: &Callback<Read>) {
     let on = on.into_js_value();
     for name in ["dragover", "drop"] {
         let _ = document.add_event_listener_with_callback(name, on.unchecked_ref());
+    }
+}
+
+/// Opens a file from the page's server.
+pub fn fetch(path: &'static str, done: Callback<Read>) {
+    wasm_bindgen_futures::spawn_local(async move {
+        let request = Request {
+            method: "GET",
+            path: path.to_string(),
+            body: None,
+        };
+        done.emit(match send(&request).await {
+            Ok(reply) if reply.status == 200 => parse(reply.body.as_bytes()),
+            _ => Err(t!("app.no-recording").to_string()),
+        });
+    });
+}
+
+fn parse(bytes: &[u8]) -> Read {
+    match recorded::read(bytes) {
+        Some(past) => past.map(Opened::Past),
+        None => Recording::from_file(bytes).map(|run| Opened::Run(Box::new(run))),
     }
 }

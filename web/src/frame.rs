@@ -4,7 +4,8 @@
 //! touches only the elements of moving things; a frame with one asks Yew to draw, and its
 //! measured work includes that.
 
-use crate::action::Mode;
+use crate::action::Action;
+use crate::cluster::Cluster;
 use crate::driver::{Driver, real_now};
 use crate::live::Live;
 use crate::ranges::Source;
@@ -94,8 +95,6 @@ pub struct Shared {
     pub live: Option<Live>,
     /// The cluster of the screen of ranges.
     pub ranges: Rc<Source>,
-    /// Which of them is shown.
-    pub mode: Mode,
     /// What moves.
     pub layer: SharedLayer,
     /// The space-time diagram.
@@ -124,12 +123,11 @@ pub struct Shared {
 impl Shared {
     /// Nothing has been shown yet.
     #[must_use]
-    pub fn new(driver: Driver, mode: Mode) -> Shared {
+    pub fn new(driver: Driver) -> Shared {
         Shared {
             driver,
             live: None,
             ranges: Rc::default(),
-            mode,
             layer: SharedLayer::default(),
             diagram: Diagram::default(),
             stats: Stats::new(),
@@ -146,13 +144,31 @@ impl Shared {
         }
     }
 
+    /// The cluster on screen.
+    pub fn cluster(&self) -> &dyn Cluster {
+        match &self.live {
+            Some(live) => live,
+            None => &self.driver,
+        }
+    }
+
+    pub fn cluster_mut(&mut self) -> &mut dyn Cluster {
+        match &mut self.live {
+            Some(live) => live,
+            None => &mut self.driver,
+        }
+    }
+
+    /// The simulator, if it is on screen.
+    pub fn simulation(&self) -> Option<&Driver> {
+        self.live.is_none().then_some(&self.driver)
+    }
+
     /// The moment to draw, microseconds on the clock of what is shown.
     #[must_use]
     pub fn now(&self) -> f64 {
-        match (self.mode, &self.live) {
-            (Mode::Live, Some(live)) => live.now() as f64,
-            _ => self.ranges.time().unwrap_or(self.driver.playhead()),
-        }
+        let ranges = self.simulation().and_then(|_| self.ranges.time());
+        ranges.unwrap_or(self.cluster().time())
     }
 
     /// Moves time by one frame; true when Yew has something to draw.
@@ -162,19 +178,20 @@ impl Shared {
         if passed > LATE {
             self.late = timestamp;
         }
-        self.layer.0.borrow_mut().set_live(self.mode == Mode::Live);
+        self.layer
+            .0
+            .borrow_mut()
+            .set_live(self.cluster().capabilities().reported);
         if self.ranges.frame(self.live.as_ref(), passed) {
             return true;
         }
-        match self.mode {
-            Mode::Playground => match self.seek.take() {
-                Some(time) => {
-                    self.driver.seek_time(time);
-                    true
-                }
-                None => self.driver.frame(passed),
-            },
-            Mode::Live => std::mem::take(&mut self.live_changed),
+        if let Some(time) = self.seek.take() {
+            self.cluster_mut().navigate(&Action::SeekTime(time));
+            return true;
+        }
+        match self.live {
+            Some(_) => std::mem::take(&mut self.live_changed),
+            None => self.driver.frame(passed),
         }
     }
 
@@ -183,7 +200,7 @@ impl Shared {
         let now = self.now();
         let is_busy = self.last.is_some_and(|last| last - self.late < BUSY.0);
         let is_soon = (self.shown..self.shown + BUSY.1 * 1_000.0).contains(&now);
-        if now == self.shown || self.mode == Mode::Live && is_busy && is_soon {
+        if now == self.shown || self.cluster().capabilities().reported && is_busy && is_soon {
             return;
         }
         self.shown = now;
@@ -194,9 +211,7 @@ impl Shared {
     fn draw_dials(&mut self, now: f64) {
         use std::fmt::Write;
         self.clock_text.clear();
-        if self.mode == Mode::Playground {
-            let _ = write!(self.clock_text, "{:.3} s", now / 1e6);
-        }
+        let _ = write!(self.clock_text, "{:.3} s", now / 1e6);
         if let Some(clock) = self.dials.clock.cast::<Element>() {
             // The same text node all the time: a new one would have to be laid out as new.
             match clock.first_child() {

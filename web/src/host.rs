@@ -4,9 +4,9 @@
 //! and again until that tag names a cluster, so it offers *Live* without a reload.
 
 use crate::action::{Action, Mode};
-use crate::lessons::words::words;
 use crate::live::http;
 use crate::live::requests::Request;
+use crate::text::{self, t};
 use gloo_timers::callback::Timeout;
 use web_sys::Element;
 use yew::prelude::*;
@@ -97,15 +97,14 @@ impl Host {
     /// What there is to say about the real nodes.
     #[must_use]
     pub fn news(self) -> Option<&'static str> {
-        let nodes = &words().nodes;
         Some(match self {
             Host::Unknown => return None,
-            Host::Site => nodes.none,
-            Host::Cluster => nodes.running,
-            Host::Building => nodes.building,
-            Host::Failed => nodes.failed,
-            Host::Unsupported => nodes.unsupported,
-            Host::Ended => nodes.ended,
+            Host::Site => t!("host.none"),
+            Host::Cluster => t!("host.running"),
+            Host::Building => t!("host.building"),
+            Host::Failed => t!("host.failed"),
+            Host::Unsupported => t!("host.unsupported"),
+            Host::Ended => t!("host.ended"),
         })
     }
 }
@@ -144,12 +143,12 @@ pub fn line(host: Host, act: &Callback<Action>, close: &Callback<()>) -> Html {
     };
     let live = act.reform(|_: MouseEvent| Action::Mode(Mode::Live));
     html! {
-        <section id="nodes-news" class="notice nodes-news" lang={words().code} aria-label={words().nodes.name}>
+        <section id="nodes-news" class="notice nodes-news" lang={text::language()} aria-label={t!("host.name")}>
             <p role="status">{ news }</p>
             if host == Host::Cluster {
-                <button id="show-live" class="primary" onclick={live}>{ words().nodes.show }</button>
+                <button id="show-live" class="primary" onclick={live}>{ t!("host.show") }</button>
             }
-            <button id="nodes-news-close" onclick={close.reform(|_: MouseEvent| ())}>{ words().close }</button>
+            <button id="nodes-news-close" onclick={close.reform(|_: MouseEvent| ())}>{ t!("common.close") }</button>
         </section>
     }
 }

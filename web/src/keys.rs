@@ -9,6 +9,7 @@ pub mod read;
 mod table;
 
 use crate::cluster::Capabilities;
+use crate::text::{self, t};
 use std::cell::Cell;
 pub use table::KEYS;
 use yew::prelude::*;
@@ -143,7 +144,7 @@ impl Row {
     #[must_use]
     pub fn what(&self, caps: Capabilities) -> Option<&'static str> {
         match (caps.replay, self.live) {
-            (true, _) | (false, Live::Same) => Some(self.what),
+            (true, _) | (false, Live::Same) => Some(text::get(self.what)),
             (false, Live::As(what)) => Some(what),
             (false, Live::Not) => None,
         }
@@ -152,7 +153,7 @@ impl Row {
     /// Its keys as they are printed.
     pub fn caps(&self) -> Html {
         if !self.printed.is_empty() {
-            return html! { <kbd>{ self.printed }</kbd> };
+            return html! { <kbd>{ text::get(self.printed) }</kbd> };
         }
         let mut names: Vec<Html> = Vec::new();
         for (name, _) in self.keys {
@@ -206,9 +207,12 @@ pub fn cap(does: Option<Does>) -> Html {
 
 fn printed(name: &str) -> String {
     match name {
+        "Space" => t!("keys.space").to_string(),
+        "Home" => t!("keys.home").to_string(),
+        "End" => t!("keys.end").to_string(),
         "Escape" => "Esc".to_string(),
-        "PageUp" => "Page up".to_string(),
-        "PageDown" => "Page down".to_string(),
+        "PageUp" => t!("keys.page-up").to_string(),
+        "PageDown" => t!("keys.page-down").to_string(),
         _ => name.replace('+', " "),
     }
 }

@@ -12,6 +12,7 @@ mod timeouts;
 use crate::action::{Action, Selection};
 use crate::membership::{self, Part};
 use crate::panel::PanelProps;
+use crate::text::t;
 use links::LinkKnobs;
 use members::MemberKnobs;
 use raftwerk_wire::view::{RunSettings, Timeouts};
@@ -33,29 +34,27 @@ pub fn all(props: &PanelProps) -> Html {
         .filter_map(|id| Some((id, membership::part(view, id)?)))
         .collect();
     let count = |wanted: Part| parts.iter().filter(|(_, part)| *part == wanted).count();
-    let learners = match count(Part::Learner) {
-        0 => String::new(),
-        1 => ", 1 learner".to_string(),
-        many => format!(", {many} learners"),
-    };
+    let (voters, learners) = (count(Part::Voter), count(Part::Learner));
     let halves = membership::halves(view);
     let halves: Vec<String> = halves.iter().map(ToString::to_string).collect();
-    let members = if halves.is_empty() {
-        format!("{} voters{learners}", count(Part::Voter))
-    } else {
+    let members = if !halves.is_empty() {
         halves.join(", ")
+    } else if learners == 0 {
+        t!("members.count", voters)
+    } else {
+        t!("members.count-with-learners", voters, learners)
     };
     html! {
         <div class="knobs">
-            { section("members", "Members", &members, html! {
+            { section("members", t!("knobs.members"), &members, html! {
                 <MemberKnobs {parts} view={props.view.clone()} act={act.clone()} />
             }) }
-            { section("network", "Network", &settings.links.to_string(), html! { <>
+            { section("network", t!("knobs.network"), &settings.links.to_string(), html! { <>
                 <LinkKnobs quality={settings.links} changed={settings.links_changed} act={act.clone()} />
                 { matrix(props, settings, &nodes.collect::<Vec<u64>>()) }
             </> }) }
             { advice(settings) }
-            { section("timeouts", "Timeouts", &settings.timeouts.to_string(), html! {
+            { section("timeouts", t!("knobs.timeouts"), &settings.timeouts.to_string(), html! {
                 <TimeoutKnobs timeouts={settings.timeouts} changed={settings.timeouts_changed}
                     act={act.clone()} />
             }) }
@@ -71,7 +70,7 @@ pub fn of_link(props: &PanelProps, one: u64, other: u64) -> Html {
     };
     html! {
         <div class="knobs">
-            <h3>{ format!("Travel: {}", settings.link(one, other)) }</h3>
+            <h3>{ t!("knobs.latency", quality = settings.link(one, other)) }</h3>
             <LinkKnobs ends={(one, other)} quality={settings.link(one, other)}
                 changed={settings.own(one, other).is_some()} act={props.act.clone()} />
         </div>
@@ -112,7 +111,7 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
         let own = settings.own(one, other).map(|_| "own");
         let cut = |from, to| props.view.cuts.contains(&(from, to));
         let text = if cut(one, other) || cut(other, one) {
-            "cut".to_string()
+            t!("knobs.cut").to_string()
         } else {
             let lossy = if quality.loss_per_million > 0 {
                 "*"
@@ -121,7 +120,7 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
             };
             format!("{}{lossy}", quality.delay_max.div_ceil(1_000))
         };
-        let label = format!("S{one} to S{other}: {quality}");
+        let label = t!("knobs.link", one, other, quality);
         let go = props.does(Action::Select(Selection::Link(one, other)));
         html! {
             <td><button class={classes!("link", own)} aria-label={label.clone()} title={label} onclick={go}>
@@ -135,7 +134,7 @@ fn matrix(props: &PanelProps, settings: &RunSettings, nodes: &[u64]) -> Html {
     let columns = || nodes.iter().skip(1);
     html! {
         <table class="matrix">
-            <caption>{ "Longest ms; * loses messages" }</caption>
+            <caption>{ t!("knobs.matrix") }</caption>
             <thead><tr><td />
                 { for columns().map(|id| html! { <th scope="col">{ format!("S{id}") }</th> }) }
             </tr></thead>
@@ -156,9 +155,9 @@ fn advice(settings: &RunSettings) -> Html {
     } = settings.timeouts;
     let answer = 2 * settings.links.delay_max;
     let text = if answer >= election_max {
-        "Every election timeout ends before the votes can arrive: elections without end."
+        t!("knobs.always-times-out")
     } else if answer >= election_min {
-        "Some election timeouts end before the votes can arrive: elections may need many tries."
+        t!("knobs.may-time-out")
     } else {
         return html! {};
     };

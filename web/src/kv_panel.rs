@@ -7,12 +7,12 @@ mod answers;
 
 pub use answers::operations;
 
-use crate::cluster::Capabilities;
 use crate::action::{Action, Selection};
+use crate::cluster::Capabilities;
 use crate::keys::{self, Does};
-use crate::lessons::words::translated;
 use crate::panel::PanelProps;
 use crate::stage::offers::likely_leader;
+use crate::text::t;
 use raftwerk_sim::{Intervention, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
@@ -20,10 +20,6 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
-
-/// Said when a run has no clients, as most lessons.
-pub const NO_CLIENTS: &str =
-    "This run has no clients. Begin a new run in the settings to get some.";
 
 /// The fields of the form. They keep their own text; it is read when something is sent.
 #[derive(Clone, Default, PartialEq)]
@@ -143,9 +139,9 @@ pub fn KvPanel(props: &PanelProps) -> Html {
     let chosen = use_choice(props.selection);
     let wrong = use_state(|| None::<String>);
     if props.view.clients.is_empty() {
-        return translated! {
+        return html! {
             <section class="kv panel">
-                <p class="empty">{ NO_CLIENTS }</p>
+                <p class="empty">{ t!("kv.no-clients") }</p>
             </section>
         };
     }
@@ -157,17 +153,17 @@ pub fn KvPanel(props: &PanelProps) -> Html {
         let form = form.clone();
         Callback::from(move |_: InputEvent| remember(&form))
     };
-    translated! {
-        <section class="kv panel" aria-label="Clients">
+    html! {
+        <section class="kv panel" aria-label={t!("panel.clients")}>
             <form {onsubmit} {oninput} autocomplete="off">
                 { choices(props, &form, &chosen) }
                 { texts(&form, op) }
                 <div class="send">
                     <button id="kv-send" class="primary" type="submit" disabled={waits || props.past}>
-                        { "Send" }</button>
+                        { t!("kv.send") }</button>
                     <span class="soft">
                         if waits {
-                            { format!("C{client} waits for an answer.") }
+                            { t!("kv.busy", client) }
                         } else {
                             { note(op) }
                         }
@@ -221,9 +217,9 @@ fn choices(props: &PanelProps, form: &Form, chosen: &Choice) -> Html {
         ("put", "put"),
         ("get", "get"),
         ("delete", "delete"),
-        ("cas", "compare and set"),
+        ("cas", t!("kv.cas")),
     ];
-    let asking = [("Write", Does::Write), ("Read", Does::Read)];
+    let asking = [(t!("kv.write"), Does::Write), (t!("kv.read"), Does::Read)];
     let asking = asking.map(|(word, key)| keys::tip(word, key)).join(", ");
     html! { <>
         <label class="c2">{ "Client" }
@@ -238,21 +234,20 @@ fn choices(props: &PanelProps, form: &Form, chosen: &Choice) -> Html {
                 }) }
             </select>
         </label>
-        <label class="c2">{ "At node" }
-            <select id="kv-node" ref={form.node.clone()} title="leader: the one that the \
-                client knows, or any node if it knows none">
-                <option value="" selected={true}>{ "leader" }</option>
+        <label class="c2">{ t!("kv.node") }
+            <select id="kv-node" ref={form.node.clone()} title={t!("kv.node-hint")}>
+                <option value="" selected={true}>{ t!("kv.leader") }</option>
                 { for nodes }
             </select>
         </label>
-        <label class="c2" hidden={op != "get"}>{ "Read" }
+        <label class="c2" hidden={op != "get"}>{ t!("kv.read") }
             <select id="kv-read" ref={form.read.clone()}
-                title={keys::tip("Read mode", Does::ReadMode)}>
-                <option value="leader" selected={true}>{ "leader" }</option>
-                <option value="follower">{ "follower" }</option>
-                <option value="quorum">{ "quorum" }</option>
+                title={keys::tip(t!("kv.read-mode"), Does::ReadMode)}>
+                <option value="leader" selected={true}>{ t!("kv.leader") }</option>
+                <option value="follower">{ t!("kv.follower") }</option>
+                <option value="quorum">{ t!("kv.quorum") }</option>
                 <option value="lease">{ "lease" }</option>
-                <option value="stale">{ "stale" }</option>
+                <option value="stale">{ t!("kv.stale") }</option>
             </select>
         </label>
     </> }
@@ -265,15 +260,15 @@ fn texts(form: &Form, op: &str) -> Html {
         _ => ("c2", true),
     };
     html! { <>
-        <label class={if op == "delete" { "c4" } else { "c2" }}>{ "Key" }
+        <label class={if op == "delete" { "c4" } else { "c2" }}>{ t!("kv.key") }
             <input id="kv-key" ref={form.key.clone()} maxlength="256"
                 spellcheck="false" autocapitalize="off" />
         </label>
-        <label class="c2" hidden={op != "cas"}>{ "Expect" }
-            <input id="kv-expect" ref={form.expect.clone()} placeholder="(absent)"
+        <label class="c2" hidden={op != "cas"}>{ t!("kv.expect") }
+            <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")}
                 maxlength="1024" spellcheck="false" autocapitalize="off" />
         </label>
-        <label class={width} hidden={no_value}>{ "Value" }
+        <label class={width} hidden={no_value}>{ t!("kv.value") }
             <input id="kv-value" ref={form.value.clone()} maxlength="1024"
                 spellcheck="false" autocapitalize="off" />
         </label>
@@ -282,9 +277,9 @@ fn texts(form: &Form, op: &str) -> Html {
 
 fn note(op: &str) -> &'static str {
     match op {
-        "cas" => "Sets the value if the old one matches; empty: no such key.",
-        "delete" => "Removes the key.",
-        "get" => "Leader, follower and quorum reads are fresh; a stale read may be old.",
+        "cas" => t!("kv.cas-hint"),
+        "delete" => t!("kv.delete-hint"),
+        "get" => t!("kv.get-hint"),
         _ => "",
     }
 }
@@ -331,7 +326,7 @@ fn read(
     op.validate()?;
     let node = choice(&form.node).parse().ok();
     let node = node.or_else(|| asked(view, client, caps));
-    let node = node.ok_or("No node is known yet.")?;
+    let node = node.ok_or(t!("kv.no-node"))?;
     Ok(Intervention::Ask { client, node, op })
 }
 

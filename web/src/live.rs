@@ -62,8 +62,8 @@ const NO_NEWS: u64 = 2_000_000;
 /// First and longest pause before another attempt to connect (milliseconds).
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
-const OTHER_VERSION: &str = "The cluster runs another version. Reload the page.";
-const ONLY_MAIN: &str = "Clients and faults act on whole nodes. Choose main in Ranges.";
+const OTHER_VERSION: &str = "The cluster runs a different version. Reload the page.";
+const ONLY_MAIN: &str = "Requests and faults apply to whole nodes. Select main under Ranges.";
 /// How long a refusal stays in the top bar (microseconds).
 const REFUSAL_SHOWN: u64 = 6_000_000;
 /// Most faults asked for at once.
@@ -248,8 +248,7 @@ impl Live {
         let kept = from > 0 && moment + 1_000 > from;
         if !kept || moment > page_now() {
             return Arrival::Nowhere(
-                "The moment of the link is no longer kept: nodes keep ten minutes. The page shows the \
-                 cluster as it is now.",
+                "The linked moment is no longer kept: nodes keep ten minutes of history. Showing the current state.",
             );
         }
         self.travel(&Action::SeekTime(moment))
@@ -265,6 +264,13 @@ impl Live {
     #[must_use]
     pub fn whole(&self) -> ClusterView {
         self.picture(true)
+    }
+
+    /// The current state and the time without reports, even while the past is shown.
+    #[must_use]
+    pub fn present(&self) -> (ClusterView, Option<u64>) {
+        let view = self.0.fold.borrow().view(self.newest(), false);
+        (view, self.age().filter(|age| *age > NO_NEWS))
     }
 
     fn picture(&self, whole: bool) -> ClusterView {
@@ -331,7 +337,7 @@ impl Live {
             }
             Some((at, why)) if page_now().saturating_sub(at) < REFUSAL_SHOWN => why,
             _ if self.0.message.borrow().is_empty() => match &self.0.range {
-                Some(name) => format!("The replicas of range {name}, each named after its node."),
+                Some(name) => format!("Showing the replicas of range {name}, labeled by node."),
                 None => fold.unguarded.clone(),
             },
             _ => self.0.message.borrow().clone(),
@@ -486,11 +492,11 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
             inner.others.clear();
             inner.fold.borrow_mut().lost(page_now());
             *inner.message.borrow_mut() = if inner.ever_open.get() {
-                "Connection lost. Trying again.".to_string()
+                "Connection lost. Reconnecting.".to_string()
             } else if let Some(name) = &inner.range {
-                format!("No replica of range {name} answers. Trying again.")
+                format!("No replica of range {name} is reachable. Retrying.")
             } else {
-                "No cluster answers here. Start one with: raftwerk play".to_string()
+                "No cluster at this address. Start one with: raftwerk play".to_string()
             };
             let pause = inner.pause.get();
             inner.pause.set((pause * 2).min(LONGEST_PAUSE));

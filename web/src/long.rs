@@ -1,6 +1,6 @@
 //! Texts that may be long: shown shortened, and whole after one click.
 
-use crate::lessons::words::words;
+use crate::text::t;
 use yew::prelude::*;
 
 /// Most characters shown at first.
@@ -56,14 +56,14 @@ pub fn Long(props: &LongProps) -> Html {
     };
     let whole = match (&*fetched, &props.fetch) {
         (Some(text), _) => text.clone(),
-        (None, Some(_)) => AttrValue::from(format!("{short} (asking for the rest)")),
+        (None, Some(_)) => AttrValue::from(format!("{short} (loading)")),
         (None, None) => props.text.clone(),
     };
     html! { <>
         <span class="long">{ if *open { whole } else { short.into() } }</span>
         { " " }
         <button class="link" aria-expanded={open.to_string()} {onclick}>
-            { words().say(if *open { "Less" } else { "Show all" }) }</button>
+            { if *open { t!("app.show-less") } else { t!("app.show-all") } }</button>
     </> }
 }
 

@@ -8,13 +8,16 @@
 mod action;
 mod address;
 mod app;
+mod challenges;
 mod checks;
+mod cluster;
 mod console;
 mod data;
 mod driver;
 mod events;
 mod export;
 mod figure;
+mod figure2;
 mod files;
 mod frame;
 mod help;
@@ -49,6 +52,9 @@ mod spacetime;
 mod speed;
 mod stage;
 mod story;
+#[cfg(test)]
+mod style_scopes;
+mod text;
 mod timeline;
 mod topbar;
 mod transport;
@@ -62,6 +68,7 @@ fn main() {
     else {
         return;
     };
+    text::restore();
     panes::restore();
     // What the page shows before the program has arrived.
     root.set_inner_html("");

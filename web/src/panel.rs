@@ -3,8 +3,8 @@
 //! Panels show what the core, the simulator or a live node reported; they compute no protocol
 //! state. What they emit is an [`Action`], and the app alone carries it out.
 
-use crate::cluster::Capabilities;
 use crate::action::{Action, Faults, Selection};
+use crate::cluster::Capabilities;
 use crate::look::Look;
 use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
@@ -80,7 +80,7 @@ impl PanelProps {
     /// Why nothing can be done to real processes now, if so.
     #[must_use]
     pub fn lock(&self) -> Option<&'static str> {
-        self.caps.lock_reason( self.unlocked, self.past)
+        self.caps.lock_reason(self.unlocked, self.past)
     }
 
     /// An event by number.

@@ -3,7 +3,7 @@
 //! Sizes are custom properties of the page's root, and closed panels are named in an attribute there,
 //! so that a drag draws nothing anew: the style sheet does the rest. Both are remembered.
 
-use crate::lessons::words::translated;
+use crate::text::t;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, PointerEvent, Storage};
 use yew::prelude::*;
@@ -40,10 +40,10 @@ impl Pane {
 
     fn name(self) -> &'static str {
         match self {
-            Pane::Left => "left panel",
-            Pane::Right => "right panel",
-            Pane::Logs => "logs",
-            Pane::Time => "timeline",
+            Pane::Left => t!("panel.left"),
+            Pane::Right => t!("panel.right"),
+            Pane::Logs => t!("panel.log-strip"),
+            Pane::Time => t!("panel.timeline"),
         }
     }
 
@@ -258,16 +258,17 @@ pub fn Edge(props: &EdgeProps) -> Html {
         })
     };
     let fold = Callback::from(move |_: MouseEvent| toggle());
-    let label = format!(
-        "{} the {}",
-        if *closed { "Open" } else { "Close" },
-        pane.name()
-    );
-    translated! {
+    let name = pane.name();
+    let label = if *closed {
+        t!("panel.open", name)
+    } else {
+        t!("panel.close", name)
+    };
+    html! {
         <div class={classes!("edge", pane.id())}>
             if !*closed {
                 <div class="grip" role="separator" tabindex="0" {onkeydown}
-                    aria-label={format!("Size of the {}", pane.name())}
+                    aria-label={t!("panel.resize", name = pane.name())}
                     aria-orientation={if pane.is_beside() { "vertical" } else { "horizontal" }}
                     aria-valuenow={pane.size().unwrap_or_default().round().to_string()}
                     aria-valuemin={pane.limits().0.to_string()} aria-valuemax={pane.limits().1.to_string()}

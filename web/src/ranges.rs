@@ -10,10 +10,11 @@
 //! | `hand_over` | splitting and merging: the controls, and the progress |
 //! | `moment`, `run`, `track`, `link` | the simulated cluster at one tick, over time, at a glance, in an address |
 //! | `remote`, `source` | the ranges of a live cluster, and what holds both |
-//! | `script`, `words` | the lessons, and sentences in the reader's language |
+//! | `script`, `labels` | the lessons, and sentences in the reader's language |
 
 mod consequences;
 mod hand_over;
+mod labels;
 mod link;
 mod lists;
 mod moment;
@@ -25,7 +26,6 @@ mod source;
 mod table;
 mod track;
 mod trips;
-mod words;
 
 pub use consequences::consequences;
 pub use link::{IN_ADDRESS, Link};
@@ -33,10 +33,9 @@ pub use remote::{Remote, change};
 pub use run::Run;
 pub use script::{LESSONS, lesson_named};
 pub use source::Source;
-pub use words::{sentence, with_names};
 
 use crate::action::{Action, Selection};
-use crate::lessons::words::{Words, translate};
+use crate::text::{self, t};
 use moment::Write;
 use raftwerk_wire::figures::RangeFigures;
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
@@ -46,38 +45,20 @@ use yew::prelude::*;
 
 /// What each sign in the picture means.
 const SIGNS: &[(&str, &str)] = &[
-    (
-        "Ring",
-        "all keys in order; each arc is a range, and the pale rest belongs to main",
-    ),
-    (
-        "Arc on a node",
-        "it holds a replica of the range in that direction",
-    ),
-    ("Gold arc, crown", "this replica leads its range"),
-    (
-        "Dashed",
-        "a replica that has no vote yet, or that is leaving",
-    ),
-    ("Striped arc", "its keys are being handed to another range"),
-    (
-        "Violet pill",
-        "a write on its way to its letter and to the leader, drawn slower than it is",
-    ),
-    (
-        "Violet dots",
-        "the copies of a write, on their way to the followers",
-    ),
-    ("Arrow", "a replica moves from one node to another"),
-    (
-        "Other colours",
-        "the term of main, in the timeline; ranges have no colours",
-    ),
+    ("ranges.ring", "ranges.ring-means"),
+    ("ranges.arc", "ranges.arc-means"),
+    ("ranges.crown", "ranges.crown-means"),
+    ("ranges.dashed", "ranges.dashed-means"),
+    ("ranges.striped", "ranges.striped-means"),
+    ("ranges.pill", "ranges.pill-means"),
+    ("ranges.dots", "ranges.dots-means"),
+    ("ranges.arrow", "ranges.arrow-means"),
+    ("ranges.colors", "ranges.colors-means"),
 ];
 
 /// The signs, for the help.
 pub fn signs() -> Html {
-    let sign = |(name, what): &(&str, &str)| html! { <><dt>{ *name }</dt><dd>{ *what }</dd></> };
+    let sign = |(name, what): &(&'static str, &'static str)| html! { <><dt>{ text::get(name) }</dt><dd>{ text::get(what) }</dd></> };
     html! { <>{ for SIGNS.iter().map(sign) }</> }
 }
 
@@ -123,7 +104,7 @@ pub struct Board {
     /// What is selected.
     pub selection: Selection,
     /// The language.
-    pub words: &'static Words,
+    pub lang: &'static str,
     /// What to do.
     pub act: Callback<Action>,
 }
@@ -138,13 +119,21 @@ enum Part {
 }
 
 impl Part {
-    /// The word in each language. The English one is also its class.
-    fn word(self) -> [&'static str; 2] {
+    fn label(self) -> &'static str {
         match self {
-            Part::Leads => ["leader", "Leader"],
-            Part::Follows => ["follower", "Follower"],
-            Part::Learns => ["learner", "Lernender"],
-            Part::Leaves => ["leaving", "zieht aus"],
+            Part::Leads => t!("ranges.role-leader"),
+            Part::Follows => t!("ranges.role-follower"),
+            Part::Learns => t!("ranges.role-learner"),
+            Part::Leaves => t!("ranges.leaving"),
+        }
+    }
+
+    fn class(self) -> &'static str {
+        match self {
+            Part::Leads => "is-leader",
+            Part::Follows => "is-follower",
+            Part::Learns => "is-learner",
+            Part::Leaves => "is-leaving",
         }
     }
 }
@@ -230,10 +219,10 @@ pub fn Ranges(board: &Board) -> Html {
             <main id="ranges" class="ranges" tabindex="-1">
                 { board.ring() }
                 <section>
-                    { translate(board.actions()) }{ board.table() }
-                    { translate(board.forms()) }{ translate(board.nodes()) }
+                    { board.actions() }{ board.table() }
+                    { board.forms() }{ board.nodes() }
                 </section>
-                { translate(board.decisions()) }
+                { board.decisions() }
             </main>
         },
     }

@@ -1,6 +1,7 @@
 //! For whom the page is drawn: someone who works with it, a room that looks at a wall, or the readers
 //! of an article. The address may ask for it: `?view=present`, `?view=embed`.
 
+use crate::text::t;
 use web_sys::{Location, Url, UrlSearchParams};
 
 /// The parameter of the address.
@@ -87,7 +88,7 @@ pub fn copy_frame(lesson: Option<&str>) -> String {
     match web_sys::window().filter(web_sys::Window::is_secure_context) {
         Some(window) => {
             let _ = window.navigator().clipboard().write_text(&line);
-            "Copied: a line of HTML for an article.".to_string()
+            t!("export.copied").to_string()
         }
         None => line,
     }

@@ -1,7 +1,7 @@
 //! The settings: which run to begin, which optional rules are on, how much moves.
 
 use crate::action::{Action, Theme};
-use crate::lessons::words::translated;
+use crate::text::t;
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
@@ -43,8 +43,6 @@ pub struct SettingsProps {
     pub calm: bool,
     /// Sets reduced motion.
     pub on_calm: Callback<bool>,
-    /// Whether there is a run to set up.
-    pub playground: bool,
     /// What to do.
     pub act: Callback<Action>,
     /// Closing.
@@ -67,23 +65,21 @@ pub fn Settings(props: &SettingsProps) -> Html {
             }
         })
     };
-    translated! {
-        <section id="settings" class="popover" aria-label="Settings" {onkeydown}>
-            if props.playground {
-                { run(props) }
-                { rules(props) }
-                { autopilot(props) }
-                { disks(props) }
-            }
-            <h2>{ "Looks" }</h2>
+    html! {
+        <section id="settings" class="popover" aria-label={t!("settings.title")} {onkeydown}>
+            { run(props) }
+            { rules(props) }
+            { autopilot(props) }
+            { disks(props) }
+            <h2>{ t!("settings.appearance") }</h2>
             { colours(props) }
             <label class="check">
                 <input type="checkbox" id="calm" checked={calm} onchange={on_calm} />
-                <span>{ "Less motion: step from event to event" }</span></label>
-            <h2>{ "Keys" }</h2>
+                <span>{ t!("settings.reduce-motion") }</span></label>
+            <h2>{ t!("settings.keyboard") }</h2>
             <label class="check">
                 <input type="checkbox" id="letters" checked={letters} onchange={on_letters} />
-                <span>{ "Single-character keys; ? lists them" }</span></label>
+                <span>{ t!("settings.shortcuts") }</span></label>
         </section>
     }
 }
@@ -97,10 +93,10 @@ fn colours(props: &SettingsProps) -> Html {
         }
     };
     html! {
-        <div class="segments" role="group" aria-label="Colours">
+        <div class="segments" role="group" aria-label={t!("settings.theme")}>
             { one("System", Theme::System) }
-            { one("Light", Theme::Light) }
-            { one("Dark", Theme::Dark) }
+            { one(t!("settings.light"), Theme::Light) }
+            { one(t!("settings.dark"), Theme::Dark) }
         </div>
     }
 }
@@ -144,7 +140,7 @@ fn run(props: &SettingsProps) -> Html {
                 seed,
                 clients,
             },
-            None => Action::Toast("A seed is a hexadecimal number, such as 4F2A.".to_string()),
+            None => Action::Toast(t!("settings.invalid-seed").to_string()),
         }
     });
     let fresh = props.act.reform(move |_: MouseEvent| Action::NewRun {
@@ -158,12 +154,12 @@ fn run(props: &SettingsProps) -> Html {
         clients,
     });
     html! { <>
-        <h2>{ "Run" }</h2>
+        <h2>{ t!("settings.run") }</h2>
         <div class="fields">
-            <label><span>{ "Nodes" }</span>
+            <label><span>{ t!("settings.nodes") }</span>
                 { count(props, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
                     |nodes, (_, seed, clients)| Action::NewRun { nodes, seed, clients }) }</label>
-            <label><span>{ "Clients" }</span>
+            <label><span>{ t!("panel.clients") }</span>
                 { count(props, "set-clients", 1..=MOST_CLIENTS, clients,
                     |clients, (nodes, seed, _)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ "Seed" }</span>
@@ -171,8 +167,8 @@ fn run(props: &SettingsProps) -> Html {
                     spellcheck="false" autocomplete="off" size="8" /></label>
         </div>
         <div class="row">
-            <button id="new-seed" onclick={fresh}>{ "New seed" }</button>
-            <button id="run-again" onclick={again}>{ "From the start" }</button>
+            <button id="new-seed" onclick={fresh}>{ t!("settings.new-seed") }</button>
+            <button id="run-again" onclick={again}>{ t!("settings.restart") }</button>
         </div>
     </> }
 }
@@ -188,16 +184,16 @@ fn rules(props: &SettingsProps) -> Html {
         }
     };
     html! { <>
-        <h2>{ "Rules" }</h2>
-        { rule("rule-pre-vote", "Pre-vote: ask before raising the term", now.pre_vote,
+        <h2>{ t!("settings.rules") }</h2>
+        { rule("rule-pre-vote", t!("settings.pre-vote"), now.pre_vote,
             Switches { pre_vote: !now.pre_vote, ..now }) }
-        { rule("rule-check-quorum", "Check quorum: an isolated leader steps down", now.check_quorum,
+        { rule("rule-check-quorum", t!("settings.check-quorum"), now.check_quorum,
             Switches { check_quorum: !now.check_quorum, ..now }) }
-        { rule("rule-stickiness", "Stickiness: no votes while a leader is alive", now.stickiness,
+        { rule("rule-stickiness", t!("settings.stickiness"), now.stickiness,
             Switches { stickiness: !now.stickiness, ..now }) }
-        { rule("rule-lease-reads", "Lease reads: the leader answers on its own", now.lease_reads,
+        { rule("rule-lease-reads", t!("settings.lease-reads"), now.lease_reads,
             Switches { lease_reads: !now.lease_reads, ..now }) }
-        <p class="soft">{ "A change restarts the run with the same seed." }</p>
+        <p class="soft">{ t!("settings.rules-hint") }</p>
     </> }
 }
 
@@ -210,15 +206,15 @@ fn autopilot(props: &SettingsProps) -> Html {
     });
     html! { <>
         <h2>{ "Autopilot" }</h2>
-        <label><span>{ "Voters to keep" }</span>
+        <label><span>{ t!("settings.voters") }</span>
             <select id="set-autopilot" {onchange}>
-                <option value="off" selected={now.is_none()}>{ "off" }</option>
+                <option value="off" selected={now.is_none()}>{ t!("settings.off") }</option>
                 { for with_present(VOTERS, now).into_iter().map(|wanted| html! {
                     <option value={wanted.to_string()} selected={now == Some(wanted)}>
                         { wanted }</option> }) }
             </select></label>
         <p class="soft">
-            { "Other nodes start as learners. A learner replaces a dead voter." }
+            { t!("settings.autopilot-hint") }
         </p>
     </> }
 }
@@ -228,11 +224,11 @@ fn disks(props: &SettingsProps) -> Html {
     let lies = props.lies;
     let onchange = props.act.reform(move |_: Event| Action::Lies(!lies));
     html! { <>
-        <h2>{ "Disks" }</h2>
+        <h2>{ t!("settings.disks") }</h2>
         <label class="check"><input type="checkbox" id="disks-lie" checked={lies} {onchange} />
-            <span>{ "They lie: a power cut undoes the last two syncs" }</span></label>
+            <span>{ t!("settings.lying-disks") }</span></label>
         <p class="soft">
-            { "Raft is not made to survive this. Write, then crash all nodes at once." }
+            { t!("settings.disks-hint") }
         </p>
     </> }
 }

@@ -1,10 +1,10 @@
 //! Sharing what is shown: its link, what there is to say about this moment, and files.
 
-use crate::cluster::Capabilities;
 use crate::action::Action;
+use crate::cluster::Capabilities;
 use crate::files::{self, Read};
 use crate::keys::{self, Does};
-use crate::lessons::words::translated;
+use crate::text::t;
 use raftwerk_sim::MAX_REMARK;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};
@@ -39,18 +39,18 @@ pub struct ShareProps {
 pub fn Share(props: &ShareProps) -> Html {
     let playground = props.caps.replay && !props.ranges;
     let input = use_node_ref();
-    translated! {
-        <section id="share" class="popover" aria-label="Share">
+    html! {
+        <section id="share" class="popover" aria-label={t!("share.title")}>
             if !props.recorded {
                 <h2>{ "Link" }</h2>
                 { link(props) }
             }
             if playground {
-                <h2>{ format!("Remark at {}", props.moment) }</h2>
+                <h2>{ t!("share.note-at", time = props.moment) }</h2>
                 { remark(props) }
             }
             if !props.ranges {
-                <h2>{ "File" }</h2>
+                <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }
         </section>
@@ -59,23 +59,23 @@ pub fn Share(props: &ShareProps) -> Html {
 
 fn link(props: &ShareProps) -> Html {
     let Some(link) = &props.link else {
-        return html! { <p>{ "This run is too long for a link. Save it as a file." }</p> };
+        return html! { <p>{ t!("share.too-long") }</p> };
     };
     let copy = props.act.reform(|_: MouseEvent| Action::CopyLink);
     let select = |event: FocusEvent| event.target_unchecked_into::<HtmlInputElement>().select();
     let about = if !props.caps.replay {
-        "It shows this cluster, now or at the moment you look at."
+        "The link opens this cluster at the moment you are viewing."
     } else if link.len() > LONG {
-        "Some programs cut links as long as this one; a file is safe."
+        t!("share.long-link")
     } else {
-        "It shows this run, all you did in it, and this moment."
+        t!("share.link-hint")
     };
     html! { <>
         <div class="row">
             <input id="share-link" class="mono" readonly=true value={link.clone()} onfocus={select}
                 aria-label="Link" />
-            <button id="copy-link" class="primary" title={keys::tip("Copy the link", Does::CopyLink)}
-                onclick={copy}>{ "Copy" }</button>
+            <button id="copy-link" class="primary" title={keys::tip(t!("share.copy-link"), Does::CopyLink)}
+                onclick={copy}>{ t!("share.copy") }</button>
         </div>
         <p class="soft">{ about }</p>
     </> }
@@ -87,8 +87,8 @@ fn remark(props: &ShareProps) -> Html {
     });
     html! {
         <textarea id="share-remark" rows="2" maxlength={MAX_REMARK.to_string()} {onchange}
-            value={props.remark.clone()} aria-label="Remark"
-            placeholder="Shown when the run gets here. Leave it empty for none." />
+            value={props.remark.clone()} aria-label={t!("share.note")}
+            placeholder={t!("share.note-hint")} />
     }
 }
 
@@ -114,15 +114,15 @@ fn file(props: &ShareProps, input: NodeRef) -> Html {
     html! { <>
         <div class="row">
             if props.caps.replay {
-                <button id="save-run" onclick={save}>{ "Save this run" }</button>
+                <button id="save-run" onclick={save}>{ t!("share.save") }</button>
             } else if !props.recorded {
                 <a id="save-past" href="v1/past" download="raftwerk-recording.json">
                     { "Save the last ten minutes" }</a>
             }
-            <button onclick={choose}>{ "Open a file" }</button>
+            <button onclick={choose}>{ t!("share.open") }</button>
             <input id="open-run" type="file" hidden=true ref={input} {onchange} />
         </div>
-        <p class="soft">{ "Or drop a file on the page." }</p>
+        <p class="soft">{ t!("share.drop") }</p>
     </> }
 }
 
@@ -136,14 +136,14 @@ pub fn can_copy() -> bool {
 /// Puts a link on the clipboard, and says so.
 pub fn copy(link: &str, act: Callback<Action>) {
     let Some(window) = web_sys::window().filter(|_| can_copy()) else {
-        let text = "The browser does not let this page copy. Select the link and copy it.";
+        let text = t!("share.no-clipboard");
         return act.emit(Action::Toast(text.to_string()));
     };
     let copied = JsFuture::from(window.navigator().clipboard().write_text(link));
     wasm_bindgen_futures::spawn_local(async move {
         let text = match copied.await {
-            Ok(_) => "Link copied.",
-            Err(_) => "The browser did not copy the link. Select it under Share and copy it.",
+            Ok(_) => t!("share.copied"),
+            Err(_) => t!("share.copy-failed"),
         };
         act.emit(Action::Toast(text.to_string()));
     });

@@ -20,8 +20,8 @@ mod thing;
 use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
 use crate::keys::{self, Does};
-use crate::lessons::words::translated;
 use crate::size::use_size;
+use crate::text::t;
 use diagram::Board;
 pub use diagram::Diagram;
 use scene::Line;
@@ -155,13 +155,13 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
                 data-lane={node.to_string()}>{ format!("S{node}") }</button>
         }
     };
-    translated! {
+    html! {
         <section class={classes!("spacetime", props.large.then_some("large"))}
-            aria-label="Space-time diagram" onkeydown={keys(props, &refs)}>
+            aria-label={t!("spacetime.title")} onkeydown={keys(props, &refs)}>
             if !props.large { { tools(props, &refs) } }
             <div class="heads" style={format!("--lanes:{};--unit:{unit:.2}", lanes.max(1))}>
                 { for props.nodes.iter().map(head) }
-                if props.clients { <span class="soft">{ "clients" }</span> }
+                if props.clients { <span class="soft">{ t!("panel.clients") }</span> }
             </div>
             { sheet(props, &refs) }
             { twin(props, &refs, &lines) }
@@ -218,14 +218,14 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
         }
     };
     html! {
-        <div class="bar" role="group" aria-label="Search and zoom">
-            <input id="time-find" type="search" placeholder="vote, S3, x=1" {oninput} {onkeydown}
-                aria-label="Search the events of the whole run" />
+        <div class="bar" role="group" aria-label={t!("spacetime.tools")}>
+            <input id="time-find" type="search" placeholder={t!("spacetime.example")} {oninput} {onkeydown}
+                aria-label={t!("spacetime.search")} />
             <span id="time-found" class="soft" role="status" ref={refs.count.clone()} />
-            { button("time-previous", "Previous place found", "M7 14.5 12 9.5 17 14.5", to(false)) }
-            { button("time-next", "Next place found (Enter)", "M7 9.5 12 14.5 17 9.5", to(true)) }
-            { button("time-out", "More time (-)", "M6 12H18", zoom(1.0 / ZOOM)) }
-            { button("time-in", "More detail (+)", "M6 12H18M12 6V18", zoom(ZOOM)) }
+            { button("time-previous", t!("spacetime.previous"), "M7 14.5 12 9.5 17 14.5", to(false)) }
+            { button("time-next", t!("spacetime.next"), "M7 9.5 12 14.5 17 9.5", to(true)) }
+            { button("time-out", t!("spacetime.zoom-out"), "M6 12H18", zoom(1.0 / ZOOM)) }
+            { button("time-in", t!("spacetime.zoom-in"), "M6 12H18M12 6V18", zoom(ZOOM)) }
         </div>
     }
 }
@@ -318,13 +318,13 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             <canvas ref={refs.canvas.clone()} aria-hidden="true" />
             <div class="cover" ref={refs.cover.clone()} />
             <div class="scroller" ref={refs.scroller.clone()} tabindex="0" role="group"
-                aria-label="Diagram. Arrow keys lead through what is in sight, plus and minus zoom."
+                aria-label={t!("spacetime.keys")}
                 {onscroll} {onwheel} {onclick}
                 onpointerdown={down(false)} onpointermove={onpointermove.clone()} onpointerleave={leave}
                 onpointerup={stop.clone()} onpointercancel={stop.clone()}>
                 <div ref={refs.sheet.clone()} />
             </div>
-            <div class="grip" title="Drag to travel through time" onpointerdown={down(true)} {onpointermove}
+            <div class="grip" title={t!("spacetime.drag")} onpointerdown={down(true)} {onpointermove}
                 onpointerup={stop.clone()} onpointercancel={stop} />
         </div>
     }
@@ -350,7 +350,7 @@ fn twin(props: &SpaceTimeProps, refs: &Refs, lines: &[Line]) -> Html {
         }
     };
     html! {
-        <ul class="twin" ref={refs.list.clone()} aria-label="In the diagram, oldest first">
+        <ul class="twin" ref={refs.list.clone()} aria-label={t!("spacetime.visible")}>
             { for lines.iter().map(one) }
         </ul>
     }
@@ -405,11 +405,11 @@ pub struct SwitchProps {
 #[function_component]
 pub fn Switch(props: &SwitchProps) -> Html {
     let onclick = props.act.reform(|_: MouseEvent| Action::SpaceTime);
-    translated! {
+    html! {
         <button id="time-open" class="toggle" aria-pressed={props.on.to_string()} {onclick}
-            title={keys::tip("Space-time diagram", Does::SpaceTime)}
+            title={keys::tip(t!("spacetime.title"), Does::SpaceTime)}
             aria-keyshortcuts={keys::name(Does::SpaceTime)}>
             <svg viewBox="0 0 24 24" aria-hidden="true"><path d="M5 3V21M12 3V21M19 3V21M5 6 12 10M12 12 19 17" /></svg>
-            { "Space-time" }</button>
+            { t!("spacetime.toggle") }</button>
     }
 }

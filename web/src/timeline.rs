@@ -2,7 +2,7 @@
 
 use crate::action::Action;
 use crate::lanes::{self, Stretch, use_scrub};
-use crate::lessons::words::translated;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{BranchInfo, Landmark, LandmarkKind, Span, Timeline as Data};
 use raftwerk_wire::view::NodeCondition;
@@ -46,13 +46,13 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
             .act
             .reform(move |part: f64| Action::SeekTime((part * horizon as f64) as u64)),
     );
-    let label = format!(
-        "Timeline, {} nodes, {} marks, {:.1} seconds",
-        data.lanes.len(),
-        data.marks.len(),
-        data.end_time as f64 / 1e6
+    let label = t!(
+        "time.timeline",
+        nodes = data.lanes.len(),
+        marks = data.marks.len(),
+        seconds = format!("{:.1}", data.end_time as f64 / 1e6)
     );
-    translated! {
+    html! {
         <div class="timeline" style={format!("--count:{}", data.lanes.len().max(1))}>
             { lanes::names(data.lanes.iter().map(|lane| lane.node)) }
             <div class="lanes" ref={scrub.bar} role="slider" tabindex="0" aria-label={label}
@@ -102,7 +102,7 @@ fn Drawing(props: &DrawingProps) -> Html {
         let all = lane.spans.iter().map(|span| stretch(span, horizon));
         (lane.node, all.collect())
     });
-    translated! { <>
+    html! { <>
         { lanes::drawing(rows) }
         <div class="marks">{ marks(data, horizon, &props.act) }</div>
     </> }
@@ -154,7 +154,11 @@ fn branches(props: &TimelineProps) -> Html {
         let id = info.id;
         let name = match info.parent {
             None => "main".to_string(),
-            Some(_) => format!("branch {id} from {:.3} s", info.fork_time as f64 / 1e6),
+            Some(_) => t!(
+                "time.branch-from",
+                id,
+                time = format!("{:.3}", info.fork_time as f64 / 1e6)
+            ),
         };
         html! { <option value={id.to_string()} selected={id == props.branch}>{ name }</option> }
     };
@@ -163,7 +167,7 @@ fn branches(props: &TimelineProps) -> Html {
         Action::Branch(select.value().parse().unwrap_or(0))
     });
     html! {
-        <label class="branches"><span class="visually-hidden">{ "Branch" }</span>
+        <label class="branches"><span class="visually-hidden">{ t!("time.branch") }</span>
             <select id="branch" {onchange}>{ for props.branches.iter().map(one) }</select>
         </label>
     }

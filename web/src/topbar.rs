@@ -1,15 +1,17 @@
 //! The top bar: which page, which run, who leads, whether the checks hold, how it looks.
 
 use crate::action::{Action, Mode, Theme};
+use crate::console::identity::Identity;
 use crate::export::ExportMenu;
 use crate::host::Host;
 use crate::keys::{self, Does};
-use crate::lessons::words::translated;
-use crate::lessons::words::{LANGUAGES, words};
+use crate::live::Live;
 use crate::page::Page;
+use crate::panel::coarse;
 use crate::picture::Picture;
 use crate::screen::Screen;
 use crate::settings::{Settings, preset};
+use crate::text::{self, t};
 use raftwerk_core::Switches;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, NodeCondition};
@@ -22,12 +24,22 @@ pub struct LiveLine {
     pub connected: (usize, usize),
     /// Their reports have stopped, though not yet for so long that they count as gone.
     pub silent: bool,
-    /// What else there is to say.
-    pub message: String,
     /// How long ago the moment shown was; `None`: it is now.
     pub ago: Option<String>,
     /// What is shown is a recording.
     pub recorded: bool,
+}
+
+impl LiveLine {
+    pub fn of(live: &Live) -> LiveLine {
+        let status = live.status();
+        LiveLine {
+            connected: (status.connected_nodes, status.total),
+            silent: status.connected_nodes > 0 && live.silence().is_some(),
+            ago: live.ago().map(coarse),
+            recorded: live.taken().is_some(),
+        }
+    }
 }
 
 /// Props of [`TopBar`].
@@ -45,6 +57,10 @@ pub struct TopBarProps {
     pub details: Option<bool>,
     /// State of the live source.
     pub live: LiveLine,
+    /// The live cluster or recording, if one is shown.
+    pub connection: Option<Live>,
+    /// Whether Figure 2 is open; `None` in views without that toggle.
+    pub figure2: Option<bool>,
     /// The run: nodes, seed, clients.
     pub run: (u64, u64, u64),
     /// Whether its disks lie about sync.
@@ -84,13 +100,14 @@ pub struct TopBarProps {
 /// The top bar.
 #[function_component]
 pub fn TopBar(props: &TopBarProps) -> Html {
-    translated! {
+    html! {
         <header class="topbar">
             { pages(props) }
             if props.page == Page::Workbench {
                 <div class="bench">{ tools(props) }</div>
             } else {
                 <span class="grow" />
+                { figure2(props) }
                 { language(props) }
                 { theme(props) }
                 if props.page == Page::Figure { { link(props) }{ present(props) } }
@@ -101,7 +118,6 @@ pub fn TopBar(props: &TopBarProps) -> Html {
 
 /// The pages. They are the same wherever one is.
 fn pages(props: &TopBarProps) -> Html {
-    let (words, bar) = (words(), &words().bar);
     let here = match props.page {
         Page::Workbench => Action::Mode(props.mode),
         Page::Figure if props.lesson => Action::Visit(Page::Lessons),
@@ -116,11 +132,11 @@ fn pages(props: &TopBarProps) -> Html {
     let name = html! { <>{ logo() }<span>{ "Raftwerk" }</span></> };
     let why_not = props.host.news().filter(|_| !props.host.has_live());
     html! {
-        <nav lang={props.lang} aria-label={bar.pages}>
-            { one("story-open", name, Some(bar.story), Action::Visit(Page::Story)) }
-            { one("lessons-open", words.list.into(), None, Action::Visit(Page::Lessons)) }
-            { one("rules-open", bar.rules.into(), None, Action::Visit(Page::Rules)) }
-            { one("mode-playground", bar.playground.into(), None, Action::Mode(Mode::Playground)) }
+        <nav lang={props.lang} aria-label={t!("bar.pages")}>
+            { one("story-open", name, Some(t!("bar.story")), Action::Visit(Page::Story)) }
+            { one("lessons-open", t!("bar.lessons").into(), None, Action::Visit(Page::Lessons)) }
+            { one("rules-open", t!("bar.rules").into(), None, Action::Visit(Page::Rules)) }
+            { one("mode-playground", t!("bar.playground").into(), None, Action::Mode(Mode::Playground)) }
             { one("mode-live", "Live".into(), why_not, Action::Mode(Mode::Live)) }
         </nav>
     }
@@ -128,21 +144,23 @@ fn pages(props: &TopBarProps) -> Html {
 
 /// Offers the next language, in that language.
 fn language(props: &TopBarProps) -> Html {
-    let at = LANGUAGES.iter().position(|words| words.code == props.lang);
-    let other = LANGUAGES[at.map_or(0, |at| at + 1) % LANGUAGES.len()];
+    let at = text::LANGUAGES
+        .iter()
+        .position(|(code, _)| *code == props.lang);
+    let (code, name) = text::LANGUAGES[at.map_or(0, |at| at + 1) % text::LANGUAGES.len()];
     let onclick = props
         .act
-        .reform(|_: MouseEvent| Action::Language(other.code));
+        .reform(move |_: MouseEvent| Action::Language(code));
     html! {
-        <button id="language" class="quiet" lang={other.code} aria-label={other.name} {onclick}>
-            <span class="word">{ other.name }</span><span class="code">{ other.code }</span></button>
+        <button id="language" class="quiet" lang={code} aria-label={name} {onclick}>
+            <span class="word">{ name }</span><span class="code">{ code }</span></button>
     }
 }
 
 /// Copies the address of a figure: its run, at this moment.
 fn link(props: &TopBarProps) -> Html {
     let onclick = props.act.reform(|_: MouseEvent| Action::CopyLink);
-    let name = words().bar.link;
+    let name = t!("bar.link");
     html! {
         <button class="icon" id="figure-link" aria-label={name} {onclick} title={keys::tip(name, Does::CopyLink)}>
             <svg viewBox="0 0 24 24" aria-hidden="true">
@@ -153,7 +171,7 @@ fn link(props: &TopBarProps) -> Html {
 
 fn present(props: &TopBarProps) -> Html {
     let onclick = props.act.reform(|_: MouseEvent| Action::Show(Screen::Wall));
-    let name = words().bar.present;
+    let name = t!("bar.present");
     html! {
         <button class="icon" id="present" aria-label={name} {onclick}
             title={keys::tip(name, Does::Present)} aria-keyshortcuts={keys::name(Does::Present)}>
@@ -178,38 +196,39 @@ fn tools(props: &TopBarProps) -> Html {
     html! {
         <>
             <h1 class="visually-hidden">{ "Raftwerk" }</h1>
-            if props.mode == Mode::Playground {
+            if let Some(connection) = &props.connection {
+                if !props.live.recorded { <Identity live={connection.clone()} /> }
+                { live(props) }
+            } else {
                 <button id="settings-open" class="setup" aria-expanded={open.to_string()}
-                    title="Nodes, seed, rules, looks" onclick={toggle}>
-                    <span>{ format!("{nodes} nodes") }</span>
-                    if props.lies { <b class="lies">{ "disks lie" }</b> }
+                    title={t!("bar.settings")} onclick={toggle}>
+                    <span>{ t!("bar.nodes", nodes) }</span>
+                    if props.lies { <b class="lies">{ t!("bar.lying-disks") }</b> }
                     <svg viewBox="0 0 10 6" aria-hidden="true"><path d="M1 1 5 5 9 1" /></svg>
                 </button>
                 if props.details.is_some() { { presets(props) } }
                 <button id="ranges-open" class="toggle" aria-pressed={shown.to_string()} onclick={ranges}
-                    title="Many Raft groups on nodes that come and go">{ "Ranges" }</button>
-            } else {
-                { live(props) }
+                    title={t!("bar.ranges-hint")}>{ t!("bar.ranges") }</button>
             }
             <span class="grow" />
             { leader(&props.view, props.live.silent) }
             { checks(props) }
+            { figure2(props) }
             if let Some(open) = props.details {
                 <button id="details" class="toggle" aria-pressed={open.to_string()}
-                    title="Inspector, events, clients and checks"
-                    onclick={props.act.reform(move |_| Action::Details(!open))}>{ "Details" }</button>
+                    title={t!("bar.details-hint")}
+                    onclick={props.act.reform(move |_| Action::Details(!open))}>{ t!("panel.details") }</button>
             }
             { share(props) }
             { theme(props) }
             <ExportMenu act={props.act.clone()} />
             { present(props) }
-            <button class="icon" id="help" title={keys::tip("Keys and signs", Does::Help)} aria-label="Help"
+            <button class="icon" id="help" title={keys::tip(t!("bar.help-hint"), Does::Help)} aria-label={t!("bar.help")}
                 aria-keyshortcuts={keys::name(Does::Help)} onclick={help}>{ "?" }</button>
             if open {
                 <Settings run={props.run} lies={props.lies} autopilot={props.autopilot}
                     switches={props.switches} theme={props.theme} calm={props.calm} on_calm={props.on_calm.clone()} act={props.act.clone()}
                     letters={props.letters}
-                    playground={props.mode == Mode::Playground}
                     close={props.on_settings.reform(|()| false)} />
             }
         </>
@@ -229,11 +248,19 @@ fn presets(props: &TopBarProps) -> Html {
         html! { <button {id} {title} aria-pressed={active.to_string()} {onclick}>{ name }</button> }
     };
     html! {
-        <div class="segments" role="group" aria-label="Rules">
-            { button("rules-paper", "Paper", "Restart with the basic rules, as in the story", false) }
-            { button("rules-production", "Production", "Restart with pre-vote, check quorum and leader stickiness", true) }
+        <div class="segments" role="group" aria-label={t!("settings.rules")}>
+            { button("rules-paper", "Paper", t!("bar.paper-hint"), false) }
+            { button("rules-production", t!("bar.production"), t!("bar.production-hint"), true) }
         </div>
     }
+}
+
+fn figure2(props: &TopBarProps) -> Option<Html> {
+    let open = props.figure2?;
+    let onclick = props.act.reform(move |_| Action::Figure2(!open));
+    Some(html! {
+        <button id="figure2-open" class="toggle" aria-pressed={open.to_string()} {onclick}>{ t!("figure2.title") }</button>
+    })
 }
 
 fn logo() -> Html {
@@ -272,7 +299,7 @@ fn live(props: &TopBarProps) -> Html {
     }
     html! { <>
         if props.live.silent {
-            <span class="live-line" id="live-status">{ "no news" }</span>
+            <span class="live-line" id="live-status">{ "no updates" }</span>
         } else if total > 0 {
             <span class="live-line" id="live-status">
                 { format!("{connected} of {total}") }
@@ -308,15 +335,15 @@ fn leader(view: &ClusterView, silent: bool) -> Html {
     let mut conditions = view.nodes.iter().map(|card| card.condition);
     let is_unsure = silent || conditions.any(|one| one == NodeCondition::Unknown);
     let text = match leaders.as_slice() {
-        [] if is_unsure => "Leader unknown".to_string(),
-        [] => "No leader".to_string(),
-        [(term, id)] => format!("S{id} leads term {term}"),
+        [] if is_unsure => t!("bar.leader-unknown").to_string(),
+        [] => t!("bar.no-leader").to_string(),
+        [(term, id)] => t!("bar.leader", id, term),
         [(term, id), rest @ ..] => {
             let others: Vec<String> = rest
                 .iter()
-                .map(|(term, id)| format!("S{id} still claims term {term}"))
+                .map(|(term, id)| t!("bar.stale-leader", id, term))
                 .collect();
-            format!("S{id} leads term {term}, {}", others.join(", "))
+            [t!("bar.leader", id, term), others.join(", ")].join(", ")
         }
     };
     html! { <span id="leader" class="leader" data-node={newest}>{ text }</span> }
@@ -335,14 +362,14 @@ fn checks(props: &TopBarProps) -> Html {
         "checks broken"
     };
     let text = if holding == all {
-        "Checks hold"
+        t!("bar.checks-hold")
     } else {
-        "Check violated"
+        t!("bar.check-violated")
     };
     html! {
-        <button id="checks-open" {class} {onclick} title="Checks after every event">
+        <button id="checks-open" {class} {onclick} title={t!("bar.checks-hint")}>
             <span class="word">{ text }</span>
-            <span class="mono">{ format!("{holding} of {all}") }</span>
+            <span class="mono">{ t!("app.count-of", at = holding, all) }</span>
         </button>
     }
 }
@@ -351,8 +378,8 @@ fn share(props: &TopBarProps) -> Html {
     let open = props.sharing;
     let onclick = props.act.reform(move |_: MouseEvent| Action::Share(!open));
     html! {
-        <button id="share-open" class="setup" aria-expanded={open.to_string()} aria-label="Share" {onclick}>
-            <span class="word">{ "Share" }</span>
+        <button id="share-open" class="setup" aria-expanded={open.to_string()} aria-label={t!("share.title")} {onclick}>
+            <span class="word">{ t!("share.title") }</span>
             <svg class="book" viewBox="0 0 20 16" aria-hidden="true">
                 <path d="M10 11V1M6 5 10 1 14 5M4 8H2V15H18V8H16" />
             </svg></button>
@@ -360,11 +387,10 @@ fn share(props: &TopBarProps) -> Html {
 }
 
 fn theme(props: &TopBarProps) -> Html {
-    let [system, light, dark] = words().bar.colours;
     let (next, name) = match props.theme {
-        Theme::System => (Theme::Light, system),
-        Theme::Light => (Theme::Dark, light),
-        Theme::Dark => (Theme::System, dark),
+        Theme::System => (Theme::Light, t!("bar.theme-system")),
+        Theme::Light => (Theme::Dark, t!("bar.theme-light")),
+        Theme::Dark => (Theme::System, t!("bar.theme-dark")),
     };
     let onclick = props.act.reform(move |_: MouseEvent| Action::Theme(next));
     html! {

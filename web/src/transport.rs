@@ -3,9 +3,8 @@
 
 use crate::action::Action;
 use crate::keys::{self, Does};
-use crate::lessons::words::translated;
-use crate::lessons::words::{Time, words};
 use crate::speed::{FASTEST, SLOWEST, rate};
+use crate::text::t;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
@@ -28,7 +27,7 @@ pub struct TransportProps {
     pub clock: NodeRef,
     /// The mark that shows quiet time being skipped; written by the frame loop.
     pub skip: NodeRef,
-    /// The language of its words.
+    /// The language of its labels.
     pub lang: &'static str,
     /// What to do.
     pub act: Callback<Action>,
@@ -44,33 +43,33 @@ const NEXT: &str = "M4 5V19L12 12ZM12 5V19L20 12Z";
 const END: &str = "M5 5V19L14.5 12ZM15.5 5V19H18V5Z";
 
 /// What the buttons do here.
-pub struct Words {
+pub struct Labels {
     /// The first one.
     pub start: &'static str,
     /// The one in the middle.
     pub play: &'static str,
     /// The last one.
     pub end: &'static str,
-    /// All others.
-    pub others: &'static Time,
 }
 
-impl Words {
+impl Labels {
     /// For a run that is played, in the language of the reader.
     #[must_use]
-    pub fn of_run(playing: bool) -> Words {
-        let time = &words().time;
-        Words {
-            start: time.start,
-            play: if playing { time.pause } else { time.play },
-            end: time.end,
-            others: time,
+    pub fn of_run(playing: bool) -> Labels {
+        Labels {
+            start: t!("time.start"),
+            play: if playing {
+                t!("time.pause")
+            } else {
+                t!("time.play")
+            },
+            end: t!("time.end"),
         }
     }
 }
 
 /// The buttons that go through time, for a run and for what is kept of a real cluster.
-pub fn buttons(act: &Callback<Action>, playing: bool, words: &Words) -> Html {
+pub fn buttons(act: &Callback<Action>, playing: bool, labels: &Labels) -> Html {
     let one = |id: &'static str, name: &'static str, key, d, action: Action| {
         let onclick = act.reform(move |_: MouseEvent| action.clone());
         html! {
@@ -80,18 +79,17 @@ pub fn buttons(act: &Callback<Action>, playing: bool, words: &Words) -> Html {
             </button>
         }
     };
-    let others = words.others;
     let picture = if playing { PAUSE } else { PLAY };
     html! {
         <div class="buttons">
-            { one("start", words.start, Does::Start, START, Action::Start) }
-            { one("prev", others.previous, Does::PreviousLandmark, PREVIOUS, Action::PreviousLandmark) }
-            { one("back", others.back, Does::Back, BACK, Action::Back) }
+            { one("start", labels.start, Does::Start, START, Action::Start) }
+            { one("prev", t!("time.previous"), Does::PreviousLandmark, PREVIOUS, Action::PreviousLandmark) }
+            { one("back", t!("time.back"), Does::Back, BACK, Action::Back) }
             <span class="play">
-                { one("play", words.play, Does::TogglePlay, picture, Action::TogglePlay) }</span>
-            { one("forward", others.forward, Does::Forward, FORWARD, Action::Forward) }
-            { one("next", others.next, Does::NextLandmark, NEXT, Action::NextLandmark) }
-            { one("end", words.end, Does::End, END, Action::End) }
+                { one("play", labels.play, Does::TogglePlay, picture, Action::TogglePlay) }</span>
+            { one("forward", t!("time.forward"), Does::Forward, FORWARD, Action::Forward) }
+            { one("next", t!("time.next"), Does::NextLandmark, NEXT, Action::NextLandmark) }
+            { one("end", labels.end, Does::End, END, Action::End) }
         </div>
     }
 }
@@ -99,20 +97,20 @@ pub fn buttons(act: &Callback<Action>, playing: bool, words: &Words) -> Html {
 /// The row of controls.
 #[function_component]
 pub fn Transport(props: &TransportProps) -> Html {
-    let words = Words::of_run(props.playing);
+    let labels = Labels::of_run(props.playing);
     let (position, end) = props.position;
-    translated! {
-        <div class="transport" role="group" lang={props.lang} aria-label={words.others.name}>
-            { buttons(&props.act, props.playing, &words) }
+    html! {
+        <div class="transport" role="group" lang={props.lang} aria-label={t!("time.name")}>
+            { buttons(&props.act, props.playing, &labels) }
             { speed(props.notch, props) }
             <div class="where">
-                <span class="skip" ref={props.skip.clone()} title={words.others.quiet}>
+                <span class="skip" ref={props.skip.clone()} title={t!("time.quiet")}>
                     { "\u{00bb}" }</span>
-                <output class="mono clock" title={words.others.clock} ref={props.clock.clone()} />
+                <output class="mono clock" title={t!("time.clock")} ref={props.clock.clone()} />
                 <span id="position" class="mono soft" data-position={position.to_string()}
-                    data-end={end.to_string()}>{ format!("event {position} of {end}") }</span>
+                    data-end={end.to_string()}>{ t!("time.position", position, end) }</span>
                 <span id="hash" class="mono soft" data-hash={props.hash.clone()}
-                    title="Hash of the whole simulated state: equal states, equal hash">
+                    title={t!("time.hash")}>
                     { &props.hash }</span>
             </div>
         </div>
@@ -130,21 +128,23 @@ fn speed(notch: i32, props: &TransportProps) -> Html {
             .act
             .reform(move |_: MouseEvent| Action::QuietSkip(!on))
     };
-    let time = &words().time;
-    let keys = [(time.slower, Does::Slower), (time.faster, Does::Faster)];
+    let keys = [
+        (t!("time.slower"), Does::Slower),
+        (t!("time.faster"), Does::Faster),
+    ];
     let keys = keys.map(|(word, key)| keys::tip(word, key)).join(", ");
     html! {
         <div class="speed">
-            <label class="speed-label"><span class="visually-hidden">{ time.speed }</span>
+            <label class="speed-label"><span class="visually-hidden">{ t!("time.speed") }</span>
                 <input id="speed" type="range" min={SLOWEST.to_string()} max={FASTEST.to_string()}
                     step="1" value={notch.to_string()} {oninput} title={keys}
                     aria-valuetext={ratio(notch)} />
             </label>
             <span class="mono ratio">{ ratio(notch) }</span>
             <span class="soft gloss">
-                { format!("1 s here = {} there", span(rate(notch) * 1e6)) }</span>
+                { t!("time.rate", span = span(rate(notch) * 1e6)) }</span>
             <button class="toggle" aria-pressed={props.quiet_skip.to_string()} onclick={quiet}
-                title={time.skip_title}>{ time.skip }</button>
+                title={t!("time.skip-title")}>{ t!("time.skip") }</button>
         </div>
     }
 }

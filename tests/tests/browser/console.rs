@@ -65,7 +65,7 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
     for part in [
         &format!("S{first} was killed"),
         "Writes paused for ",
-        "None is lost",
+        "None were lost",
     ] {
         ensure!(said.contains(part), "{said}");
     }
@@ -96,7 +96,7 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
 
     // The last majority is not for killing.
     start_load(&browser, &url).await?;
-    browser.wait_for_text("#drill", "no majority").await?;
+    browser.wait_for_text("#drill", "lose quorum").await?;
     browser.find("#kill:disabled").await?;
     browser.click("#remedy").await?;
     browser.find("#health[data-state='well']").await?;
@@ -246,7 +246,7 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
         .await?;
     nodes.kill(3);
     browser
-        .wait_for_text("#alarms", "S3 does not answer")
+        .wait_for_text("#alarms", "S3 is unreachable")
         .await?;
     browser.wait_for_text("#alarms", "NOSPACE").await?;
     browser.screenshot(&artifact("console-alarms.png")).await
@@ -264,7 +264,9 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
         browser.script(ranges).await? == 1,
         "one button leads to the ranges"
     );
-    browser.wait_for_text("#drill-result", "by hand").await?;
+    browser
+        .wait_for_text("#drill-result", "process yourself")
+        .await?;
     start_load(&browser, &url(first)).await?;
     browser.wait_for_text("#drill-result", "kill -9").await?;
     browser.screenshot(&artifact("console-by-hand.png")).await?;
@@ -272,7 +274,9 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
     browser
         .wait_for_text("#drill-result", "Writes paused for")
         .await?;
-    browser.wait_for_text("#drill-result", "None is lost").await
+    browser
+        .wait_for_text("#drill-result", "None were lost")
+        .await
 }
 
 #[tokio::test]
@@ -309,7 +313,7 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
     until("a leader", async || Ok(leader(&url).ok())).await?;
     let mut browser = open(&url, Viewport::DESK).await?;
     browser
-        .wait_for("return document.title.startsWith('The cluster is healthy')")
+        .wait_for("return document.title === 'Healthy · beef · ' + location.host")
         .await?;
     browser.find(&format!("#nodes a[href='{url}']")).await?;
     browser

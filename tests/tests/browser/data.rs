@@ -287,7 +287,7 @@ async fn a_user_sees_only_what_it_may_read() -> Result<()> {
         .goto(&format!("{url}/?mode=live&key=team/bob/1"))
         .await?;
     browser
-        .wait_for_text(".item .wrong", "cannot be read")
+        .wait_for_text(".item .wrong", "Could not load")
         .await?;
     lists(&browser, &[]).await
 }
@@ -315,6 +315,6 @@ async fn an_older_node_and_a_missing_majority_are_named() -> Result<()> {
     for node in (1..=3).filter(|node| *node != stays) {
         fault(&browser, "crash", node).await?;
     }
-    browser.wait_for_text(".keys", "may be out of date").await?;
+    browser.wait_for_text(".keys", "may be stale").await?;
     lists(&browser, &["city", "user/"]).await
 }

@@ -8,7 +8,7 @@ const PHONE: Viewport = Viewport {
     height: 664,
     ..Viewport::PHONE
 };
-const LEADER: &str = ".node.leader.up";
+const LEADER: &str = ":root:not([data-story]) .app .node.leader.up";
 const HEALED: &str = "return !document.querySelector('.link.cut')";
 
 struct Visitor {
@@ -164,4 +164,18 @@ async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()
     visitor.press("Details").await?;
     browser.goto(&playground).await?;
     browser.find("#inspector").await.map(drop)
+}
+
+#[tokio::test]
+async fn figure_2_opens_beside_the_stage_and_is_remembered() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    visitor.press("Figure 2").await?;
+    visitor
+        .browser
+        .goto(&(server.url() + "?mode=playground"))
+        .await?;
+    visitor.browser.find(".overview .figure2").await?;
+    visitor.press("Write").await?;
+    visitor.sees("committed").await
 }

@@ -184,7 +184,7 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     // Of the past nothing can be changed, armed or not.
     press_button(&browser, "Crash").await?;
     browser
-        .wait_for_text(".toast", "a moment of the past")
+        .wait_for_text(".toast", "History is read-only")
         .await?;
     // The address names the moment, and *Back* leads to it.
     browser

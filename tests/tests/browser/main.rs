@@ -13,6 +13,7 @@ mod page;
 mod playground;
 mod poll;
 mod rig;
+mod sign_in;
 mod site;
 mod start;
 mod story;

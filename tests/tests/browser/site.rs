@@ -54,7 +54,7 @@ async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
     browser.click("#export > summary").await?;
     browser.click("#export-embed").await?;
     let line = browser.wait_for("return window.copied").await?;
-    let line = line.as_str().context("a line of HTML")?;
+    let line = line.as_str().context("embed code")?;
     ensure!(
         !line.contains('\n') && line.starts_with("<iframe src="),
         "{line}"

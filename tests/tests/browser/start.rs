@@ -146,7 +146,7 @@ async fn the_page_says_what_became_of_a_build_that_did_not_finish() -> Result<()
     kill_process_group(group, Signal::TERM)?;
     until("its end", async || play.ended()).await?;
     browser
-        .wait_for_text("#nodes-news", "The start ended")
+        .wait_for_text("#nodes-news", "The command exited")
         .await?;
 
     checkout.end_build(101)?;

@@ -33,7 +33,7 @@ async fn trunk_serves_the_playground_and_passes_live_on() -> Result<()> {
     browser.must_be_quiet().await?;
     browser.click("#mode-live").await?;
     browser
-        .wait_for_text("#live-notice", "No cluster answers")
+        .wait_for_text("#live-notice", "No cluster at")
         .await?;
 
     let args = ["play", "--no-open", "--nodes", "3", "--port", &cluster];

@@ -1,18 +1,14 @@
 //! Carrying out actions, on the playground's history or on the live cluster.
 
-use super::ranges::connect;
+use super::views::View;
 use super::{App, Room, Tab};
-use crate::action::{Action, Course, Faults, Mode, Selection};
-use crate::driver::Driver;
+use crate::action::{Action, Course, Faults, Selection};
 use crate::files;
-use crate::frame::Shared;
-use crate::keys;
-use crate::lessons;
-use crate::live::{Arrival, Live};
-use crate::media;
+use crate::live::Arrival;
 use crate::page::Page;
 use crate::replicas;
 use crate::screen::Screen;
+use crate::text::{self, t};
 use raftwerk_sim::{Intervention, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -28,7 +24,8 @@ impl App {
             Action::Mode(mode) => self.visit_source(ctx, mode),
             Action::Visit(page) => self.visit(ctx, page),
             Action::Language(code) => {
-                lessons::words::choose(code);
+                text::choose(code);
+                self.shared.borrow_mut().driver.refresh();
                 self.jumped();
             }
             Action::Select(selection) => self.select(selection),
@@ -46,7 +43,7 @@ impl App {
                     (setup.switches, setup.disk.lies) = (now.switches, now.disk.lies);
                     setup = setup.with_autopilot(now.autopilot.map(|policy| policy.target));
                     if now.nodes != nodes {
-                        self.layout = Rc::default();
+                        self.stage.layout = Rc::default();
                     }
                 }
                 self.begin(ctx, setup);
@@ -68,22 +65,19 @@ impl App {
                 self.shared.borrow_mut().driver.skip_first_election();
                 self.jumped();
             }
-            Action::Unlock(true) => self.unlocked = true,
-            Action::Unlock(false) => self.lock(),
+            Action::Unlock(true) => self.lock.unlocked = true,
+            Action::Unlock(false) => self.lock.engage(),
             Action::Confirm => self.confirm(ctx),
             Action::StartLoad => crate::console::drill::start_load(),
             Action::Details(open) => self.set_details(open),
-            Action::Place { node, at } => Rc::make_mut(&mut self.layout).put(node, at),
-            Action::Ring => self.layout = Rc::default(),
-            Action::MoveTool(on) => self.move_tool = on,
-            Action::Values(on) => self.values = Some(on),
-            Action::Theme(theme) => {
-                self.theme = theme;
-                media::set_theme(theme);
-            }
+            Action::Figure2(open) => self.panels.set_figure2(open),
+            Action::Place { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),
+            Action::Ring => self.stage.layout = Rc::default(),
+            Action::MoveTool(on) => self.stage.move_tool = on,
+            Action::Values(on) => self.stage.values = Some(on),
+            Action::Theme(theme) => self.prefs.set_theme(theme),
             Action::Letters(on) => {
-                self.set_letters(on);
-                media::set_letters(on);
+                self.prefs.set_letters(on);
                 self.jumped();
             }
             Action::SpaceTime => self.toggle_spacetime(),
@@ -93,8 +87,10 @@ impl App {
             Action::Group(name) => self.show_group(ctx, name),
             Action::Show(screen) => self.show(ctx, screen),
             Action::Export(what) => self.export(ctx, what),
-            Action::ShowHelp(on) => self.help = on,
-            Action::Pick(nodes) => self.picked = nodes.filter(|_| self.faults() != Faults::None),
+            Action::ShowHelp(on) => self.overlays.help = on,
+            Action::Pick(nodes) => {
+                self.stage.picked = nodes.filter(|_| self.faults() != Faults::None)
+            }
             Action::Escape => self.escape(),
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
@@ -107,7 +103,7 @@ impl App {
             Action::SaveRun => {
                 let recording = self.shared.borrow().driver.recording();
                 if files::save(&recording).is_none() {
-                    self.say(ctx, "The browser refuses to save files.".to_string(), None);
+                    self.say(ctx, t!("app.save-failed").to_string(), None);
                 }
             }
             Action::Toast(text) => self.say(ctx, text, None),
@@ -115,59 +111,52 @@ impl App {
         }
     }
 
-    /// Actions about time.
+    /// Performs a playback action.
     fn travel(&mut self, ctx: &Context<Self>, action: Action) {
-        if self.mode == Mode::Live {
-            let arrival = match &self.shared.borrow().live {
-                Some(live) => live.travel(&action),
-                None => return,
-            };
-            return match arrival {
-                Arrival::Elsewhere => {
-                    // What was said about the past is over with it.
-                    self.toast = self.toast.take().filter(|_| self.is_past());
-                    self.jumped();
-                }
-                Arrival::Nowhere(why) => self.say(ctx, why.to_string(), None),
-                Arrival::NotTime => {}
-            };
+        if let Action::SeekTime(time) = action
+            && self.caps().replay
+        {
+            // Replaying is expensive, so scrubbing seeks once per frame.
+            self.shared.borrow_mut().seek = Some(time);
+            return;
         }
-        let next = action == Action::NextLandmark;
-        let (stepped, found) = travel(&mut self.shared.borrow_mut(), action);
-        if stepped {
-            self.jumped();
+        let was_past = self.is_past();
+        let arrival = self.shared.borrow_mut().cluster_mut().navigate(&action);
+        match arrival {
+            Arrival::Nowhere(why) => self.say(ctx, why.to_string(), None),
+            // A message about the past no longer applies.
+            Arrival::Elsewhere if was_past && !self.is_past() => self.overlays.toast = None,
+            Arrival::Elsewhere => {}
+            Arrival::NotTime => return,
         }
-        if next && !found {
-            let text = "Nothing interesting happens in the next 10 s.";
-            self.say(ctx, text.to_string(), None);
-        }
+        self.jumped();
     }
 
     pub(super) fn select(&mut self, selection: Selection) {
         if matches!(selection, Selection::Entry { .. }) {
             self.need_details();
         }
-        self.selection = selection;
-        self.close();
+        self.stage.selection = selection;
+        self.overlays.close_popovers();
         self.choose_message();
-        if self.room != Room::Wide || self.mode == Mode::Live {
+        if self.prefs.room != Room::Wide || self.current_view() == View::Console {
             match selection {
                 Selection::Nothing => {}
-                Selection::Client(_) => self.tab = Tab::Kv,
-                _ => self.tab = Tab::Node,
+                Selection::Client(_) => self.panels.tab = Tab::Kv,
+                _ => self.panels.tab = Tab::Node,
             }
         }
     }
 
     /// The fields of a selected message belong to the picture of the stage.
     fn choose_message(&mut self) {
-        let message = match self.selection {
+        let message = match self.stage.selection {
             Selection::Message(id) => Some(id),
             _ => None,
         };
         self.shared.borrow_mut().driver.choose(message);
-        if self.mode == Mode::Playground && !self.ranges {
-            self.view = replicas::shown().view(self.shared.borrow().driver.view());
+        if self.caps().replay && !self.router.ranges {
+            self.feed.view = replicas::shown().view(self.shared.borrow().driver.view());
         }
     }
 
@@ -177,71 +166,33 @@ impl App {
             Course::Begin(_) => {
                 self.leave(ctx);
                 // Whoever took a lesson to the workbench stays there for the next one.
-                let stays = self.page == Page::Workbench && !self.ranges && self.teaches();
+                let stays =
+                    self.router.page == Page::Workbench && !self.router.ranges && self.teaches();
                 self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
-                (self.selection, self.values) = (Selection::Nothing, None);
-                (self.toast, self.layout) = (None, Rc::default());
+                (self.stage.selection, self.stage.values) = (Selection::Nothing, None);
+                (self.overlays.toast, self.stage.layout) = (None, Rc::default());
             }
-            Course::Leave if self.page == Page::Figure => return self.visit(ctx, Page::Lessons),
+            Course::Leave if self.router.page == Page::Figure => {
+                return self.visit(ctx, Page::Lessons);
+            }
             _ => {}
         }
         let outcome = self.shared.borrow_mut().driver.follow(&course);
-        self.names = Rc::new(self.shared.borrow().driver.names());
+        self.stage.names = Rc::new(self.shared.borrow().driver.names());
         if let Err(why) = outcome {
             self.say(ctx, why, None);
         }
         self.jumped();
     }
 
-    pub(super) fn set_mode(&mut self, ctx: &Context<Self>, mode: Mode) {
-        // An article, or a page that no cluster serves, has no server to ask.
-        let alone = self.screen == Screen::Article || !self.host.has_live();
-        if mode == self.mode || alone && mode == Mode::Live {
-            return;
-        }
-        self.observe(ctx, None);
-        self.mode = mode;
-        lessons::words::set_live(mode == Mode::Live);
-        self.news &= mode != Mode::Live;
-        (self.data, self.tab) = match mode {
-            Mode::Live => (false, Tab::Events),
-            Mode::Playground => (false, Tab::Node),
-        };
-        self.selection = Selection::Nothing;
-        self.lock();
-        {
-            let mut shared = self.shared.borrow_mut();
-            shared.mode = mode;
-            let known = |live: &Live| live.status().total > 0 && live.taken().is_none();
-            shared.live = match mode {
-                Mode::Playground => {
-                    self.parked = shared.live.take().filter(known).or(self.parked.take());
-                    None
-                }
-                Mode::Live => Some(self.parked.take().unwrap_or_else(|| connect(ctx, None))),
-            };
-        }
-        self.jumped();
-    }
-
     fn intervene(&mut self, ctx: &Context<Self>, what: &Intervention) {
-        let outcome = match self.mode {
-            Mode::Playground => {
-                let (replicas, driver) = (replicas::shown(), &mut self.shared.borrow_mut().driver);
-                let done = |what| driver.act(what).map_err(|why| replicas.text(&why));
-                replicas.deed(what).and_then(done)
-            }
-            Mode::Live => match &self.shared.borrow().live {
-                Some(live) => live.act(what).map(|()| None),
-                None => Err("There is no cluster.".to_string()),
-            },
-        };
+        let outcome = self.shared.borrow_mut().cluster_mut().intervene(what);
         match outcome {
             // The lesson itself says so, and offers the way back.
             Ok(Some(_)) if self.is_large() && self.teaches() => {}
             Ok(Some(undo)) => {
                 let from = undo.time as f64 / 1e6;
-                let text = format!("New branch from {from:.3} s \u{2013} old future kept");
+                let text = t!("app.branched", from = format!("{from:.3}"));
                 self.say(ctx, text, Some(undo));
             }
             Ok(None) => {}
@@ -253,52 +204,41 @@ impl App {
     pub(super) fn begin(&mut self, ctx: &Context<Self>, setup: Setup) {
         self.leave(ctx);
         // The settings stay open, so that several can be changed.
-        if self.page != Page::Workbench {
+        if self.router.page != Page::Workbench {
             self.turn(ctx, Page::Workbench);
         }
-        (self.names, self.picked) = (Rc::default(), None);
+        (self.stage.names, self.stage.picked) = (Rc::default(), None);
         self.shared.borrow_mut().driver.restart(setup);
-        self.selection = Selection::Nothing;
-        self.toast = None;
+        self.stage.selection = Selection::Nothing;
+        self.overlays.toast = None;
         self.jumped();
-    }
-
-    /// Closes what hangs below the top bar.
-    pub(super) fn close(&mut self) {
-        (self.settings, self.sharing) = (false, false);
     }
 
     /// Leaves one thing at a time.
     fn escape(&mut self) {
-        if self.help {
-            self.help = false;
-        } else if !self.pending.is_empty() {
-            self.pending.clear();
-        } else if self.picked.is_some() {
-            self.picked = None;
-        } else if self.screen == Screen::Wall {
-            (self.screen, self.dark, self.toast) = (Screen::Desk, false, None);
-        } else if self.settings || self.sharing {
-            self.close();
-        } else if self.toast.is_some() {
-            self.toast = None;
-        } else if self.move_tool {
-            self.move_tool = false;
+        if self.overlays.help {
+            self.overlays.help = false;
+        } else if !self.lock.pending.is_empty() {
+            self.lock.pending.clear();
+        } else if self.stage.picked.is_some() {
+            self.stage.picked = None;
+        } else if self.router.screen == Screen::Wall {
+            (self.router.screen, self.overlays.dark, self.overlays.toast) =
+                (Screen::Desk, false, None);
+        } else if self.overlays.settings || self.overlays.sharing {
+            self.overlays.close_popovers();
+        } else if self.overlays.toast.is_some() {
+            self.overlays.toast = None;
+        } else if self.stage.move_tool {
+            self.stage.move_tool = false;
         } else {
             self.select(Selection::Nothing);
         }
     }
 
-    /// Whether single characters are keys, from now on.
-    pub fn set_letters(&mut self, on: bool) {
-        self.letters = on;
-        keys::print_letters(on);
-    }
-
     /// The place in time changed without playing: everything is taken anew.
     pub fn jumped(&mut self) {
-        self.slow_at = f64::MIN;
-        self.timeline_at = f64::MIN;
+        self.feed.invalidate();
         {
             let mut shared = self.shared.borrow_mut();
             shared.touch();
@@ -306,58 +246,5 @@ impl App {
             shared.layer.0.borrow_mut().set_now(now);
         }
         self.refresh();
-    }
-}
-
-/// Travels through the playground's history. Returns whether the picture changed, and whether there
-/// was anywhere to go.
-fn travel(shared: &mut Shared, action: Action) -> (bool, bool) {
-    let driver = &mut shared.driver;
-    let pause_and = |driver: &mut Driver, step: fn(&mut Driver) -> bool| {
-        driver.play(false);
-        (true, step(driver))
-    };
-    match action {
-        Action::Back => return pause_and(driver, Driver::back),
-        Action::Forward => return pause_and(driver, Driver::forward),
-        Action::PreviousLandmark => return pause_and(driver, Driver::previous_landmark),
-        Action::NextLandmark => return pause_and(driver, Driver::next_landmark),
-        Action::Seek(position) => {
-            driver.play(false);
-            driver.seek(position);
-        }
-        // The text at the start takes time to read, so the clock stays paused.
-        Action::Start => {
-            driver.play(false);
-            driver.seek(0);
-        }
-        Action::End => driver.seek_end(),
-        Action::BackTime => driver.shift(-10_000.0),
-        Action::ForwardTime => driver.shift(10_000.0),
-        Action::Branch(branch) => driver.switch(branch),
-        Action::SeekTime(time) => {
-            shared.seek = Some(time);
-            return (false, true);
-        }
-        other => {
-            set(driver, &other);
-            // What stands still is shown as it is, not as it was a moment ago.
-            return (matches!(other, Action::TogglePlay | Action::Play(_)), true);
-        }
-    }
-    (true, true)
-}
-
-/// Settings of the driver that change nothing in the run.
-fn set(driver: &mut Driver, action: &Action) {
-    match action {
-        Action::TogglePlay => {
-            let on = !driver.playing();
-            driver.play(on);
-        }
-        Action::Play(on) => driver.play(*on),
-        Action::Speed(notch) => driver.set_notch(*notch),
-        Action::QuietSkip(on) => driver.set_quiet_skip(*on),
-        _ => {}
     }
 }

@@ -1,10 +1,13 @@
 //! From key presses to actions, unless they belong to a field, a button or a dialog.
 
+use super::views::View;
 use super::{App, Room, Tab, panels};
-use crate::action::{Action, Course, Faults, LivePage, Mode, Selection};
+use crate::action::{Action, Course, Faults, LivePage, Selection};
 use crate::keys::read::{Place, Wish, read};
 use crate::keys::{self, page};
-use crate::kv_panel::NO_CLIENTS;
+use crate::text::t;
+use wasm_bindgen::{JsCast, prelude::Closure};
+
 use crate::lessons;
 use crate::panes::{self, Pane};
 use crate::stage::partition;
@@ -20,10 +23,10 @@ impl App {
         }
         let name = page::name(&event.key(), event.shift_key());
         // The other keys act on the stage, which is hidden.
-        if (self.data || !self.page.has_run()) && name != "Escape" {
+        if (self.console.data || !self.router.page.has_run()) && name != "Escape" {
             return false;
         }
-        if self.ranges && !keys::works_on_ranges(&name, self.mode) {
+        if self.router.ranges && !keys::works_on_ranges(&name, self.caps()) {
             return false;
         }
         if self.remote(ctx, &name) {
@@ -33,17 +36,17 @@ impl App {
         if !self.is_ours(&name, event) {
             return false;
         }
-        if let (Some(picked), Ok(node)) = (&self.picked, name.parse())
+        if let (Some(picked), Ok(node)) = (&self.stage.picked, name.parse())
             && self.members().contains(&node)
         {
             self.perform(ctx, partition::toggle(picked, node));
             return true;
         }
         let place = Place {
-            view: &self.view,
-            at: self.selection,
-            mode: self.mode,
-            unlocked: self.unlocked,
+            view: &self.feed.view,
+            at: self.stage.selection,
+            caps: self.caps(),
+            unlocked: self.lock.unlocked,
             lesson: self.lesson_view().is_some(),
         };
         let Some(wish) = read(&name, place) else {
@@ -63,7 +66,7 @@ impl App {
         let theirs = match name {
             "Space" | "Enter" => page::is_pressing(event),
             "ArrowUp" | "ArrowDown" | "PageUp" | "PageDown" => page::is_scrolling(event),
-            _ => !self.letters && keys::is_single(name),
+            _ => !self.prefs.letters && keys::is_single(name),
         };
         !theirs
     }
@@ -92,37 +95,33 @@ impl App {
                 let notch = self.notch() + by;
                 self.perform(ctx, Action::Speed(notch));
             }
-            Wish::Menu => self.menu += 1,
-            Wish::Push(right, down) => self.pushed = (self.pushed.0 + 1, right, down),
-            Wish::Arrange => self.move_tool = !self.move_tool,
+            Wish::Menu => self.stage.menu += 1,
+            Wish::Push(right, down) => self.stage.pushed = (self.stage.pushed.0 + 1, right, down),
+            Wish::Arrange => self.stage.move_tool = !self.stage.move_tool,
             // There is no form where the page is drawn for an audience.
             Wish::Ask(_) | Wish::ReadMode if self.is_large() => {
-                self.say(
-                    ctx,
-                    "Requests are sent from the workbench.".to_string(),
-                    None,
-                );
+                self.say(ctx, t!("app.requests-elsewhere").to_string(), None);
             }
             Wish::Ask(_) if self.ask_ranges() => {}
             Wish::Ask(_) | Wish::ReadMode if self.faults() == Faults::None => {
                 self.turn_to(ctx, LivePage::Data)
             }
-            Wish::Ask(_) | Wish::ReadMode if self.view.clients.is_empty() => {
-                self.say(ctx, NO_CLIENTS.to_string(), None);
+            Wish::Ask(_) | Wish::ReadMode if self.feed.view.clients.is_empty() => {
+                self.say(ctx, t!("kv.no-clients").to_string(), None);
             }
             Wish::Ask(op) => {
                 panes::reveal(self.tabs_are_in());
-                self.tab = Tab::Kv;
-                self.ask = Some((op, "#kv-key"));
+                self.panels.tab = Tab::Kv;
+                self.panels.ask = Some((op, "#kv-key"));
             }
             Wish::ReadMode => {
                 panes::reveal(self.tabs_are_in());
-                self.tab = Tab::Kv;
-                self.ask = Some(("get", "#kv-read"));
+                self.panels.tab = Tab::Kv;
+                self.panels.ask = Some(("get", "#kv-read"));
             }
             Wish::Panel => {
                 panes::reveal(self.tabs_are_in());
-                self.tab = self.next_tab();
+                self.panels.tab = self.next_tab();
             }
             Wish::Lesson(false) => {
                 let course = self.next_page();
@@ -147,7 +146,7 @@ impl App {
                 let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
                 next.or_else(of_rule).unwrap_or(Course::On)
             }
-            Some(lesson) if self.ranges && lesson.deed.is_some() => Course::On,
+            Some(lesson) if self.router.ranges && lesson.deed.is_some() => Course::On,
             _ if self.playing() => Course::Skip,
             _ => Course::On,
         }
@@ -155,7 +154,7 @@ impl App {
 
     /// Where the panels are that have tabs.
     pub(super) fn tabs_are_in(&self) -> Pane {
-        match self.room {
+        match self.prefs.room {
             Room::Wide => Pane::Left,
             _ => Pane::Right,
         }
@@ -163,13 +162,25 @@ impl App {
 
     /// The panel after the one that is shown.
     fn next_tab(&self) -> Tab {
-        let tabs = match self.room {
-            _ if self.mode == Mode::Live => self.console_tabs(),
+        let tabs = match self.prefs.room {
+            _ if self.current_view() == View::Console => self.console_tabs(),
             Room::Wide => panels::BESIDE,
             Room::Medium => panels::WITHOUT_LOGS,
             Room::Low | Room::Narrow => panels::ALL,
         };
-        let here = tabs.iter().position(|tab| *tab == self.tab).unwrap_or(0);
+        let here = tabs
+            .iter()
+            .position(|tab| *tab == self.panels.tab)
+            .unwrap_or(0);
         tabs[(here + 1) % tabs.len()]
+    }
+}
+
+/// Reports every key press in the document.
+pub fn watch(pressed: Callback<KeyboardEvent>) {
+    let listener = Closure::<dyn Fn(KeyboardEvent)>::new(move |event| pressed.emit(event));
+    if let Some(document) = web_sys::window().and_then(|window| window.document()) {
+        let _ = document
+            .add_event_listener_with_callback("keydown", listener.into_js_value().unchecked_ref());
     }
 }

@@ -1,61 +1,54 @@
 //! The lock that guards changes to a real cluster, and the dialog that confirms them.
 
 use super::App;
-use crate::action::{Action, Faults, Mode, ONLY_NOW};
+use crate::action::{Action, ONLY_NOW};
 use crate::console::drill;
 use crate::live::requests::executor;
 use crate::ranges::consequences;
 use raftwerk_sim::ranges::Event;
 use yew::prelude::*;
 
-impl App {
-    /// The faults that the cluster on screen supports.
-    pub(super) fn faults(&self) -> Faults {
-        let Some(live) = self.shared.borrow().live.clone() else {
-            return Faults::All;
-        };
-        let status = live.status();
-        if !status.chaos_allowed || live.range().is_some() || self.is_recorded() {
-            Faults::None
-        } else if status.supervisor {
-            Faults::All
-        } else {
-            Faults::Network
-        }
-    }
+#[derive(Default)]
+pub struct Lock {
+    pub unlocked: bool,
+    /// One gesture's changes, waiting for confirmation.
+    pub pending: Vec<Action>,
+}
 
+impl Lock {
+    pub fn engage(&mut self) {
+        *self = Lock::default();
+        drill::stop_load();
+    }
+}
+
+impl App {
     /// Performs an action, or holds it back until the user has unlocked or confirmed it.
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
-        if self.mode == Mode::Playground || !action.changes_cluster() {
+        if !self.caps().guarded || !action.changes_cluster() {
             self.execute(ctx, action);
         } else if self.is_past() {
             self.say(ctx, ONLY_NOW.to_string(), None);
         } else if let Some(why) = self.faults().rejects(&action) {
             self.say(ctx, why.to_string(), None);
-        } else if self.unlocked && !matches!(action, Action::Cluster(_)) {
+        } else if self.lock.unlocked && !matches!(action, Action::Cluster(_)) {
             self.execute(ctx, action);
         } else {
-            self.pending.push(action);
+            self.lock.pending.push(action);
         }
     }
 
     pub(super) fn confirm(&mut self, ctx: &Context<Self>) {
-        self.unlocked = true;
-        for action in std::mem::take(&mut self.pending) {
+        self.lock.unlocked = true;
+        for action in std::mem::take(&mut self.lock.pending) {
             self.execute(ctx, action);
         }
     }
 
-    pub(super) fn lock(&mut self) {
-        self.unlocked = false;
-        self.pending.clear();
-        drill::stop_load();
-    }
-
     pub(super) fn confirmation(&self) -> Html {
         html! {
-            if !self.pending.is_empty() {
-                <Confirmation actions={self.pending.clone()} unlocked={self.unlocked} act={&self.wires.act} />
+            if !self.lock.pending.is_empty() {
+                <Confirmation actions={self.lock.pending.clone()} unlocked={self.lock.unlocked} act={&self.wires.act} />
             }
         }
     }

@@ -1,23 +1,36 @@
-//! Where the panels stand: both sides, one side with tabs, or a sheet below the stage.
+//! The panels and their tabs, and which of them are open.
 
-use super::refresh::{LEFT, LOGS, Pane, RIGHT};
-use super::{App, Msg, Room, Tab};
+use super::feed::{Pane, RIGHT};
+use super::views::View;
+use super::{App, Msg};
+use crate::action::Selection;
 use crate::checks::Checks;
 use crate::events::Events;
+use crate::figure2::Figure2Panel;
 use crate::inspector::Inspector;
 use crate::keys::{self, Does};
 use crate::kv_panel::KvPanel;
 use crate::logs::Logs;
+use crate::media::storage;
+use crate::page::Page;
 use crate::panel::PanelProps;
-use crate::panes::{Edge, Pane as Side};
+use crate::screen::Screen;
+use crate::text::t;
 use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;
 
 /// What there is a tab for beside the stage.
-pub const BESIDE: &[Tab] = &[Tab::Kv, Tab::Events, Tab::Checks];
+pub const BESIDE: &[Tab] = &[Tab::Kv, Tab::Events, Tab::Checks, Tab::Figure2];
 /// What there is a tab for where the logs have a place of their own.
-pub const WITHOUT_LOGS: &[Tab] = &[Tab::Node, Tab::Events, Tab::Kv, Tab::Checks, Tab::Time];
+pub const WITHOUT_LOGS: &[Tab] = &[
+    Tab::Node,
+    Tab::Events,
+    Tab::Kv,
+    Tab::Checks,
+    Tab::Time,
+    Tab::Figure2,
+];
 /// What there is a tab for where the sheet is all the room that is left.
 pub const ALL: &[Tab] = &[
     Tab::Node,
@@ -26,65 +39,156 @@ pub const ALL: &[Tab] = &[
     Tab::Kv,
     Tab::Checks,
     Tab::Time,
+    Tab::Figure2,
 ];
 
-impl App {
-    /// Whether the text stands beside the stage, so that nodes and logs have the whole height.
-    pub fn is_lesson_aside(&self) -> bool {
-        let in_lesson = || self.shared.borrow().driver.lesson().is_some();
-        self.room == Room::Low || (self.room == Room::Wide && in_lesson())
+/// The panel shown where there is no room for all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tab {
+    /// What is selected.
+    Node,
+    /// The logs side by side.
+    Logs,
+    /// What happened.
+    Events,
+    /// Clients and keys.
+    Kv,
+    /// Invariants.
+    Checks,
+    /// The space-time diagram.
+    Time,
+    /// The rules of the paper.
+    Figure2,
+}
+
+impl Tab {
+    fn id(self) -> &'static str {
+        match self {
+            Tab::Node => "tab-node",
+            Tab::Logs => "tab-logs",
+            Tab::Events => "tab-events",
+            Tab::Kv => "tab-clients",
+            Tab::Checks => "tab-checks",
+            Tab::Time => "tab-time",
+            Tab::Figure2 => "tab-figure2",
+        }
     }
 
-    /// Left of the stage: clients, events, checks.
-    pub fn left(&self, ctx: &Context<Self>) -> Html {
-        html! { <>
-            <aside class="left" aria-label="Clients, events, checks">
-                if self.is_lesson_aside() { { self.lesson() } }
-                { self.tabs(ctx, BESIDE, LEFT) }
-            </aside>
-            <Edge pane={Side::Left} />
-        </> }
+    /// What it is called.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Tab::Node => t!("panel.node"),
+            Tab::Logs => t!("panel.logs"),
+            Tab::Events => t!("panel.events"),
+            Tab::Kv => t!("panel.clients"),
+            Tab::Checks => t!("panel.checks"),
+            Tab::Time => t!("panel.time"),
+            Tab::Figure2 => t!("figure2.title"),
+        }
     }
+}
 
-    /// Right of the stage, or below it.
-    pub fn right(&self, ctx: &Context<Self>) -> Html {
-        let tabs = match self.room {
-            Room::Wide => {
-                return html! { <>
-                    <Edge pane={Side::Right} />
-                    <aside class="right" aria-label="Selection">
-                        <div class="pane" tabindex="0" role="group" aria-label="Details">
-                            { self.pane(Tab::Node, RIGHT) }</div>
-                    </aside>
-                </> };
-            }
-            Room::Medium => WITHOUT_LOGS,
-            Room::Low | Room::Narrow => ALL,
+const DETAILS_KEY: &str = "raftwerk-details";
+const FIGURE2_KEY: &str = "raftwerk-figure2";
+
+pub struct Panels {
+    /// Whether the playground shows its panels.
+    pub details: bool,
+    pub tab: Tab,
+    /// Whether the space-time diagram is open, where it has no tab.
+    pub spacetime: bool,
+    /// Whether Figure 2 is open, where it has no tab.
+    figure2: bool,
+    /// The height of the sheet on phones, from 0 to 2.
+    pub sheet: u8,
+    /// The client operation to select and the field to focus after the next render.
+    pub ask: Option<(&'static str, &'static str)>,
+}
+
+impl Panels {
+    /// Restores the panels of the last visit.
+    pub fn load() -> Panels {
+        let was_open = |key| {
+            storage()
+                .and_then(|storage| storage.get_item(key).ok()?)
+                .is_some_and(|open| open == "true")
         };
-        let pull = ctx.link().callback(|_: MouseEvent| Msg::Sheet);
-        html! { <>
-            if self.room != Room::Narrow { <Edge pane={Side::Right} /> }
-            <aside class="right" aria-label="Panels">
-                if self.room == Room::Narrow {
-                    <button class="handle" onclick={pull} aria-label="Height of the panels">
-                        <i /></button>
-                }
-                // The stage is too low to share its room.
-                if self.room == Room::Low { { self.lesson() } }
-                { self.tabs(ctx, tabs, RIGHT) }
-            </aside>
-        </> }
+        Panels {
+            details: was_open(DETAILS_KEY),
+            tab: Tab::Node,
+            spacetime: false,
+            figure2: was_open(FIGURE2_KEY),
+            sheet: 1,
+            ask: None,
+        }
+    }
+
+    pub fn set_figure2(&mut self, open: bool) {
+        self.figure2 = open;
+        remember(FIGURE2_KEY, open);
+    }
+}
+
+fn remember(key: &str, open: bool) {
+    if let Some(storage) = storage() {
+        let _ = storage.set_item(key, &open.to_string());
+    }
+}
+
+impl App {
+    /// Whether the panels are open. `None` in views that always have them.
+    pub(super) fn details(&self) -> Option<bool> {
+        let optional = self.caps().replay && !self.router.ranges && !self.teaches();
+        optional.then_some(self.panels.details)
+    }
+
+    pub(super) fn is_overview(&self) -> bool {
+        self.current_view() == View::Overview
+    }
+
+    pub(super) fn set_details(&mut self, open: bool) {
+        self.panels.details = open;
+        if !open {
+            (self.stage.selection, self.stage.move_tool) = (Selection::Nothing, false);
+        }
+        remember(DETAILS_KEY, open);
+    }
+
+    /// Opens the panels because the user asked for something in them.
+    pub(super) fn need_details(&mut self) {
+        if self.is_overview() {
+            self.set_details(true);
+        }
+    }
+
+    /// Whether Figure 2 is open. `None` in views that have a tab for it, or no room.
+    pub(super) fn figure2_toggle(&self) -> Option<bool> {
+        let in_lesson = self.router.page == Page::Figure
+            && self.router.screen == Screen::Desk
+            && !self.router.ranges;
+        (in_lesson || self.is_overview()).then_some(self.panels.figure2)
+    }
+
+    pub(super) fn figure2_aside(&self) -> Html {
+        html! {
+            if self.figure2_toggle() == Some(true) {
+                <aside class="paper-rules" aria-label={Tab::Figure2.name()}>
+                    <div class="pane" tabindex="0">{ self.pane(Tab::Figure2, RIGHT) }</div>
+                </aside>
+            }
+        }
     }
 
     /// A row of tabs and the panel of the chosen one, else of the first.
     pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab], place: usize) -> Html {
-        let chosen = tabs.iter().find(|tab| **tab == self.tab);
+        let chosen = tabs.iter().find(|tab| **tab == self.panels.tab);
         let shown = *chosen.unwrap_or(&tabs[0]);
         let one = |tab: &Tab| {
             let tab = *tab;
             html! {
-                <button role="tab" id={format!("tab-{}", tab.name().to_ascii_lowercase())}
-                    aria-selected={(tab == shown).to_string()} title={keys::tip("Next panel", Does::Panel)}
+                <button role="tab" id={tab.id()}
+                    aria-selected={(tab == shown).to_string()} title={keys::tip(t!("panel.next"), Does::Panel)}
                     onclick={ctx.link().callback(move |_: MouseEvent| Msg::Tab(tab))}>
                     { tab.name() }</button>
             }
@@ -96,24 +200,15 @@ impl App {
         </> }
     }
 
-    /// The logs below the stage.
-    pub fn logs(&self) -> Html {
-        // A fixed height, so that the stage does not move when a row gains a line.
-        let style = format!("--rows:{}", self.view.nodes.len().max(1));
-        html! { <>
-            <Edge pane={Side::Logs} />
-            <div class="logs-strip" {style}>{ self.pane(Tab::Logs, LOGS) }</div>
-        </> }
-    }
-
-    fn pane(&self, tab: Tab, place: usize) -> Html {
-        let props = self.props(&self.panes[place]);
+    pub fn pane(&self, tab: Tab, place: usize) -> Html {
+        let props = self.props(&self.feed.panes[place]);
         match tab {
             Tab::Node => html! { <Inspector ..props /> },
             Tab::Logs => html! { <Logs ..props /> },
             Tab::Events => html! { <Events ..props /> },
             Tab::Kv => html! { <KvPanel ..props /> },
             Tab::Checks => html! { <Checks ..props /> },
+            Tab::Figure2 => html! { <Figure2Panel ..props /> },
             Tab::Time => self.spacetime(false),
         }
     }
@@ -124,16 +219,16 @@ impl App {
             view: pane.view.clone(),
             events: pane.events.clone(),
             faults: pane.faults.clone(),
-            selection: self.selection,
-            mode: self.mode,
-            unlocked: self.unlocked,
+            selection: self.stage.selection,
+            caps: self.caps(),
+            unlocked: self.lock.unlocked,
             supported: self.faults(),
             past: self.is_past(),
-            calm: self.calm,
+            calm: self.prefs.calm,
             large: false,
             look: self.look(),
             lookup: Some(self.wires.lookup.clone()),
-            names: self.names.clone(),
+            names: self.stage.names.clone(),
             act: self.wires.act.clone(),
         }
     }

@@ -3,10 +3,11 @@
 //! The address follows by itself. Whatever begins another run calls [`App::leave`] first, so that
 //! *Back* leads to this one as it was left.
 
-use super::{App, Msg, Toast};
+use super::overlays::Toast;
+use super::{App, Msg};
 use crate::action::{Mode, Selection};
 use crate::address::{self, Place, Start};
-use crate::files::{Opened, Read};
+use crate::files::{self, Opened, Read};
 use crate::lessons;
 use crate::live::{Arrival, Live};
 use crate::page::Page;
@@ -14,13 +15,10 @@ use crate::ranges::Link;
 use crate::replicas::Replicas;
 use crate::screen::Screen;
 use crate::share::{self, Share};
+use crate::text::t;
 use raftwerk_wire::past::ClusterPast;
 use std::rc::Rc;
 use yew::prelude::*;
-
-/// Said once, when the address can no longer hold the run.
-const TOO_LONG: &str = "This run is now too long for a link, and a reload loses it. \
-                        Share > Save this run keeps it as a file.";
 
 impl App {
     /// What is shown.
@@ -28,19 +26,20 @@ impl App {
         let shared = self.shared.borrow();
         let recording = || Start::Recorded(Box::new(shared.driver.recording()));
         Place {
-            page: self.page,
-            mode: self.mode,
-            run: (self.page.has_run() && self.mode == Mode::Playground && !self.ranges)
+            page: self.router.page,
+            mode: self.mode(),
+            run: (self.router.page.has_run() && self.caps().replay && !self.router.ranges)
                 .then(recording),
             time: shared.live.as_ref().and_then(|live| live.date()),
-            layout: (*self.layout).clone(),
+            layout: (*self.stage.layout).clone(),
             // A link with a selection opens the inspector.
             selection: if self.is_overview() {
                 Selection::Nothing
             } else {
-                self.selection
+                self.stage.selection
             },
             ranges: self
+                .router
                 .ranges
                 .then(|| self.run().map_or_else(|| Link::start(""), |run| run.link())),
             group: match &shared.live {
@@ -49,32 +48,32 @@ impl App {
                     .driver
                     .replicas
                     .to_text()
-                    .filter(|_| self.page.has_run() && !self.ranges),
+                    .filter(|_| self.router.page.has_run() && !self.router.ranges),
             },
-            data: self.data.then(|| self.spot.clone()),
+            data: self.console.data.then(|| self.console.spot.clone()),
         }
     }
 
     /// Writes the address anew if something may have changed and it is time. Returns whether there is
     /// something to say.
     pub(super) fn follow(&mut self, ctx: &Context<Self>) -> bool {
-        self.moved && self.bar.is_due() && self.write(ctx)
+        self.router.moved && self.router.bar.is_due() && self.write(ctx)
     }
 
     fn write(&mut self, ctx: &Context<Self>) -> bool {
-        self.moved = false;
+        self.router.moved = false;
         self.remember();
         // No link leads to a file.
-        if self.is_recorded() {
+        if self.is_recorded() || self.router.loading {
             return false;
         }
-        let (address, fits) = self.place().address(self.screen);
-        self.bar.write(address, self.playing());
-        let news = self.fits && !fits;
+        let (address, fits) = self.place().address(self.router.screen);
+        self.router.bar.write(address, self.playing());
+        let news = self.router.fits && !fits;
         if news {
-            self.say(ctx, TOO_LONG.to_string(), None);
+            self.say(ctx, t!("app.too-long").to_string(), None);
         }
-        self.fits = fits;
+        self.router.fits = fits;
         news
     }
 
@@ -82,34 +81,34 @@ impl App {
     pub(super) fn leave(&mut self, ctx: &Context<Self>) {
         self.write(ctx);
         // *Back* belongs to the page around an article.
-        if self.screen != Screen::Article {
-            self.bar.enter();
-            self.moved = true;
+        if self.router.screen != Screen::Article {
+            self.router.bar.enter();
+            self.router.moved = true;
         }
     }
 
     /// Shows a place. `plays`: whether time runs there, if that is known.
     pub(super) fn go(&mut self, ctx: &Context<Self>, place: Place, plays: Option<bool>) {
+        self.router.loading = place.run == Some(Start::Check);
+        if self.router.loading {
+            files::fetch("recording.json", self.wires.file.clone());
+        }
         self.turn(ctx, place.page);
-        self.layout = Rc::new(place.layout);
+        self.stage.layout = Rc::new(place.layout);
         let mut said = place.run.and_then(|run| self.begin_at(run));
-        self.names = Rc::new(self.shared.borrow().driver.names());
+        self.stage.names = Rc::new(self.shared.borrow().driver.names());
         if let Some(plays) = plays.filter(|_| place.page.has_run()) {
             self.shared.borrow_mut().driver.play(plays);
         }
         self.set_mode(ctx, place.mode);
-        if let Some(text) = place
-            .group
-            .as_ref()
-            .filter(|_| self.mode == Mode::Playground)
-        {
+        if let Some(text) = place.group.as_ref().filter(|_| self.caps().replay) {
             let driver = &mut self.shared.borrow_mut().driver;
             let count = driver.history().world().setup().nodes;
             driver.replicas = Replicas::parse(text, count).unwrap_or_default();
         }
         self.observe(ctx, place.group);
-        self.data = place.data.map(|spot| self.spot = spot).is_some();
-        self.ranges = place.ranges.is_some();
+        self.console.data = place.data.map(|spot| self.console.spot = spot).is_some();
+        self.router.ranges = place.ranges.is_some();
         if let Some(link) = &place.ranges {
             said = said.or(self.open_ranges(link, plays));
         }
@@ -121,14 +120,10 @@ impl App {
         };
         // It stays until it is closed: if the failed check looks at the whole run, nothing else on the
         // page reports it.
-        self.toast = said.or(missing).map(|text| Toast {
-            text,
-            undo: None,
-            _timer: None,
-        });
+        self.overlays.toast = said.or(missing).map(Toast::sticky);
         self.jumped();
-        let known = self.mode == Mode::Live || address::is_known(place.selection, &self.view);
-        self.details |= self.is_overview() && place.selection != Selection::Nothing;
+        let known = self.caps().reported || address::is_known(place.selection, &self.feed.view);
+        self.panels.details |= self.is_overview() && place.selection != Selection::Nothing;
         self.select(if known {
             place.selection
         } else {
@@ -154,10 +149,11 @@ impl App {
                 return begun.err();
             }
             Start::Recorded(recording) => return driver.open(&recording),
+            Start::Check => driver.play(false),
             Start::Unknown(why) => return Some(why.to_string()),
             Start::Wrong(why) => {
                 driver.restart(address::first_run());
-                return Some(format!("{why} Here is a new run."));
+                return Some(t!("app.new-run-instead", why));
             }
         }
         None
@@ -165,14 +161,15 @@ impl App {
 
     /// Shows the run of a file; if it is wrong, everything stays as it was.
     pub(super) fn open(&mut self, ctx: &Context<Self>, read: Read) {
+        self.router.loading = false;
         match read {
             Err(why) => self.say(ctx, why, None),
             Ok(Opened::Past(past)) => self.show_recording(ctx, *past),
             Ok(Opened::Run(recording)) => {
                 self.leave(ctx);
                 // A rule that is broken on the workbench stays there; its repair stays in the figure.
-                let page = if self.page.has_run() {
-                    self.page
+                let page = if self.router.page.has_run() {
+                    self.router.page
                 } else {
                     Page::of(&recording)
                 };
@@ -195,16 +192,9 @@ impl App {
     /// Shows a recording of a live cluster, also where there is none.
     fn show_recording(&mut self, ctx: &Context<Self>, past: ClusterPast) {
         self.turn(ctx, Page::Workbench);
-        self.ranges = false;
-        self.set_mode(ctx, Mode::Playground);
-        (self.mode, self.selection, self.tab) =
-            (Mode::Live, Selection::Nothing, super::Tab::Events);
-        {
-            let mut shared = self.shared.borrow_mut();
-            let news = ctx.link().callback(|()| Msg::LiveNews);
-            (shared.mode, shared.live) = (Mode::Live, Some(Live::open(past, news)));
-        }
-        self.jumped();
+        self.router.ranges = false;
+        let news = ctx.link().callback(|()| Msg::LiveNews);
+        self.attach(ctx, Some(Live::open(past, news)));
     }
 
     /// Whether a recording is shown.
@@ -218,8 +208,8 @@ impl App {
 
     /// Opens or closes the panel. A link is about a moment, so time stands still.
     pub(super) fn share(&mut self, open: bool) {
-        self.close();
-        self.sharing = open;
+        self.overlays.close_popovers();
+        self.overlays.sharing = open;
         if open {
             self.shared.borrow_mut().driver.play(false);
             if let Some(mut run) = self.run() {
@@ -242,7 +232,7 @@ impl App {
 
     /// The panel about links and files.
     pub(super) fn sharing(&self) -> Html {
-        if !self.sharing {
+        if !self.overlays.sharing {
             return html! {};
         }
         let (link, fits) = self.place().address(Screen::Desk);
@@ -250,8 +240,8 @@ impl App {
         let remark = driver.history().remark_here().unwrap_or_default();
         html! {
             <Share link={fits.then(|| AttrValue::from(link))} remark={remark.to_string()}
-                moment={format!("{:.3} s", driver.playhead() / 1e6)} mode={self.mode}
-                recorded={self.is_recorded()} ranges={self.ranges}
+                moment={format!("{:.3} s", driver.playhead() / 1e6)} caps={self.caps()}
+                recorded={self.is_recorded()} ranges={self.router.ranges}
                 act={self.wires.act.clone()} on_file={self.wires.file.clone()} />
         }
     }

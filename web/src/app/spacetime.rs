@@ -2,7 +2,6 @@
 //! cluster has none: the diagram plays parts of the run again, and a real one cannot be repeated.
 
 use super::{App, Room, Tab};
-use crate::action::Mode;
 use crate::panes;
 use crate::spacetime::{SpaceTime, Switch};
 use yew::prelude::*;
@@ -10,33 +9,33 @@ use yew::prelude::*;
 impl App {
     /// Whether it is open where it has no tab.
     pub(super) fn shows_spacetime(&self) -> bool {
-        self.spacetime && self.mode == Mode::Playground
+        self.panels.spacetime && self.caps().replay
     }
 
     /// Opens it, or closes it again.
     pub(super) fn toggle_spacetime(&mut self) {
         if self.is_overview() {
             self.set_details(true);
-            (self.spacetime, self.tab) = (true, Tab::Time);
-        } else if self.room == Room::Wide || self.is_large() {
-            self.spacetime = !self.spacetime;
-        } else if self.tab == Tab::Time {
-            self.tab = Tab::Node;
+            (self.panels.spacetime, self.panels.tab) = (true, Tab::Time);
+        } else if self.prefs.room == Room::Wide || self.is_large() {
+            self.panels.spacetime = !self.panels.spacetime;
+        } else if self.panels.tab == Tab::Time {
+            self.panels.tab = Tab::Node;
         } else {
             panes::reveal(self.tabs_are_in());
-            self.tab = Tab::Time;
+            self.panels.tab = Tab::Time;
         }
     }
 
     /// The stage, with the diagram beside it.
     pub(super) fn stage_and_time(&self) -> Html {
-        let offered = self.room == Room::Wide && self.mode == Mode::Playground;
+        let offered = self.prefs.room == Room::Wide;
         html! {
             <div class="views">
                 { self.stage() }
                 if offered {
-                    <Switch on={self.spacetime} letters={self.letters} act={self.wires.act.clone()} />
-                    if self.spacetime { { self.spacetime(false) } }
+                    <Switch on={self.panels.spacetime} letters={self.prefs.letters} act={self.wires.act.clone()} />
+                    if self.panels.spacetime { { self.spacetime(false) } }
                 }
             </div>
         }
@@ -49,7 +48,7 @@ impl App {
             .unwrap_or_else(|| self.members());
         html! {
             <SpaceTime diagram={self.shared.borrow().diagram.clone()} {nodes}
-                clients={!self.view.clients.is_empty()} selection={self.selection} {large}
+                clients={!self.feed.view.clients.is_empty()} selection={self.stage.selection} {large}
                 act={self.wires.act.clone()} />
         }
     }

@@ -39,11 +39,7 @@ impl Wires {
             news_read: link.callback(|()| Msg::NewsRead),
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {
-                let shared = shared.borrow();
-                let event = match &shared.live {
-                    Some(live) => live.event(id),
-                    None => shared.driver.history().event(id),
-                };
+                let event = shared.borrow().cluster().find_event(id);
                 event.map(|event| crate::replicas::shown().event(event))
             }),
         }

@@ -100,7 +100,7 @@ impl Component for Drill {
                 _ => "open",
             };
             html! {
-                <section id="drill" data-state={state} aria-label="Kill the leader under load">
+                <section id="drill" data-state={state} aria-label="Failover test">
                     <div>
                         <div class="row">
                             if props.signed_out { { sign_in(&props.act) } }
@@ -169,50 +169,43 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
         (Phase::Failed(why), _) => return (paused + why, refused),
         (Phase::Checked(missing, deleted), _) => {
             let remark = match deleted {
-                true => "The keys of the load are deleted again.".to_string(),
-                false => format!(
-                    "Their lease deletes the keys of the load within {LEASE_MINUTES} minutes."
-                ),
+                true => "The test keys were deleted.".to_string(),
+                false => format!("The test keys expire within {LEASE_MINUTES} minutes."),
             };
             return (
                 paused + &verdict(run.acknowledged.len(), missing),
                 refused + &remark,
             );
         }
-        (Phase::Checking, _) => "Reading every acknowledged write back\u{2026}".to_string(),
+        (Phase::Checking, _) => "Verifying every acknowledged write…".to_string(),
         _ if props.past => ONLY_NOW.to_string(),
         (Phase::Idle, _) if props.signed_out => {
-            "This cluster has users. Sign in to put load on it.".to_string()
+            "Authentication is enabled. Sign in to start the load.".to_string()
         }
         (Phase::Idle, _) => format!(
-            "What does the death of the leader cost? The page writes up to 50 keys a second below {PREFIX}, \
-             reads them all back, and deletes them.{}",
+            "Measure a failover. The console writes up to 50 keys per second under {PREFIX}, verifies them, and deletes them.{}",
             if props.can_kill {
                 ""
             } else {
-                " In between, you end the leader's process by hand."
+                " You kill the leader's process yourself."
             }
         ),
-        _ if run.pause.is_some() => "In a moment the page reads every write back.".to_string(),
+        _ if run.pause.is_some() => "Verification starts shortly.".to_string(),
         _ if run.trouble.is_some() => format!(
-            "Writes wait: {}.",
+            "Writes are blocked: {}.",
             run.trouble.as_deref().unwrap_or_default()
         ),
-        (_, Some(killed)) => format!("Waiting for the successor of S{killed}\u{2026}"),
+        (_, Some(killed)) => format!("Waiting for a leader to replace S{killed}…"),
         _ => match run.leader {
             None => "Starting\u{2026}".to_string(),
-            Some(_) if !props.has_spare => {
-                "Without the leader there would be no majority.".to_string()
-            }
+            Some(_) if !props.has_spare => "Killing the leader would lose quorum.".to_string(),
             Some(id) if props.own == Some(id) => format!(
-                "S{id} acknowledges the writes, and serves this page. Open the page of another node to \
-                 watch its death."
+                "S{id} is the leader and serves this console. Open another node's console to watch the failover."
             ),
             Some(id) if !props.can_kill => format!(
-                "S{id} acknowledges the writes. Now kill it by hand: on its machine, run kill -9 with the \
-                 process id of its raftwerk node. The page then says how long writes paused."
+                "S{id} is the leader. On its host, run kill -9 on the raftwerk node process. The console then reports how long writes paused."
             ),
-            Some(id) => format!("S{id} acknowledges the writes. Now kill it."),
+            Some(id) => format!("S{id} is the leader. Now kill it."),
         },
     };
     (paused, remark)
@@ -222,7 +215,7 @@ fn verdict(count: usize, missing: &[usize]) -> String {
     let all = counted(count as u64, "acknowledged write");
     if missing.is_empty() {
         return format!(
-            "Read back: {} of {all}. None is lost.",
+            "Verified {} of {all}. None were lost.",
             grouped(count as u64)
         );
     }
@@ -271,8 +264,8 @@ fn curve(run: &Run) -> Html {
     html! {
         <figure id="drill-curve">
             <figcaption>
-                <h2>{ format!("Writes a second, last {:.0} s", (to - from) / 1_000.0) }</h2>
-                <span>{ format!("{} in all", grouped(run.acknowledged.len() as u64)) }</span>
+                <h2>{ format!("Writes per second, last {:.0} s", (to - from) / 1_000.0) }</h2>
+                <span>{ format!("{} total", grouped(run.acknowledged.len() as u64)) }</span>
             </figcaption>
             <div class="plot">
                 { line("filled", &mut points) }
@@ -294,7 +287,7 @@ mod tests {
     fn the_verdict_names_what_is_missing() {
         assert_eq!(
             verdict(1_200, &[]),
-            "Read back: 1,200 of 1,200 acknowledged writes. None is lost."
+            "Verified 1,200 of 1,200 acknowledged writes. None were lost."
         );
         assert_eq!(
             verdict(9, &[4, 7]),

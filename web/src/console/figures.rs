@@ -34,6 +34,8 @@ pub struct Known {
     pub figures: Option<Figures>,
     /// Why the last request failed.
     pub problem: Option<String>,
+    /// Whether the server rejected the credentials.
+    pub signed_out: bool,
     /// When that answer arrived, on the clock of the timeline.
     arrived: u64,
     /// That clock less the clock of the cluster (microseconds).
@@ -41,6 +43,16 @@ pub struct Known {
 }
 
 impl Known {
+    /// The signed-in user.
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.figures
+            .as_ref()?
+            .user
+            .as_deref()
+            .filter(|_| !self.signed_out)
+    }
+
     /// The middle of a second, on the clock of the timeline.
     #[must_use]
     pub fn moment(&self, second: &Second) -> u64 {
@@ -73,6 +85,7 @@ impl Known {
         Known {
             figures: Some(new),
             problem: None,
+            signed_out: false,
             arrived,
             offset,
         }
@@ -113,6 +126,7 @@ async fn ask(known: Rc<Known>) {
         path: format!("v1/figures?seconds={}", (lacking + AGAIN).min(SECONDS)),
         body: None,
     };
+    let mut signed_out = false;
     let mut due = real_now() + PAUSE;
     let answer = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
@@ -120,20 +134,21 @@ async fn ask(known: Rc<Known>) {
         }
         // Asking again would not help, and a browser would ask for a password each time.
         Ok(reply) if matches!(reply.status, 401 | 403 | 404) => {
-            due = f64::INFINITY;
+            (due, signed_out) = (f64::INFINITY, reply.status != 404);
             Err(match reply.status {
-                404 => "This server runs an older version, which keeps no curves.",
-                _ => "The figures need a user with the role root. Reload the page to sign in.",
+                404 => "This server's version does not provide metrics.",
+                _ => "Metrics require the root role. Reload the page to sign in.",
             }
             .to_string())
         }
-        Ok(reply) => Err(format!("The server has none now: {}.", words(&reply))),
-        Err(why) => Err(format!("The server sends none: {why}.")),
+        Ok(reply) => Err(format!("Could not load metrics: {}.", words(&reply))),
+        Err(why) => Err(format!("Could not load metrics: {why}.")),
     };
     KNOWN.set(Rc::new(match answer {
         Ok(figures) => known.with(figures, page_now()),
         Err(problem) => Known {
             problem: Some(problem),
+            signed_out,
             ..Known::clone(&known)
         },
     }));
@@ -154,7 +169,7 @@ pub fn sign_in(act: &Callback<Action>) -> Html {
             let answer = JsFuture::from(asked).await;
             if answer.is_ok_and(|answer| Response::from(answer).status() == 403) {
                 act.emit(Action::Toast(
-                    "This user does not have the role root.".to_string(),
+                    "This user does not have the root role.".to_string(),
                 ));
             }
         });

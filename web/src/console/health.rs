@@ -2,7 +2,7 @@
 
 use crate::action::Action;
 use crate::panel::{coarse, span};
-use crate::ranges::with_names;
+
 use crate::units::{counted, grouped, nodes, size};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Intervention;
@@ -131,17 +131,17 @@ impl<'a> Members<'a> {
         let mut what = match (absent.len(), first.condition) {
             (1, NodeCondition::Crashed) => format!("{names} is down"),
             (1, NodeCondition::Frozen) => format!("{names} is frozen"),
-            (1, _) => format!("{names} does not answer"),
-            _ => format!("{names} do not answer"),
+            (1, _) => format!("{names} is unreachable"),
+            _ => format!("{names} are unreachable"),
         };
         if absent.len() == 1 && first.view.is_some() && first.age > UNHEARD {
-            what += &format!(", last heard {} ago", coarse(first.age));
+            what += &format!(", last seen {} ago", coarse(first.age));
         }
         what += &match self.spare() {
-            None => ". Without a majority, nothing can be written.".to_string(),
+            None => ". Quorum is lost, so writes fail.".to_string(),
             Some(0) => ". One more failure stops all writes.".to_string(),
             Some(spare) => format!(
-                ". {}{whose} may still fail.",
+                ". Tolerates the failure of {}{whose}.",
                 counted(spare as u64, "voter")
             ),
         };
@@ -149,12 +149,12 @@ impl<'a> Members<'a> {
         let remedy = match (self.spare(), first.condition) {
             // They may well be working without this node, and a recovery would then lose their writes.
             (None, _) if absent.iter().any(may_run) => {
-                "Start them again. If they run, check the network, and open the page of one of them."
+                "Restart them. If they are running, check the network and open the console on one of them."
             }
-            (None, _) => "Start them again. If their data is lost, see raftwerk help recover.",
-            (_, NodeCondition::Frozen) => "Let its process go on.",
-            _ if absent.len() == 1 => "Start it again, or replace it.",
-            _ => "Start them again, or replace them.",
+            (None, _) => "Restart them. If their data is lost, see raftwerk help recover.",
+            (_, NodeCondition::Frozen) => "Resume its process.",
+            _ if absent.len() == 1 => "Restart or replace it.",
+            _ => "Restart or replace them.",
         };
         let button = match first.condition {
             NodeCondition::Crashed => Some(("Restart", Intervention::Restart(first.id))),
@@ -170,16 +170,13 @@ impl<'a> Members<'a> {
     /// What the reports of the nodes show.
     fn findings(&self, whose: &str, silence: Option<u64>) -> Vec<Finding> {
         let some = |condition| self.cards().any(|card| card.condition == condition);
-        let remedy = "Check that its server runs, or open another node's console.";
+        let remedy = "Check that this node is running, or open another node's console.";
         if !some(NodeCondition::Up) && (some(NodeCondition::Unknown) || self.cards().count() == 0) {
-            let what = "The page has no contact with the cluster.".to_string();
+            let what = "The console has no contact with the cluster.".to_string();
             return vec![finding(true, what, remedy)];
         }
         if let Some(silence) = silence.filter(|_| some(NodeCondition::Up)) {
-            let what = format!(
-                "The page has not heard the cluster for {}.",
-                coarse(silence)
-            );
+            let what = format!("No updates from the cluster for {}.", coarse(silence));
             return vec![finding(false, what, remedy)];
         }
         let mut all = Vec::from_iter(self.absent(whose));
@@ -195,10 +192,10 @@ impl<'a> Members<'a> {
             });
         } else if self.leader().is_none() && !all.iter().any(|one| one.grave) {
             let remedy =
-                "An election takes a moment. If it lasts, check the network between the nodes.";
+                "If the election does not finish soon, check the network between the nodes.";
             all.push(finding(
                 true,
-                "There is no leader, so writes wait.".to_string(),
+                "There is no leader, so writes are blocked.".to_string(),
                 remedy,
             ));
         }
@@ -216,19 +213,23 @@ impl<'a> Members<'a> {
         let unheard = heard.map_or(0, |heard| self.newest.clock.saturating_sub(heard));
         let lag = self.lag(card).unwrap_or(0);
         let (what, remedy) = if let Some(why) = own.fenced.as_ref().or(own.outside.as_ref()) {
-            (format!("S{id} takes no part: {why}."), "Its log says more.")
+            (
+                format!("S{id} is not participating: {why}."),
+                "See its log for details.",
+            )
         } else if let Some(lost) = &own.suspect {
-            let what = format!("The log of S{id} is damaged: {lost}.");
+            let what = format!("S{id}'s log is corrupted: {lost}.");
             (
                 what,
-                "It recovers from the leader by itself. Check its disk.",
+                "It recovers from the leader automatically. Check its disk.",
             )
         } else if peer.is_some() && heard.is_none() {
-            let what = format!("S{id} runs, but the leader has not heard it in this term.");
-            (what, "If that lasts, check the network between them.")
+            let what =
+                format!("S{id} is running, but has not responded to the leader in this term.");
+            (what, "If this persists, check the network between them.")
         } else if unheard > UNHEARD {
             let what = format!(
-                "S{id} runs, but the leader has not heard it for {}.",
+                "S{id} is running, but has not responded to the leader for {}.",
                 coarse(unheard)
             );
             (what, "Check the network between them.")
@@ -266,43 +267,51 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
     for alarm in &figures.alarms {
         let (effect, remedy) = match alarm.as_str() {
             "NOSPACE" => (
-                "the quota or a node's memory is full, so the store takes no more data",
+                "the quota or a node's memory is exhausted, so new data is rejected",
                 MAKE_ROOM,
             ),
             _ => (
-                "writes are refused",
-                "Compare the nodes with etcdctl endpoint hashkv, then run raftwerk alarm disarm.",
+                "writes are rejected",
+                "Replace any node with corrupt data, then run raftwerk alarm disarm CORRUPT.",
             ),
         };
         all.push(finding(
             true,
-            format!("The alarm {alarm} is raised: {effect}."),
+            format!("The {alarm} alarm is active: {effect}."),
             remedy,
         ));
     }
     // A hot range is not ill; the screen of ranges names it.
     let is_ill = |range: &&RangeFigures| !range.trouble.is_empty() && !range.hot;
     for range in figures.ranges.iter().filter(is_ill) {
-        all.push(finding(
-            range.stopped,
-            with_names(&range.trouble),
-            &range.remedy,
-        ));
+        all.push(finding(range.stopped, range.trouble.clone(), &range.remedy));
     }
     for node in &figures.nodes {
-        if !node.trouble.is_empty() {
+        let own = Vec::from_iter(
+            node.problems
+                .iter()
+                .filter(|problem| problem.node.is_some()),
+        );
+        if !own.is_empty() {
+            all.extend(own.iter().map(|problem| {
+                let what = format!("S{}: {}.", node.id, problem.message);
+                finding(
+                    problem.severity == Severity::Critical,
+                    what,
+                    &problem.remedy,
+                )
+            }));
+        } else if !node.trouble.is_empty() {
+            // Older nodes report one problem, without a severity.
             let leads = figures.ranges.iter().any(|range| range.leader == node.id);
-            // Problems are sorted by severity. Older nodes report none.
-            let worst = node.problems.iter().find(|problem| problem.node.is_some());
-            let grave = worst.map_or(leads, |problem| problem.severity == Severity::Critical);
-            all.push(finding(grave, node.trouble.clone(), &node.remedy));
+            all.push(finding(leads, node.trouble.clone(), &node.remedy));
         } else if node.disk_used > 0 && node.disk_free < LITTLE_ROOM {
             let what = format!(
-                "The disk of S{} has only {} left.",
+                "S{} has only {} of free disk space.",
                 node.id,
                 size(node.disk_free)
             );
-            all.push(finding(false, what, "Free some space on it."));
+            all.push(finding(false, what, "Free some disk space."));
         }
     }
     let recent = || figures.seconds.iter().rev().take(RECENT);
@@ -314,15 +323,19 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
             "{} failed in the last {RECENT} s.",
             counted(failed, "request")
         );
-        all.push(finding(false, what, "The errors that clients get say why."));
+        all.push(finding(
+            false,
+            what,
+            "Check the client errors for the cause.",
+        ));
     }
     if let Some(sync) = recent()
         .map(|second| second.sync.0)
         .min()
         .filter(|sync| *sync > SLOW_SYNC)
     {
-        let what = format!("The disks are slow: a sync takes {} or more.", span(sync));
-        all.push(finding(false, what, "Check what else uses them."));
+        let what = format!("The disks are slow: fsync takes {} or more.", span(sync));
+        all.push(finding(false, what, "Check for competing disk I/O."));
     }
     all
 }
@@ -368,8 +381,8 @@ pub fn line(
                 Some(_) if is_range_shown() => ("This range is healthy.", ""),
                 Some(_) => ("The cluster is healthy.", ""),
                 None => (
-                    "The nodes have a leader.",
-                    " Alarms and disks are not known.",
+                    "The cluster has a leader.",
+                    " Alarm and disk status is unknown.",
                 ),
             };
             let facts = format!(
@@ -385,38 +398,11 @@ pub fn line(
     });
     html! {
         <section id="health" data-state={state} aria-label="Health">
-            <i /><TabTitle health={first.what.clone()} />
+            <i />
             <p><strong>{ first.what }</strong>{ " " }<span>{ first.remedy }</span></p>
             { button }
         </section>
     }
-}
-
-#[derive(Properties, PartialEq)]
-struct TabTitleProps {
-    health: String,
-}
-
-/// Shows the cluster's health in the browser tab while the console is open.
-#[function_component]
-fn TabTitle(props: &TabTitleProps) -> Html {
-    use_effect_with(props.health.clone(), |health| {
-        let previous = web_sys::window().and_then(|window| {
-            let (document, host) = (window.document()?, window.location().host().ok()?);
-            let title = document.title();
-            document.set_title(&format!(
-                "{} \u{b7} {host} \u{b7} Raftwerk",
-                health.trim_end_matches('.')
-            ));
-            Some((document, title))
-        });
-        move || {
-            if let Some((document, title)) = previous {
-                document.set_title(&title);
-            }
-        }
-    });
-    html! {}
 }
 
 #[cfg(test)]
@@ -462,11 +448,11 @@ mod tests {
     fn the_gravest_trouble_comes_first() {
         #[rustfmt::skip]
         let cases = [
-            ([Up, Up, Crashed], false, "S3 is down, last heard 12 min ago. One more failure stops all writes."),
-            ([Crashed, Up, Up], true, "There is no leader, so writes wait."),
-            ([Up, Unknown, Crashed], true, "S2 and S3 do not answer. Without a majority, nothing can be written."),
-            ([Unknown, Unknown, Unknown], true, "The page has no contact with the cluster."),
-            ([Unknown, Unknown, Crashed], true, "The page has no contact with the cluster."),
+            ([Up, Up, Crashed], false, "S3 is down, last seen 12 min ago. One more failure stops all writes."),
+            ([Crashed, Up, Up], true, "There is no leader, so writes are blocked."),
+            ([Up, Unknown, Crashed], true, "S2 and S3 are unreachable. Quorum is lost, so writes fail."),
+            ([Unknown, Unknown, Unknown], true, "The console has no contact with the cluster."),
+            ([Unknown, Unknown, Crashed], true, "The console has no contact with the cluster."),
         ];
         for (conditions, grave, what) in cases {
             assert_eq!(
@@ -480,7 +466,7 @@ mod tests {
     fn a_cluster_that_has_fallen_silent_is_not_called_well() {
         let view = cluster(&[Up, Up, Up]);
         let all = findings(&Members::of(&view).unwrap(), None, Some(4_000_000));
-        assert_eq!(all[0].what, "The page has not heard the cluster for 4.0 s.");
+        assert_eq!(all[0].what, "No updates from the cluster for 4.0 s.");
     }
 
     #[test]
@@ -512,7 +498,7 @@ mod tests {
             suspect: false,
         };
         view.nodes[0].view.as_mut().unwrap().peers = vec![peer(2, Some(0)), peer(3, None)];
-        let what = "S3 runs, but the leader has not heard it in this term.";
+        let what = "S3 is running, but has not responded to the leader in this term.";
         assert_eq!(first(&view, None), Some((false, what.to_string())));
     }
 
@@ -534,6 +520,32 @@ mod tests {
     }
 
     #[test]
+    fn every_problem_of_a_node_is_listed() {
+        let problem = |message: &str| raftwerk_wire::client::health::HealthProblem {
+            severity: Severity::Warning,
+            kind: String::new(),
+            node: Some(2),
+            message: message.to_string(),
+            remedy: String::new(),
+        };
+        let node = raftwerk_wire::figures::NodeFigures {
+            id: 2,
+            problems: vec![problem("certificate"), problem("backup")],
+            ..Default::default()
+        };
+        let found = of_figures(&Figures {
+            nodes: vec![node],
+            ..Figures::default()
+        });
+        assert!(
+            found
+                .iter()
+                .map(|one| &one.what)
+                .eq(["S2: certificate.", "S2: backup."])
+        );
+    }
+
+    #[test]
     fn measurements_count_too() {
         let view = cluster(&[Up, Up, Up]);
         for (stopped, hot, is_grave) in [
@@ -552,7 +564,7 @@ mod tests {
                 ranges: vec![RangeFigures::default(), range],
                 ..Figures::default()
             };
-            let expected = is_grave.map(|grave| (grave, "It lacks S2.".to_string()));
+            let expected = is_grave.map(|grave| (grave, "It lacks node 2.".to_string()));
             assert_eq!(first(&view, Some(&figures)), expected);
         }
     }

@@ -138,7 +138,7 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
     let leases = lines(
         leases,
         "No leases.",
-        more.then_some("raftwerk lease list shows all."),
+        more.then_some("Run raftwerk lease list for more, with --range for each range."),
     );
     let named = |(name, remark): (&String, String)| (html! { <code>{ name }</code> }, remark);
     let watched = figures.watched.iter();
@@ -148,14 +148,14 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
         .fold(0, u64::saturating_add);
     let watched = watched.map(|(keys, count)| named((keys, counted(*count, "watcher"))));
     let none = if watches == 0 {
-        "No client watches a key."
+        "No watchers."
     } else {
-        "What they watch is not known."
+        "Watched keys are unknown."
     };
     let watched = lines(
         watched.collect(),
         none,
-        (listed < watches).then_some("Not all are listed."),
+        (listed < watches).then_some("The list is truncated."),
     );
     let users = figures
         .users
@@ -164,8 +164,8 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
     let more = figures.user_count > figures.users.len() as u64;
     let users = lines(
         users.collect(),
-        "Whoever reaches a node may do everything.",
-        more.then_some("raftwerk help access shows how to list all."),
+        "Authentication is disabled: every client has full access.",
+        more.then_some("See raftwerk help access to list all users."),
     );
     let enabled = match (figures.users_enabled, figures.user_count) {
         (true, count) => grouped(count),
@@ -173,7 +173,7 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
         (false, count) => format!("{}, not enabled", grouped(count)),
     };
     let signed_out = html! { <>
-        <p class="soft">{ "This cluster has users. Sign in as one with the role root to see these." }</p>
+        <p class="soft">{ "Authentication is enabled. Sign in with the root role to see these." }</p>
         { sign_in(&props.act) }
     </> };
     html! {
@@ -205,7 +205,7 @@ fn lease(lease: &LeaseFigures, props: &ConsoleProps) -> (Html, String) {
     let name = html! { <>
         <code>{ &lease.name }</code>
         { for lease.keys.iter().filter_map(key) }
-        if more > 0 { <small>{ format!("{} keys in all", at_least(lease.count)) }</small> }
+        if more > 0 { <small>{ format!("{} keys total", at_least(lease.count)) }</small> }
     </> };
     (name, format!("{} s", grouped(lease.seconds)))
 }
@@ -241,6 +241,6 @@ fn alarms(props: &ConsoleProps, figures: &Figures) -> Html {
         "alarms",
         "Alarms",
         count,
-        lines(all.collect(), "Nothing needs attention.", None),
+        lines(all.collect(), "No alarms.", None),
     )
 }

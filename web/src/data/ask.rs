@@ -222,7 +222,7 @@ impl Question {
         };
         let mut page: Page = serde_json::from_str(&reply.body).map_err(|_| Failure {
             status: reply.status,
-            why: "the answer cannot be read; reload the page".to_string(),
+            why: "invalid response; reload the page".to_string(),
         })?;
         let items = std::mem::take(&mut page.items).into_iter();
         page.entries = items.map(Entry::decoded).collect();

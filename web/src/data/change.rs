@@ -57,7 +57,7 @@ impl Change {
     /// Asks the cluster for it.
     pub async fn send(&self) -> Outcome {
         let open = |why: String| {
-            let advice = "It may have been done: look at the key before you try again.";
+            let advice = "The change may have been applied. Check the key before you retry.";
             Outcome::Failed(format!("{why}. {advice}"))
         };
         let (range, value) = (self.range.as_deref(), self.value.as_deref());
@@ -73,7 +73,7 @@ impl Change {
                     let ended = self.ended_lease(reply.range.clone()).await;
                     Outcome::Conflict(ended.unwrap_or(Conflict::Deleted(reply.range)))
                 }
-                Err(why) => Outcome::Failed(format!("The key has changed since. {why}")),
+                Err(why) => Outcome::Failed(format!("The key was modified concurrently. {why}")),
             },
             // The lease may have ended while the page offered to create the key again.
             409 if self.revision == 0 => match self.ended_lease(self.range.clone()).await {

@@ -344,7 +344,7 @@ impl Item {
             self.focus = Some("#data-conflict");
             return;
         };
-        let did = ["Written", "Deleted", "Put back"][deed as usize];
+        let did = ["Written", "Deleted", "Restored"][deed as usize];
         let done = format!("{did} as revision {at}.");
         props.act.emit(Action::Toast(done));
         (self.chosen, self.focus) = (None, Some("#data-title"));
@@ -390,7 +390,7 @@ impl Item {
         let one = |form: &Form| choice(form.name(), *form == shown, does(ctx, Msg::Form(*form)));
         html! { <>
             <div class="row between">
-                <div class="choices" role="group" aria-label="How the value is shown">
+                <div class="choices" role="group" aria-label="Value format">
                     { for forms.iter().map(one) }
                 </div>
                 { editor::out(now, &ctx.props().act) }

@@ -29,10 +29,12 @@ fn time(seconds: u64) -> String {
 pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> Html {
     let (mut others, mut more) = (Vec::new(), "");
     let text = match answer {
-        None => "The key is removed when this lease ends.".to_string(),
-        Some(Err(failure)) if failure.status == 404 => "It has ended.".to_string(),
+        None => "The key is deleted when this lease expires.".to_string(),
+        Some(Err(failure)) if failure.status == 404 => {
+            "The lease has expired or was revoked.".to_string()
+        }
         Some(Err(failure)) => format!(
-            "The key is removed when this lease ends. Its time cannot be read: {}.",
+            "The key is deleted when this lease expires. Could not read its TTL: {}.",
             failure.why
         ),
         Some(Ok(lease)) => {
@@ -43,9 +45,7 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> 
                 0 => ".".to_string(),
                 count => format!(", with {more}{}:", counted(count, "other key")),
             };
-            format!(
-                "It ends in {left} unless it is kept alive for another {all}. This key is then removed{with}"
-            )
+            format!("Expires in {left} unless renewed (TTL {all}). This key is then deleted{with}")
         }
     };
     let link = |entry: &&Rc<Entry>| {
@@ -60,7 +60,7 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> 
                 <ul>{ for others.iter().take(LISTED).map(link) }</ul>
             }
             if others.len() > LISTED || !more.is_empty() {
-                <p class="soft">{ "These are the first of them." }</p>
+                <p class="soft">{ "The list is truncated." }</p>
             }
         </section>
     }

@@ -110,8 +110,7 @@ pub fn staleness(page: &Page) -> Html {
     let Some(node) = &page.stale else {
         return html! {};
     };
-    let text =
-        format!("No majority confirms this. It is what S{node} knows, and may be out of date.");
+    let text = format!("No quorum. Showing S{node}'s local data, which may be stale.");
     html! { <p class="note" role="alert">{ text }</p> }
 }
 
@@ -147,12 +146,12 @@ impl Listed {
     fn nothing(&self, props: &DataProps) -> Html {
         let wanted = &self.wanted;
         let text = match wanted.show {
-            _ if self.page.more => "Nothing is found so far. Next searches on.",
-            _ if !wanted.starts.is_empty() => "Nothing more follows.",
-            _ if !wanted.find.is_empty() => "No key here contains this.",
-            Show::Deleted => "No key here was deleted since the history was last compacted.",
-            _ if !wanted.prefix.is_empty() => "No key begins with this.",
-            _ if self.page.restricted => "There is no key that you may read.",
+            _ if self.page.more => "No matches yet. Select Next to keep searching.",
+            _ if !wanted.starts.is_empty() => "No more keys.",
+            _ if !wanted.find.is_empty() => "No matching keys.",
+            Show::Deleted => "No keys were deleted here since the last compaction.",
+            _ if !wanted.prefix.is_empty() => "No keys with this prefix.",
+            _ if self.page.restricted => "No keys that you have permission to read.",
             _ => "There are no keys yet.",
         };
         html! {
@@ -216,8 +215,7 @@ impl Listed {
         html! { <>
             { staleness(page) }
             if page.is_plain {
-                <p class="note">{ "A node runs an older version, which has no folders, search or deleted keys. \
-                    Until it is upgraded, this list has all keys with the prefix." }</p>
+                <p class="note">{ "Folders, search and deleted keys are unavailable while a node runs an older version. Showing all keys with this prefix." }</p>
             }
             if page.entries.is_empty() { { self.nothing(props) } } else { { rows } }
             <div class="row foot">

@@ -75,8 +75,8 @@ pub fn view(value: &[u8], form: Option<Form>, more: Option<Callback<MouseEvent>>
             { for parts }{ rest }
         </pre>
         if let Some(onclick) = more {
-            <p class="soft">{ "This is only the beginning. " }
-                <button class="all" {onclick}>{ "Show all of it" }</button></p>
+            <p class="soft">{ "The value is truncated. " }
+                <button class="all" {onclick}>{ "Show all" }</button></p>
         }
     </> }
 }

@@ -2,15 +2,9 @@
 
 use super::Driver;
 use crate::lessons;
+use crate::text::t;
 use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{History, Recording};
-
-/// Said when a run cannot be trusted to show what its sender saw.
-const OTHER_WAY: &str = "This version of Raftwerk plays this run differently. \
-                         The moment shown may not be the one that was meant.";
-/// Said when the text of a lesson no longer fits a run.
-const OTHER_LESSON: &str = "The lesson has changed since this link was made. \
-                            This is its run, without the lesson.";
 
 impl Driver {
     /// What was set, done and said, and the moment shown.
@@ -64,16 +58,16 @@ impl Driver {
         let same = recording.claim.is_some() == claim.is_some()
             && (here.hash == 0 || here.hash == self.history.hash() as u32);
         if !same {
-            return Some(OTHER_WAY.to_string());
+            return Some(t!("app.replay-differs").to_string());
         }
         if recording.lesson.is_some() && self.lesson.is_none() {
-            return Some(OTHER_LESSON.to_string());
+            return Some(t!("app.lesson-changed").to_string());
         }
         // What a tool found is said once, where it happened.
         match claim {
             _ if here.event.is_some() => None,
-            Some(claim) => Some(format!("At this event: {}. {}", claim.check, claim.detail)),
-            None => Some("A recorded run, at its end.".to_string()),
+            Some(claim) => Some(t!("app.claim", check = claim.check, detail = claim.detail)),
+            None => Some(t!("app.recorded-run").to_string()),
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::Export;
 use crate::action::Action;
 use crate::host::Host;
-use crate::lessons::words::translated;
+use crate::text::t;
 use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
 
@@ -26,14 +26,14 @@ pub fn ExportMenu(props: &ExportProps) -> Html {
             }
         }
     };
-    let one = |name: &'static str, title: &'static str, export: Export| {
+    let one = |id: &'static str, name: &'static str, title: &'static str, export: Export| {
         let (act, close) = (props.act.clone(), close.clone());
         let onclick = Callback::from(move |_: MouseEvent| {
             close();
             act.emit(Action::Export(export));
         });
         html! {
-            <button id={format!("export-{}", name.to_ascii_lowercase())} {title} {onclick}>{ name }</button>
+            <button {id} {title} {onclick}>{ name }</button>
         }
     };
     let onkeydown = {
@@ -56,32 +56,31 @@ pub fn ExportMenu(props: &ExportProps) -> Html {
             }
         })
     };
-    translated! {
+    html! {
         <details id="export" class="export" ref={list} {onkeydown}>
-            <summary class="icon" aria-label="Export" title="Export: picture, events, article">
+            <summary class="icon" aria-label={t!("export.title")} title={t!("export.hint")}>
                 <svg viewBox="0 0 24 24" aria-hidden="true">
                     <path class="hollow" d="M12 4V14.5M7.5 10 12 14.5 16.5 10M4.5 16V20H19.5V16" />
                 </svg></summary>
-            <section class="popover" aria-label="Export">
-                <h2>{ "Picture" }</h2>
+            <section class="popover" aria-label={t!("export.title")}>
+                <h2>{ t!("export.image") }</h2>
                 <div class="row">
-                    { one("SVG", "Save a drawing", Export::Svg) }
-                    { one("PNG", "Save an image", Export::Png) }
-                    { one("Print", "Print the picture", Export::Print) }
+                    { one("export-svg", "SVG", t!("export.svg"), Export::Svg) }
+                    { one("export-png", "PNG", t!("export.png"), Export::Png) }
+                    { one("export-print", t!("export.print"), t!("export.print-hint"), Export::Print) }
                 </div>
-                <h2>{ "Events" }</h2>
+                <h2>{ t!("panel.events") }</h2>
                 <div class="row">
-                    { one("Text", "One line for each event", Export::Text) }
-                    { one("JSON", "For your own programs", Export::Json) }
-                    { one("ShiViz", "For ShiViz, which draws space-time diagrams", Export::ShiViz) }
+                    { one("export-text", "Text", t!("export.text"), Export::Text) }
+                    { one("export-json", "JSON", t!("export.json"), Export::Json) }
+                    { one("export-shiviz", "ShiViz", t!("export.shiviz"), Export::ShiViz) }
                 </div>
-                <h2>{ "Article" }</h2>
+                <h2>{ t!("export.article") }</h2>
                 if Host::now() == Host::Cluster {
-                    <p class="soft">{ "A cluster serves this page, and no other page may show it. \
-                        `cargo xtask site` makes one that may be shown." }</p>
+                    <p class="soft">{ t!("export.not-embeddable") }</p>
                 } else {
                     <div class="row">
-                        { one("Embed", "Copy a line of HTML that shows this run", Export::Frame) }
+                        { one("export-embed", t!("export.embed"), t!("export.embed-hint"), Export::Frame) }
                     </div>
                 }
             </section>

@@ -1,6 +1,7 @@
 //! Files that the browser saves.
 
 use super::picture::Picture;
+use crate::text::t;
 use js_sys::{Array, Uint8Array, encode_uri_component};
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
@@ -78,5 +79,5 @@ fn follow(name: &str, address: &str) -> Result<(), JsValue> {
 }
 
 fn refused(name: &str) -> String {
-    format!("The browser does not save {name}.")
+    t!("export.blocked", name)
 }

@@ -1,8 +1,8 @@
 //! From a key press to what is to be carried out, given what is shown and selected.
 
-use crate::cluster::Capabilities;
 use super::{Does, asked};
 use crate::action::{Action, LOCKED, Selection};
+use crate::cluster::Capabilities;
 use crate::message;
 use crate::screen::Screen;
 use crate::stage::{offers, partition};

@@ -1,6 +1,5 @@
 //! A choice from a list that always shows what is set, also after a refusal.
 
-use crate::lessons::words::translated;
 use web_sys::HtmlSelectElement;
 use yew::prelude::*;
 
@@ -44,7 +43,7 @@ pub fn Choice(props: &ChoiceProps) -> Html {
         let at = options.iter().position(|(value, _)| *value > now);
         options.insert(at.unwrap_or(options.len()), props.now.clone());
     }
-    translated! {
+    html! {
         <label><span>{ &props.label }</span>
             <select id={props.id.clone()} ref={select} {onchange}>
                 { for options.into_iter().map(|(value, name)| html! {

@@ -2,7 +2,7 @@
 
 use super::choice::Choice;
 use crate::action::Action;
-use crate::lessons::words::translated;
+use crate::text::{self, t};
 use raftwerk_sim::Intervention;
 use raftwerk_wire::view::{LinkQuality, ms};
 use yew::prelude::*;
@@ -16,9 +16,9 @@ const RATES: [u64; 8] = [0, 1, 5, 10, 20, 50, 80, 100];
 const PERCENT: u32 = 10_000;
 /// Shortest and longest time between two machines, milliseconds.
 const PLACES: [(&str, u64, u64); 3] = [
-    ("Same room", 1, 2),
-    ("Other city", 10, 20),
-    ("Other continent", 100, 120),
+    ("knobs.same-room", 1, 2),
+    ("knobs.other-city", 10, 20),
+    ("knobs.other-continent", 100, 120),
 ];
 
 /// Props of [`LinkKnobs`].
@@ -41,14 +41,15 @@ pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
     let (ends, now) = (props.ends, props.quality);
     let set = move |quality| Action::Do(Intervention::Link { ends, quality });
     let prefix = if ends.is_some() { "link" } else { "links" };
-    let choice = |name: &'static str,
+    let choice = |id: &str,
+                  name: &'static str,
                   options: Vec<(u64, String)>,
                   value: (u64, String),
                   with: fn(LinkQuality, u64) -> LinkQuality| {
         let to = props
             .act
             .reform(move |value: u64| set(Some(with(now, value))));
-        let id = format!("{prefix}-{}", name.to_ascii_lowercase());
+        let id = format!("{prefix}-{id}");
         html! { <Choice {id} label={name} {options} now={value} {to} /> }
     };
     let times = |of: &[u64]| -> Vec<(u64, String)> {
@@ -73,35 +74,35 @@ pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
             ..now
         };
         let go = props.act.reform(move |_: MouseEvent| set(Some(quality)));
-        html! { <button class="small" aria-pressed={(quality == now).to_string()} onclick={go}>{ name }</button> }
+        html! { <button class="small" aria-pressed={(quality == now).to_string()} onclick={go}>{ text::get(name) }</button> }
     };
     let back = props.act.reform(move |_: MouseEvent| set(None));
     let back_to = if ends.is_some() {
-        "Like the others"
+        t!("knobs.use-default")
     } else {
-        "As before"
+        t!("knobs.reset")
     };
-    translated! { <>
+    html! { <>
         <div class="row">
             { for PLACES.map(place) }
             <button id={format!("{prefix}-back")} class="small" disabled={!props.changed} onclick={back}>
                 { back_to }</button>
         </div>
         <div class="fields">
-            { choice("Delay", times(&DELAYS), (now.delay_min, ms(now.delay_min)), |now, delay| LinkQuality {
+            { choice("delay", t!("knobs.delay"), times(&DELAYS), (now.delay_min, ms(now.delay_min)), |now, delay| LinkQuality {
                 delay_min: delay,
                 delay_max: delay + now.delay_max - now.delay_min,
                 ..now
             }) }
-            { choice("Jitter", times(&JITTERS), (jitter, ms(jitter)), |now, jitter| LinkQuality {
+            { choice("jitter", t!("knobs.jitter"), times(&JITTERS), (jitter, ms(jitter)), |now, jitter| LinkQuality {
                 delay_max: now.delay_min + jitter,
                 ..now
             }) }
-            { choice("Lost", rates(), rate(now.loss_per_million), |now, rate| LinkQuality {
+            { choice("lost", t!("knobs.loss"), rates(), rate(now.loss_per_million), |now, rate| LinkQuality {
                 loss_per_million: rate as u32,
                 ..now
             }) }
-            { choice("Doubled", rates(), rate(now.duplicate_per_million), |now, rate| LinkQuality {
+            { choice("doubled", t!("knobs.duplicates"), rates(), rate(now.duplicate_per_million), |now, rate| LinkQuality {
                 duplicate_per_million: rate as u32,
                 ..now
             }) }

@@ -2,17 +2,17 @@
 
 use super::choice::Choice;
 use crate::action::Action;
-use crate::lessons::words::translated;
 use crate::membership::{self, Part};
+use crate::text::{self, t};
 use raftwerk_wire::view::ClusterView;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use yew::prelude::*;
 
 const PARTS: [(Part, &str); 3] = [
-    (Part::Voter, "voter"),
-    (Part::Learner, "learner"),
-    (Part::Outside, "outside"),
+    (Part::Voter, "members.voter"),
+    (Part::Learner, "members.learner"),
+    (Part::Outside, "members.outside"),
 ];
 
 /// Props of [`MemberKnobs`].
@@ -41,7 +41,7 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
     let place = |part: Part| PARTS.iter().position(|(one, _)| *one == part).unwrap_or(0);
     let options: Vec<(u64, String)> = (0..)
         .zip(PARTS)
-        .map(|(at, (_, name))| (at, name.to_string()))
+        .map(|(at, (_, name))| (at, text::get(name).to_string()))
         .collect();
     let seat = |node: &(u64, Part)| {
         let (id, now) = (node.0, place(wanted(node)));
@@ -58,7 +58,7 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
         };
         html! {
             <Choice key={id} id={format!("part-{id}")} label={format!("S{id}")} options={options.clone()}
-                now={(now as u64, PARTS[now].1.to_string())} {to} />
+                now={(now as u64, text::get(PARTS[now].1).to_string())} {to} />
         }
     };
     let all = |part: Part| -> Vec<u64> {
@@ -72,12 +72,9 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
         .count();
     let same = nodes().all(|node| wanted(node) == node.1);
     let say = match (same, moved) {
-        (true, _) => "Choose what each node is to be, then change all at once.".to_string(),
-        (false, 0 | 1) => "At most one vote comes or goes, so one majority is enough.".to_string(),
-        (false, many) => format!(
-            "{many} votes come or go at once: the old and the new voters both have to agree (joint \
-             consensus)."
-        ),
+        (true, _) => t!("members.choose").to_string(),
+        (false, 0 | 1) => t!("members.single").to_string(),
+        (false, many) => t!("members.joint", many),
     };
     let change = {
         let (act, wishes) = (props.act.clone(), wishes.clone());
@@ -98,13 +95,13 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
             }
         })
     };
-    translated! { <>
+    html! { <>
         <div class="seats">{ for props.parts.iter().map(seat) }</div>
         <p class="soft hint" role="status">{ say }</p>
         <div class="row">
             <button id="members-change" class="small" disabled={same} onclick={change}>
-                { "Change the members" }</button>
-            <button id="members-add" class="small" onclick={add}>{ "Add a node" }</button>
+                { t!("members.apply") }</button>
+            <button id="members-add" class="small" onclick={add}>{ t!("members.add-node") }</button>
         </div>
     </> }
 }

@@ -1,7 +1,7 @@
 //! Election timeouts and heartbeat of all nodes.
 
 use crate::action::Action;
-use crate::lessons::words::translated;
+use crate::text::t;
 use raftwerk_sim::Intervention;
 use raftwerk_wire::view::Timeouts;
 use web_sys::HtmlInputElement;
@@ -54,7 +54,7 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
                         heartbeat,
                     })))
                 }
-                _ => Action::Toast("Write whole milliseconds, such as 150.".to_string()),
+                _ => Action::Toast(t!("knobs.invalid-timeout").to_string()),
             });
         })
     };
@@ -66,24 +66,23 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
                     value={value.div_ceil(1_000).to_string()} /></label>
         }
     };
-    translated! {
+    html! {
         <form {onsubmit}>
             <div class="row">
                 <button id="timeouts-half" type="button" class="small" disabled={now.heartbeat / 2 < LEAST}
-                    onclick={set(all(|time| time / 2))}>{ "Half" }</button>
+                    onclick={set(all(|time| time / 2))}>{ t!("knobs.halve") }</button>
                 <button id="timeouts-double" type="button" class="small"
-                    onclick={set(all(|time| time * 2))}>{ "Double" }</button>
+                    onclick={set(all(|time| time * 2))}>{ t!("knobs.double") }</button>
                 <button id="timeouts-back" type="button" class="small" disabled={!props.changed}
-                    onclick={set(None)}>{ "As before" }</button>
+                    onclick={set(None)}>{ t!("knobs.reset") }</button>
             </div>
             <div class="fields">
-                { field("timeouts-min", "Election, least", now.election_min, min) }
-                { field("timeouts-max", "Most", now.election_max, max) }
-                { field("timeouts-beat", "Heartbeat", now.heartbeat, beat) }
-                <button id="timeouts-set">{ "Set" }</button>
+                { field("timeouts-min", t!("knobs.election-min"), now.election_min, min) }
+                { field("timeouts-max", t!("knobs.election-max"), now.election_max, max) }
+                { field("timeouts-beat", t!("knobs.heartbeat"), now.heartbeat, beat) }
+                <button id="timeouts-set">{ t!("knobs.apply") }</button>
             </div>
-            <p class="soft hint">{ "In milliseconds. Nodes read them when they start, so all running nodes \
-                restart." }</p>
+            <p class="soft hint">{ t!("knobs.timeouts-hint") }</p>
         </form>
     }
 }

@@ -1,10 +1,10 @@
 //! What clients asked and what came of it: request, wait, answer, or no answer in time.
 
 use crate::cluster::Capabilities;
-use crate::lessons::words::words;
 use crate::long::Long;
 use crate::panel::{PanelProps, span};
-use crate::stage::clients;
+use crate::text::t;
+
 use raftwerk_wire::view::{ClientView, OperationView};
 use yew::prelude::*;
 
@@ -33,9 +33,9 @@ pub fn list(props: &PanelProps) -> Html {
     });
     html! { <>
         if empty {
-            <p class="empty">{ "No requests yet. Send a write to begin." }</p>
+            <p class="empty">{ t!("kv.no-requests") }</p>
         }
-        <ol id="kv-answers" class="operations" aria-label="Operations and answers">
+        <ol id="kv-answers" class="operations" aria-label={t!("kv.history")}>
             { for lines }
         </ol>
     </> }
@@ -60,25 +60,28 @@ fn outcome(op: &OperationView) -> String {
 fn operation(op: &OperationView, now: u64, caps: Capabilities) -> Html {
     let outcome = outcome(op);
     let label = match outcome.as_str() {
-        "unknown" => "unknown",
-        "failed" => "failed",
-        "waiting" => "waiting",
+        "unknown" => t!("kv.unknown"),
+        "failed" => t!("kv.failed"),
+        "waiting" => t!("kv.waiting"),
         _ => "ok",
     };
     let read = op
         .mode
         .as_ref()
-        .map_or(String::new(), |mode| format!(", {mode} read"));
+        .map_or(String::new(), |mode| t!("kv.mode", mode));
     let (took, when) = match op.ended {
-None => (span(now.saturating_sub(op.started)), String::new()),
-Some(end) => (span(end.saturating_sub(op.started)), format!(" \u{b7} {}", caps.timestamp(now, end))),
-};
+        None => (span(now.saturating_sub(op.started)), String::new()),
+        Some(end) => (
+            span(end.saturating_sub(op.started)),
+            format!(" \u{b7} {}", caps.timestamp(now, end)),
+        ),
+    };
     // A time is never broken over two lines.
     let when = when.replace(' ', "\u{a0}").replacen('\u{a0}', " ", 1);
-    let where_and_when = format!(" at S{}{read}{when}", op.node);
+    let where_and_when = format!(" {}{read}{when}", t!("kv.at-node", node = op.node));
     html! { <>
         <span class="asked"><span translate="no">{ &op.text }</span><small>{ where_and_when }</small></span>
         <span class="outcome">{ label }<small>{ took }</small></span>
-        if let Some(answer) = &op.answer { <span class="answer"><Long text={clients::answer(answer, words())} /></span> }
+        if let Some(answer) = &op.answer { <span class="answer"><Long text={answer.clone()} /></span> }
     </> }
 }

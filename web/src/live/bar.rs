@@ -3,9 +3,8 @@
 use super::strip::{Lane, Shape, Span, Strip, Turn};
 use crate::action::Action;
 use crate::lanes::{self, Stretch, use_scrub};
-use crate::lessons::words;
 use crate::panel::coarse;
-use crate::transport::{self, Words};
+use crate::transport::{self, Labels};
 use std::rc::Rc;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
@@ -65,11 +64,10 @@ fn controls(props: &LiveBarProps) -> Html {
         (None, true) => ("Pause the view", "Back to now"),
         (None, false) => ("Follow the cluster", "Back to now"),
     };
-    let words = Words {
+    let words = Labels {
         start: "To the oldest moment",
         play,
         end,
-        others: &words::english().time,
     };
     html! {
         <div class="transport live" role="group" aria-label="Live">
@@ -85,17 +83,17 @@ fn controls(props: &LiveBarProps) -> Html {
 /// Which moment is shown, and what of it is not kept.
 fn moment(reel: &Reel) -> Html {
     let Some(cursor) = reel.cursor else {
-        let old = |age| format!("The picture is {} old", coarse(age));
+        let old = |age| format!("Last update {} ago", coarse(age));
         return html! { <strong>{ reel.age.map_or("Live".to_string(), old) }</strong> };
     };
     let (class, note) = match (cursor < reel.events_from, cursor < reel.messages_from) {
         (true, _) => (
             "note",
-            "Only main events are kept; logs may lag by seconds.",
+            "Only major events are kept; logs may lag by seconds.",
         ),
-        (false, true) => ("note", "Messages are not kept from then."),
+        (false, true) => ("note", "No messages are kept for this time."),
         (false, false) if reel.taken.is_some() => ("note soft", ""),
-        (false, false) => ("note soft", "The cluster runs on."),
+        (false, false) => ("note soft", "The cluster is still running."),
     };
     let ago = reel.strip.to.saturating_sub(cursor);
     let side = reel.taken.map_or("ago", |_| "before the end");
@@ -140,7 +138,7 @@ fn StripBar(props: &LiveBarProps) -> Html {
         <div class="timeline" style={format!("--count:{}", strip.lanes.len().max(1))}>
             { lanes::names(strip.lanes.iter().map(|lane| lane.node)) }
             <div class="lanes" id="live-strip" ref={scrub.bar} role="slider" tabindex="0"
-                aria-label="The last minutes" aria-valuemin="0" aria-valuetext={text}
+                aria-label="Recent history" aria-valuemin="0" aria-valuetext={text}
                 aria-valuemax={((to - from) / 1_000_000).to_string()}
                 aria-valuenow={(here.saturating_sub(from) / 1_000_000).to_string()}
                 onpointerdown={scrub.down} onpointermove={scrub.moved} {onkeydown}
@@ -206,7 +204,7 @@ fn gaps(row: usize, lane: &Lane, strip: &Strip) -> Html {
             "--row-at:{row};left:{left:.3}%;width:max(1.5px,{:.3}%)",
             right - left
         );
-        let title = format!("Nothing from S{} for {}", lane.node, coarse(to - from));
+        let title = format!("No reports from S{} for {}", lane.node, coarse(to - from));
         html! { <i class="gap" key={format!("{row}-{at}")} {style} {title} /> }
     };
     html! { <>{ for all.enumerate().map(one) }</> }

@@ -53,7 +53,7 @@ impl Book {
         let client = found.ok_or_else(|| format!("There is no client C{client}."))?;
         if client.current.is_some() {
             return Err(format!(
-                "C{} still waits for an answer. Choose another client.",
+                "C{} is waiting for a response. Choose another client.",
                 client.id
             ));
         }
@@ -70,6 +70,7 @@ impl Book {
             started: now,
             ended: None,
             answer: None,
+            read: None,
             outcome: None,
         };
         self.next += 1;

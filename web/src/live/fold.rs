@@ -429,6 +429,7 @@ impl Fold {
         let newest = views().max_by_key(|view| (view.term, view.commit));
         let voters = newest.map_or_else(Vec::new, |view| view.voters.clone());
         ClusterView {
+            lost: None,
             now,
             groups: groups(&self.members(), &cuts, &voters, &running),
             flights: self.flights.list(now),

@@ -27,8 +27,8 @@ pub enum NoAnswer {
 impl fmt::Display for NoAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NoAnswer::TooLate => write!(f, "no answer in {} s", LIMIT / 1_000),
-            NoAnswer::Broke => f.write_str("the connection broke"),
+            NoAnswer::TooLate => write!(f, "no response in {} s", LIMIT / 1_000),
+            NoAnswer::Broke => f.write_str("the connection failed"),
             NoAnswer::Failed => f.write_str("the request failed"),
         }
     }
@@ -104,7 +104,7 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
     let reply = send(&request).await?;
     match reply.status {
         200..=299 => Ok(()),
-        403 => Err("The cluster refuses faults: start it with chaos enabled.".to_string()),
+        403 => Err("Fault injection is disabled. Start the nodes with --enable-chaos.".to_string()),
         _ => Err(words(&reply)),
     }
 }

@@ -215,6 +215,6 @@ fn an_election_that_the_page_has_missed_is_filled_in() {
     fold.fill(recall(past(kept), NOW), NOW - 50 * SECOND, NOW);
     let marks = strip(fold.past(), NOW).marks;
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
-    let silence = "S2, the leader, is no longer heard by S1";
+    let silence = "S2, the leader, is unreachable from S1";
     assert_eq!(marks, [silence, "S1 leads in term 2"]);
 }

@@ -1,13 +1,15 @@
 //! A recording of a live cluster: the last minutes that it kept, opened from a file. A real cluster
 //! does not run twice in the same way, so it is a past to look at and nothing can be done to it.
 
+mod check;
+
 use super::fold::Fold;
 use super::travel::{Arrival, Cursor};
 use super::{BEAT, Inner, Live, page_now, recall};
 use crate::action::Action;
 use gloo_timers::callback::Interval;
-use raftwerk_sim::text;
-use raftwerk_wire::past::{ClusterPast, VERSION};
+use raftwerk_sim::{decode, unfenced};
+use raftwerk_wire::past::{ClusterPast, FailedCheck, VERSION};
 use std::cell::Cell;
 use std::rc::Rc;
 use yew::Callback;
@@ -23,15 +25,32 @@ pub struct Recorded {
     taken: u64,
     /// Which nodes are in it.
     nodes: String,
-    /// Since when it runs, by the clock of the page, and from which moment.
-    runs: Cell<Option<(u64, u64)>>,
+    /// The failure, if `raftwerk check` made the recording.
+    check: Option<FailedCheck>,
+    playback: Cell<Option<Playback>>,
+}
+
+/// A span of the recording that is being played.
+#[derive(Clone, Copy)]
+struct Playback {
+    /// When playback began, on the page's clock.
+    since: u64,
+    from: u64,
+    until: u64,
+}
+
+impl Playback {
+    fn new(from: u64, until: u64) -> Playback {
+        let since = page_now();
+        Playback { since, from, until }
+    }
 }
 
 /// Reads a file; `None`: it is not a recording.
 #[must_use]
 pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
-    let text = text::decode(bytes)?;
-    let text = text::unfenced(&text);
+    let text = decode(bytes)?;
+    let text = unfenced(&text);
     // Only a recording has this field. Inside a text its quotes would be escaped.
     let mut after_name = text.split("\"past\"").skip(1);
     if !after_name.any(|rest| rest.trim_start().starts_with(':')) {
@@ -57,14 +76,15 @@ fn newer() -> String {
 impl Live {
     /// Shows a recording instead of a cluster.
     #[must_use]
-    pub fn open(past: ClusterPast, on_change: Callback<()>) -> Live {
-        let taken = past.taken;
+    pub fn open(mut past: ClusterPast, on_change: Callback<()>) -> Live {
+        let (taken, check) = (past.taken, past.check.take());
         let fold = recall::recall(past, END);
         let names: Vec<String> = fold.members().iter().map(|id| format!("S{id}")).collect();
         let recorded = Recorded {
             taken,
             nodes: names.join(", "),
-            runs: Cell::default(),
+            check,
+            playback: Cell::default(),
         };
         let inner = Rc::new(Inner {
             recorded: Some(recorded),
@@ -75,10 +95,11 @@ impl Live {
         *inner.beat.borrow_mut() = Some(Interval::new(BEAT, move || {
             if let Some(inner) = weak.upgrade()
                 && let Some(recorded) = &inner.recorded
-                && recorded.runs.get().is_some()
+                && let Some(playback) = recorded.playback.get()
             {
-                if recorded.now() == Some(END) {
-                    recorded.runs.set(None);
+                if recorded.now() == Some(playback.until) {
+                    inner.cursor.set(Cursor(Some(playback.until)));
+                    recorded.playback.set(None);
                 }
                 inner.changed.emit(());
             }
@@ -96,7 +117,7 @@ impl Live {
     #[must_use]
     pub fn runs(&self) -> bool {
         match &self.0.recorded {
-            Some(recorded) => recorded.runs.get().is_some(),
+            Some(recorded) => recorded.playback.get().is_some(),
             None => self.following(),
         }
     }
@@ -105,31 +126,35 @@ impl Live {
 impl Recorded {
     /// The moment that is shown while it runs.
     pub fn now(&self) -> Option<u64> {
-        let (since, from) = self.runs.get()?;
-        Some((from + page_now().saturating_sub(since)).min(END))
+        let Playback { since, from, until } = self.playback.get()?;
+        Some((from + page_now().saturating_sub(since)).min(until))
     }
 
     /// Goes to another moment, or lets time run from here.
     pub fn travel(&self, cursor: &mut Cursor, action: &Action, fold: &Fold) -> Arrival {
         let here = self.now().or(cursor.0).unwrap_or(END);
         cursor.0 = Some(here);
-        let runs = self.runs.take().is_some();
+        let playback = self.playback.take();
+        if let Some(there) = self.step(here, action) {
+            cursor.0 = Some(there);
+            return Arrival::Elsewhere;
+        }
         match action {
-            Action::Play(true) | Action::TogglePlay if !runs => {
+            Action::Play(true) | Action::TogglePlay if playback.is_none() => {
                 let from = if here == END {
                     fold.past().from()
                 } else {
                     here
                 };
-                self.runs.set(Some((page_now(), from)));
+                self.playback.set(Some(Playback::new(from, END)));
                 return Arrival::Elsewhere;
             }
             Action::Play(_) | Action::TogglePlay => return Arrival::Elsewhere,
             _ => {}
         }
         let arrival = cursor.travel(action, fold, END);
-        if arrival == Arrival::NotTime && runs {
-            self.runs.set(Some((page_now(), here)));
+        if arrival == Arrival::NotTime {
+            self.playback.set(playback);
         }
         cursor.0.get_or_insert(END);
         arrival

@@ -6,7 +6,7 @@ use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
 
 /// Why the members of a real cluster do not change by a click.
-const MEMBERS: &str = "Not from here: use `raftwerk transfer` or `raftwerk member`.";
+const MEMBERS: &str = "The console cannot do this. Use `raftwerk transfer` or `raftwerk member`.";
 
 /// The faults to ask for, in order.
 ///
@@ -51,7 +51,7 @@ pub fn faults(what: &Intervention, members: &[u64]) -> Result<Vec<Chaos>, String
         | Intervention::ResumeDisk(_)
         | Intervention::CompleteWrite(_)
         | Intervention::Beat(_) => {
-            Err("Real disks are left alone: freeze the node instead.".to_string())
+            Err("Disk faults are only simulated. Freeze the node instead.".to_string())
         }
         Intervention::Transfer { .. } | Intervention::Reconfigure { .. } => {
             Err(MEMBERS.to_string())
@@ -74,19 +74,19 @@ pub fn faults(what: &Intervention, members: &[u64]) -> Result<Vec<Chaos>, String
 #[must_use]
 pub fn executor(what: &Intervention) -> String {
     match what {
-        Intervention::Crash(node) => format!("The supervisor kills the process of S{node}."),
+        Intervention::Crash(node) => format!("Kills S{node}'s process."),
         Intervention::Restart(node) => {
-            format!("The supervisor starts the process of S{node} on the same data.")
+            format!("Restarts S{node}'s process with its existing data.")
         }
-        Intervention::Freeze(node) => format!("The supervisor pauses the process of S{node}."),
-        Intervention::Thaw(node) => format!("The supervisor resumes the process of S{node}."),
+        Intervention::Freeze(node) => format!("Pauses S{node}'s process."),
+        Intervention::Thaw(node) => format!("Resumes S{node}'s process."),
         Intervention::TimeOut(node) => format!("S{node} fires its election timer."),
         Intervention::Isolate(_) => "All links from and to this node are cut.".into(),
         Intervention::Reconnect(_) => "All links from and to this node are restored.".into(),
         Intervention::Cut { from, to } => format!("S{from} stops sending to S{to}."),
         Intervention::Restore { from, to } => format!("S{from} sends to S{to} again."),
         Intervention::Partition(_) | Intervention::CutOff(_) => {
-            "Every node stops sending across the split.".into()
+            "Nodes stop sending across the partition.".into()
         }
         Intervention::Heal => "Every node restores its links.".into(),
         Intervention::Ask { node, op, .. } => format!("S{node} receives the request: {op}"),
@@ -270,7 +270,7 @@ pub fn compared(expect: &str, reply: &Reply) -> Result<String, Outcome> {
             format!("not as expected: it is {}", shorten(&reply.body)),
             "failed",
         )),
-        (200, None) => Err(("the answer names no revision".to_string(), "failed")),
+        (200, None) => Err(("the response has no revision".to_string(), "failed")),
         (404, _) => Err(("not as expected: absent".to_string(), "failed")),
         _ => Err((words(reply), "failed")),
     }
@@ -281,7 +281,7 @@ pub fn compared(expect: &str, reply: &Reply) -> Result<String, Outcome> {
 pub fn silent(op: &Op, why: &str) -> Outcome {
     match op {
         Op::Get { .. } => (why.to_string(), "failed"),
-        _ => (format!("{why}; it may have been done"), "unknown"),
+        _ => (format!("{why}; it may have been applied"), "unknown"),
     }
 }
 
@@ -306,7 +306,7 @@ pub fn problem(reply: &Reply) -> Problem {
 fn kept(text: &str) -> String {
     match text.char_indices().nth(LONGEST) {
         None => text.to_string(),
-        Some((end, _)) => format!("{}\u{2026} ({} bytes in all)", &text[..end], text.len()),
+        Some((end, _)) => format!("{}… ({} bytes total)", &text[..end], text.len()),
     }
 }
 

@@ -47,7 +47,7 @@ impl Socket {
         resume: Option<(u64, u64)>,
         report: impl Fn(SocketEvent) + Clone + 'static,
     ) -> Result<Socket, String> {
-        let mut url = address().ok_or("The page has no address to connect to.")?;
+        let mut url = address().ok_or("Could not determine the server's address.")?;
         let range = range.map(|name| format!("range={}", encode(name)));
         let node = node.map(|node| format!("node={node}"));
         let place = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
@@ -55,7 +55,7 @@ impl Socket {
             url.push(if part == 0 { '?' } else { '&' });
             url.push_str(&text);
         }
-        let socket = WebSocket::new(&url).map_err(|_| "The browser refuses to connect.")?;
+        let socket = WebSocket::new(&url).map_err(|_| "The browser blocked the connection.")?;
         let reader = Rc::new(RefCell::new(Reader::default()));
         let ask = {
             let (socket, reader) = (socket.clone(), reader.clone());

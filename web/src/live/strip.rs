@@ -175,7 +175,7 @@ fn silences(past: &Past) -> Vec<Landmark> {
             continue;
         }
         first.retain(|one| one.0 != term);
-        let text = format!("{leader}, the leader, is no longer heard by {}", event.node);
+        let text = format!("{leader}, the leader, is unreachable from {}", event.node);
         first.push((
             term,
             Landmark {
@@ -326,16 +326,16 @@ fn change(node: u64, before: &State, after: &State) -> Option<(Turn, String)> {
         (Some(Up | Frozen), Some(Crashed)) => (Fault, "crashed"),
         (Some(Up), Some(Frozen)) => (Fault, "was frozen"),
         (Some(Frozen), Some(Up)) => (Recovery, "resumed"),
-        _ if is.is_unreachable && !was.is_unreachable => (Fault, "stopped answering"),
-        _ if was.is_unreachable && !is.is_unreachable => (Recovery, "answers again"),
+        _ if is.is_unreachable && !was.is_unreachable => (Fault, "stopped responding"),
+        _ if was.is_unreachable && !is.is_unreachable => (Recovery, "is responding again"),
         // A new life forgets its cuts by itself.
         _ if was.cuts != is.cuts && was.boot == is.boot => {
             let has_new = is.cuts.iter().any(|cut| !was.cuts.contains(cut));
             let text = match is.cuts.as_slice() {
-                [] => format!("S{node} sends to all again"),
+                [] => format!("S{node}'s links are restored"),
                 cuts => {
                     let names: Vec<String> = cuts.iter().map(|id| format!("S{id}")).collect();
-                    format!("S{node} does not send to {}", names.join(", "))
+                    format!("S{node} cannot send to {}", names.join(", "))
                 }
             };
             return Some((if has_new { Fault } else { Recovery }, text));

@@ -2,13 +2,10 @@
 
 use super::{in_force, is_in};
 use crate::action::Action;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Intervention as I, MAX_NODES};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
-
-/// Said when there is nobody to ask.
-const NO_LEADER: &str = "No node leads now, and only a leader can change the members. Let time run \
-                         until one is elected.";
 
 /// What a node is in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +51,7 @@ fn runs(view: &ClusterView, id: u64) -> bool {
 #[must_use]
 pub fn request(view: &ClusterView, voters: Vec<u64>, learners: Vec<u64>) -> Action {
     match leader(view) {
-        None => Action::Toast(NO_LEADER.to_string()),
+        None => Action::Toast(t!("members.no-leader").to_string()),
         Some(node) => Action::Do(I::Reconfigure {
             node,
             voters,
@@ -79,9 +76,7 @@ pub fn add_node(view: &ClusterView) -> Vec<Action> {
     };
     let join = Action::Do(I::Join(id));
     let Some(known) = in_force(view).filter(|_| leader(view).is_some()) else {
-        let text = format!(
-            "S{id} is not a member yet, because no node leads now. Select it later to add it."
-        );
+        let text = t!("members.not-added", id);
         return vec![join, Action::Toast(text)];
     };
     let learners = with(&known.learners, id);
@@ -100,15 +95,15 @@ pub fn offers(view: &ClusterView, id: u64) -> Vec<(String, Vec<Action>)> {
         let request = request(view, voters.to_vec(), learners.to_vec());
         (label.to_string(), vec![request])
     };
-    let remove = one("Remove", &no_voter, &no_learner);
+    let remove = one(t!("members.remove"), &no_voter, &no_learner);
     match part {
-        Part::Outside => vec![one("Add as learner", voters, &with(learners, id))],
+        Part::Outside => vec![one(t!("members.add-learner"), voters, &with(learners, id))],
         Part::Learner => vec![
-            one("Promote to voter", &with(voters, id), &no_learner),
+            one(t!("members.promote"), &with(voters, id), &no_learner),
             remove,
         ],
         Part::Voter => {
-            let demote = one("Demote to learner", &no_voter, &with(learners, id));
+            let demote = one(t!("members.demote"), &no_voter, &with(learners, id));
             let mut offers = vec![demote, remove];
             offers.extend(replace(view, id));
             offers
@@ -130,7 +125,7 @@ fn replace(view: &ClusterView, id: u64) -> Option<(String, Vec<Action>)> {
     let voters = with(&without(&known.voters, id), new);
     let change = request(view, voters, without(&known.learners, new));
     let does = joins.filter(|_| leader(view).is_some()).into_iter();
-    Some((format!("Replace by S{new}"), does.chain([change]).collect()))
+    Some((t!("members.replace", new), does.chain([change]).collect()))
 }
 
 fn with(nodes: &[u64], id: u64) -> Vec<u64> {
@@ -195,7 +190,7 @@ mod tests {
             [
                 one("Demote to learner", asks(&[1], &[2, 3])),
                 one("Remove", asks(&[1], &[3])),
-                one("Replace by S3", asks(&[1, 3], &[])),
+                one("Replace with S3", asks(&[1, 3], &[])),
             ]
         );
         let promote = one("Promote to voter", asks(&[1, 2, 3], &[]));
@@ -210,7 +205,7 @@ mod tests {
         let mut view = four();
         view.nodes[0].condition = NodeCondition::Frozen;
         for (_, does) in offers(&view, 2) {
-            assert_eq!(does, [Action::Toast(NO_LEADER.to_string())]);
+            assert_eq!(does, [Action::Toast(t!("members.no-leader").to_string())]);
         }
         assert_eq!(add_node(&view)[0], Action::Do(I::Join(5)));
         assert!(matches!(&add_node(&view)[1], Action::Toast(why) if why.contains("S5")));

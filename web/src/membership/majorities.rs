@@ -2,6 +2,7 @@
 //! sides of a partition.
 
 use super::in_force;
+use crate::text::t;
 use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
 use std::fmt;
 
@@ -26,8 +27,13 @@ impl Half {
 
 impl fmt::Display for Half {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, yes, all) = (self.name, self.confirmed.len(), self.nodes.len());
-        write!(f, "{name}: {yes} of {all}")
+        let name = match self.name {
+            "old" => t!("members.old"),
+            "new" => t!("members.new"),
+            _ => t!("members.voters"),
+        };
+        let (yes, all) = (self.confirmed.len(), self.nodes.len());
+        f.write_str(&t!("members.confirmed", name, yes, all))
     }
 }
 

@@ -1,8 +1,9 @@
 //! Splitting, merging and removing ranges: the controls, and how far the hand-over is.
 
-use super::words::{deed, sentence};
+use super::labels::action_label;
 use super::{Board, Portion, Scene};
 use crate::action::Action;
+use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{HandOver, KeyRange, Phase, Progress, RangeChange};
 use yew::prelude::*;
@@ -72,15 +73,12 @@ impl Board {
         let stem = name.split('-').next()?;
         let new = format!("{stem}-{}", map.hand_overs + 2);
         let remove = Event::Change(RangeChange::Remove { name: name.clone() });
-        let mut buttons = vec![self.change(["Split", "Teilen"], split(name, None, &new))];
+        let mut buttons = vec![self.change("Split", t!("ranges.split"), split(name, None, &new))];
         if let Some(other) = neighbour {
-            buttons.push(self.change(["Merge", "Vereinen"], merge(name, &other.name)));
+            buttons.push(self.change("Merge", t!("ranges.merge"), merge(name, &other.name)));
         }
-        buttons.push(self.change(["Remove", "Entfernen"], remove));
-        let title = self.words.pick([
-            "The keys that move pause for about 25 seconds per GiB.",
-            "Die Schlüssel, die umziehen, pausieren etwa 25 Sekunden pro GiB.",
-        ]);
+        buttons.push(self.change("Remove", t!("ranges.remove"), remove));
+        let title = t!("ranges.migration-hint");
         Some(html! { <span class="changes" {title}>{ for buttons }</span> })
     }
 
@@ -88,28 +86,28 @@ impl Board {
     pub(super) fn hand_over(&self) -> Option<Html> {
         let map = &self.scene.view.map;
         let state = map.hand_over.as_ref()?;
-        let what = self.words.pick(match state.phase {
-            Phase::Copying => ["Copying keys", "Schlüssel werden kopiert"],
-            Phase::Switched => ["Finishing", "Abschluss"],
-            Phase::Aborting => ["Aborting", "Abbruch"],
-        });
+        let what = match state.phase {
+            Phase::Copying => t!("ranges.copying"),
+            Phase::Switched => t!("ranges.finishing"),
+            Phase::Aborting => t!("ranges.aborting"),
+        };
         let (source, target) = (map.name_of(state.source), map.name_of(state.target));
         Some(html! {
             <p id="hand-over" class="changes">
                 { format!("{what}: {source} \u{2192} {target}") }
                 <progress aria-label={what} max={state.keys.max(1).to_string()} value={state.copied.to_string()} />
                 if self.offers_changes() && state.phase == Phase::Copying {
-                    { self.change(["Abort", "Abbrechen"], Event::Change(RangeChange::Abort {})) }
+                    { self.change("Abort", t!("ranges.abort"), Event::Change(RangeChange::Abort {})) }
                 }
             </p>
         })
     }
 
-    fn change(&self, label: [&'static str; 2], event: Event) -> Html {
-        let title = sentence(self.words, &deed(&event));
+    fn change(&self, id: &'static str, label: &str, event: Event) -> Html {
+        let title = action_label(&event);
         html! {
-            <button class="quiet" data-do={label[0]} {title} onclick={self.click(Action::Cluster(event))}>
-                { self.words.pick(label) }</button>
+            <button class="quiet" data-do={id} {title} onclick={self.click(Action::Cluster(event))}>
+                { label }</button>
         }
     }
 }

@@ -5,6 +5,7 @@ use super::hand_over::{merge, split, split_main};
 use super::moment::write;
 use super::run::{LONGEST, MOST_DEEDS};
 use super::script::{Lesson, lesson_named};
+use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{seal, unseal};
 use raftwerk_wire::ranges::RangeChange;
@@ -68,8 +69,7 @@ impl Link {
     pub fn read(word: &str) -> Result<Link, &'static str> {
         let is_sign = |one: char| !one.is_ascii_alphanumeric() && one != '-' && one != '_';
         let bytes = unseal(word.split(is_sign).next().unwrap_or_default())?;
-        Link::parse(&String::from_utf8_lossy(&bytes))
-            .ok_or("This version of Raftwerk cannot play the run in this link.")
+        Link::parse(&String::from_utf8_lossy(&bytes)).ok_or(t!("ranges.unsupported-link"))
     }
 
     fn parse(text: &str) -> Option<Link> {

@@ -2,8 +2,8 @@
 
 use super::Board;
 use super::moment::write;
-use super::words::sentence;
 use crate::action::{Action, Selection};
+use crate::text::{self, t};
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{Health, RangeChange};
 use raftwerk_wire::view::NodeCondition;
@@ -13,12 +13,12 @@ use yew::prelude::*;
 
 /// The ids of the fields of a new range, and their labels.
 const FIELDS: [(&str, &str); 3] = [
-    ("range-name", "New range"),
-    ("range-from", "From key"),
-    ("range-to", "Before key"),
+    ("range-name", "ranges.name"),
+    ("range-from", "ranges.from"),
+    ("range-to", "ranges.to"),
 ];
 /// The same for a write.
-const KEY: (&str, &str) = ("range-key", "Key");
+const KEY: (&str, &str) = ("range-key", "ranges.key");
 
 impl Board {
     pub(super) fn actions(&self) -> Html {
@@ -27,9 +27,9 @@ impl Board {
                 if self.scene.is_live {
                     if !self.is_open { { self.button("ranges-arm", "Unlock changes", Action::Unlock(true)) } }
                 } else {
-                    { self.button("ranges-join", "Add a node", Action::Cluster(Event::Join)) }
-                    { self.button("ranges-reset", "Start again", Action::NewCluster) }
-                    { self.button("ranges-close", "Close", Action::Ranges(false)) }
+                    { self.button("ranges-join", t!("members.add-node"), Action::Cluster(Event::Join)) }
+                    { self.button("ranges-reset", t!("ranges.reset"), Action::NewCluster) }
+                    { self.button("ranges-close", t!("ranges.close"), Action::Ranges(false)) }
                 }
                 <p id="ranges-status" class="soft grow">{ &self.scene.status }</p>
             </div>
@@ -43,9 +43,9 @@ impl Board {
         };
         html! { <>
             if !self.scene.is_live {
-                { self.form(&[KEY], ("range-write", "Write"), || write(&typed(KEY.0))) }
+                { self.form(&[KEY], ("range-write", t!("kv.write")), || write(&typed(KEY.0))) }
             }
-            if self.is_open { { self.form(&FIELDS, ("range-add", "Add range"), add) } }
+            if self.is_open { { self.form(&FIELDS, ("range-add", t!("ranges.add")), add) } }
         </> }
     }
 
@@ -59,7 +59,7 @@ impl Board {
         let most = (!self.scene.is_live).then_some("32");
         let field = |(id, label): &(&'static str, &'static str)| {
             html! {
-                <label>{ *label }<input id={*id} maxlength={most} autocomplete="off" autocapitalize="none" /></label>
+                <label>{ text::get(label) }<input id={*id} maxlength={most} autocomplete="off" autocapitalize="none" /></label>
             }
         };
         let onsubmit = self.act.reform(move |submit: SubmitEvent| {
@@ -80,7 +80,7 @@ impl Board {
                 </li>
             }
         };
-        html! { <ul class="machines" aria-label="Nodes">{ for self.scene.nodes.iter().map(node) }</ul> }
+        html! { <ul class="machines" aria-label={t!("ranges.nodes")}>{ for self.scene.nodes.iter().map(node) }</ul> }
     }
 
     fn state(&self, node: u64, condition: NodeCondition) -> String {
@@ -90,29 +90,32 @@ impl Board {
             view.nodes.iter().find(|it| it.id == node),
         );
         let health = member.map(|state| state.health);
-        let zone = format!("zone {}", label.zone);
+        let zone = t!("ranges.zone", zone = label.zone);
         let drained = view
             .map
             .held_by(node)
             .next()
-            .map_or("drained", |_| "draining");
+            .map_or(t!("ranges.drained"), |_| t!("ranges.draining"));
         let mut facts = Vec::new();
         for (holds, fact) in [
-            (member.is_some_and(|state| state.voter), "voter in main"),
-            (member.is_some_and(|state| !state.voter), "learner in main"),
+            (member.is_some_and(|state| state.voter), t!("ranges.voter")),
+            (
+                member.is_some_and(|state| !state.voter),
+                t!("ranges.learner"),
+            ),
             (
                 member.is_none() && condition == NodeCondition::Up,
-                "joining",
+                t!("ranges.joining"),
             ),
             (!label.zone.is_empty(), &zone),
-            (condition == NodeCondition::Crashed, "crashed"),
-            (condition == NodeCondition::Frozen, "frozen"),
-            (self.scene.cut_off.contains(&node), "isolated"),
-            (health == Some(Health::Silent), "silent"),
-            (health == Some(Health::Dead), "counts as dead"),
-            (label.full, "disk full"),
+            (condition == NodeCondition::Crashed, t!("ranges.crashed")),
+            (condition == NodeCondition::Frozen, t!("ranges.frozen")),
+            (self.scene.cut_off.contains(&node), t!("ranges.isolated")),
+            (health == Some(Health::Silent), t!("ranges.silent")),
+            (health == Some(Health::Dead), t!("ranges.dead")),
+            (label.full, t!("ranges.disk-full")),
             (label.draining, drained),
-            (label.leaving, "leaving"),
+            (label.leaving, t!("ranges.leaving")),
         ] {
             if holds {
                 facts.push(fact);
@@ -122,24 +125,36 @@ impl Board {
     }
 
     fn controls(&self, node: u64, condition: NodeCondition) -> Vec<Html> {
-        let button = |label: &'static str, event| {
+        let button = |id: &str, label: &'static str, event| {
             html! {
-                <button id={format!("{}-{node}", label.to_ascii_lowercase())} class="quiet"
+                <button id={format!("{id}-{node}")} class="quiet"
                     aria-label={format!("{label} S{node}")} onclick={self.click(Action::Cluster(event))}>
                     { label }</button>
             }
         };
         let drain = if self.scene.view.map.label(node).draining {
-            button("Undrain", Event::Change(RangeChange::Undrain { node }))
+            button(
+                "undrain",
+                t!("ranges.undrain"),
+                Event::Change(RangeChange::Undrain { node }),
+            )
         } else {
-            button("Drain", Event::Change(RangeChange::Drain { node }))
+            button(
+                "drain",
+                t!("ranges.drain"),
+                Event::Change(RangeChange::Drain { node }),
+            )
         };
         let power = match condition {
             NodeCondition::Unknown => return vec![drain],
-            NodeCondition::Up => button("Crash", Event::Crash(node)),
-            _ => button("Start", Event::Start(node)),
+            NodeCondition::Up => button("crash", t!("ranges.crash"), Event::Crash(node)),
+            _ => button("start", t!("ranges.start"), Event::Start(node)),
         };
-        vec![drain, button("Stop", Event::Stop(node)), power]
+        vec![
+            drain,
+            button("stop", t!("ranges.stop"), Event::Stop(node)),
+            power,
+        ]
     }
 
     /// Each has the number of the generation that it made.
@@ -147,12 +162,12 @@ impl Board {
         let map = &self.scene.view.map;
         let newest_first = (0..=map.generation).rev().zip(map.decisions.iter().rev());
         let row = |(number, reason): (u64, &String)| {
-            html! { <li key={number} value={number.to_string()}>{ sentence(self.words, reason) }</li> }
+            html! { <li key={number} value={number.to_string()}>{ reason }</li> }
         };
         html! {
-            <section class="decided" aria-label="Decisions" tabindex="0">
-                <h2>{ if map.is_unused() { "No decisions yet" } else { "Decisions, newest first" } }</h2>
-                <ol id="decisions" aria-live="polite">{ for newest_first.map(row) }</ol>
+            <section class="decided" aria-label={t!("ranges.decisions")} tabindex="0">
+                <h2>{ if map.is_unused() { t!("ranges.no-decisions") } else { t!("ranges.latest-decisions") } }</h2>
+                <ol id="decisions" lang="en" aria-live="polite">{ for newest_first.map(row) }</ol>
             </section>
         }
     }

@@ -2,6 +2,7 @@
 //! be played again: with the same writes on their way, and the same step of a lesson.
 
 use super::script::Lesson;
+use crate::text::t;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
@@ -99,7 +100,12 @@ impl Moment {
             let runs = |(id, condition): &(u64, NodeCondition)| {
                 *condition == NodeCondition::Up && !self.cut_off.contains(id)
             };
-            *node = self.cluster.nodes().find(runs).ok_or("No node runs.")?.0;
+            *node = self
+                .cluster
+                .nodes()
+                .find(runs)
+                .ok_or(t!("ranges.all-down"))?
+                .0;
         }
         self.cluster.act(event.clone())?;
         match event {

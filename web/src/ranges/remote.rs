@@ -27,7 +27,8 @@ const MOST_KEPT: usize = 600;
 /// Writes move on this often (milliseconds), and so many are drawn at once.
 const BEAT: u32 = 125;
 const MOST_WRITES: usize = 6;
-const NOT_SEEN: &str = "Nodes keep no past of ranges, and this screen was not open at that moment.";
+const NOT_SEEN: &str =
+    "No data for this moment: range history is recorded only while this view is open.";
 
 #[derive(Default)]
 struct Answers {
@@ -114,7 +115,7 @@ impl Remote {
                 (answers.is_new, answers.due) = (true, real_now() + PAUSE);
                 match view {
                     Ok(view) => answers.keep(live.now() + live.ago().unwrap_or(0), view),
-                    Err(why) => answers.problem = format!("The ranges cannot be read now: {why}"),
+                    Err(why) => answers.problem = format!("Could not load the ranges: {why}"),
                 }
             });
         }
@@ -176,7 +177,7 @@ async fn ask(method: &'static str, body: Option<String>) -> Result<String, Strin
     let reply = send(&Request { method, path, body }).await?;
     match reply.status {
         200..=299 => Ok(reply.body),
-        404 if method == "GET" => Err("this server does not know ranges".to_string()),
+        404 if method == "GET" => Err("this server does not support ranges".to_string()),
         _ => Err(words(&reply)),
     }
 }

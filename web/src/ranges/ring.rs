@@ -4,6 +4,7 @@
 
 use super::{Board, Owner, name_of};
 use crate::action::{Action, Selection};
+use crate::text::t;
 use raftwerk_wire::ranges::KeyRange;
 use std::f64::consts::TAU;
 use yew::prelude::*;
@@ -135,10 +136,7 @@ impl Board {
         parts.extend(letters(&arcs));
         parts.extend(ranges.iter().filter_map(|range| self.arrow(range)));
         let holder = |(node, _): &(u64, _)| self.holder(*node, &arcs);
-        let label = self.words.pick([
-            "All keys as a ring, and the nodes that hold its ranges",
-            "Alle Schlüssel als Ring, und die Knoten, die seine Bereiche halten",
-        ]);
+        let label = t!("ranges.diagram");
         html! {
             <div class="board">
                 <svg viewBox="-236 -236 472 472" role="img" aria-label={label}>
@@ -184,12 +182,7 @@ impl Board {
 
     fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
         let ((x, y), radius) = (self.place(node)?, self.node_radius());
-        let held = |arc: &Arc| {
-            Some(arc.path(
-                radius,
-                &format!("is-{}", self.scene.part(arc.owner, node)?.word()[0]),
-            ))
-        };
+        let held = |arc: &Arc| Some(arc.path(radius, self.scene.part(arc.owner, node)?.class()));
         let down = (!self.scene.answers(node)).then_some("down");
         let chosen = (self.selection == Selection::Node(node)).then_some("chosen");
         Some(html! {

@@ -11,6 +11,7 @@ use super::track::Track;
 use crate::action::Action;
 use crate::driver::real_now;
 use crate::speed::{FASTEST, SLOWEST, rate};
+use crate::text::t;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::ranges::RangeChange;
 
@@ -162,7 +163,7 @@ impl Run {
     pub fn act(&mut self, mut event: Event) -> Result<(), &'static str> {
         let tick = self.now.tick;
         if tick >= LONGEST || self.deeds.iter().filter(|deed| deed.0 < tick).count() >= MOST_DEEDS {
-            return Err("This run is full. Go back in time, or start again.");
+            return Err(t!("ranges.full"));
         }
         // A new range takes over the keys that exist. In links and lessons, `Add` makes an empty one.
         if let Event::Change(RangeChange::Add { name, from, to }) = &event

@@ -1,9 +1,9 @@
 //! The run at a glance, as the timeline draws it: each node's part in `main`, and a mark for every deed,
 //! every decision and every new leader of a range.
 
+use super::labels::action_label;
 use super::moment::Moment;
-use super::words::{deed, sentence};
-use crate::lessons::words::words;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::{Landmark, LandmarkKind, Lane, Span, Timeline};
@@ -38,7 +38,7 @@ impl Track {
     pub fn add(&mut self, now: &Moment, done: Option<&Event>) {
         self.end = now.tick;
         if let Some(event) = done {
-            self.mark(LandmarkKind::Fault, &deed(event));
+            self.mark(LandmarkKind::Fault, &action_label(event));
         }
         for (node, _) in now.cluster.nodes() {
             self.extend(node, now);
@@ -54,7 +54,7 @@ impl Track {
         };
         // The node has asked for that itself, so it is not among the decisions of the map.
         if newest > highest {
-            let text = format!("Node {newest} becomes a learner: it asked to join.");
+            let text = t!("ranges.joined", newest);
             self.mark(LandmarkKind::Commit, &text);
         }
         if let Some(reason) = map.decisions.last().filter(|_| map.generation > generation) {
@@ -66,7 +66,7 @@ impl Track {
             if let Some(node) = leader.and_then(|replica| range.node_of(replica))
                 && elections[at] > before.get(at).copied().unwrap_or(0)
             {
-                let text = format!("Node {node} leads {}.", range.name);
+                let text = t!("ranges.elected", node, range = range.name);
                 self.mark(LandmarkKind::Leader, &text);
             }
         }
@@ -82,7 +82,7 @@ impl Track {
                 time: self.end * TICK,
                 position: self.end,
                 kind,
-                text: sentence(words(), text),
+                text: text.to_string(),
                 what: None,
             });
         }

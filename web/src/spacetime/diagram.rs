@@ -10,7 +10,6 @@ use super::search::Search;
 use super::thing::{Thing, light};
 use crate::action::Selection;
 use crate::driver::{Driver, real_now};
-use crate::lessons::words::words;
 use raftwerk_sim::{History, Messages, Timeline};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -390,7 +389,7 @@ impl Open {
     }
 
     fn count(&self, film: &Film) {
-        let text = words().say(&self.search.count(film.position));
+        let text = self.search.count(film.position);
         let count = self.board.count.as_ref();
         if let Some(count) = count.filter(|one| one.text_content().as_deref() != Some(&text)) {
             count.set_text_content(Some(&text));
@@ -410,7 +409,7 @@ impl Open {
             None => Default::default(),
         };
         light(&elements);
-        self.board.about.set_text_content(Some(&words().say(&text)));
+        self.board.about.set_text_content(Some(&text));
     }
 
     fn draw(&mut self, film: &Film) {

@@ -8,6 +8,7 @@ use crate::message::Message;
 use crate::panel::moment;
 use crate::replicas;
 use crate::stage::geometry::Way;
+use crate::text::t;
 use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{History, Landmark, LandmarkKind, Messages, Passage, Sent, Timeline};
 use raftwerk_wire::explain::explain;
@@ -282,7 +283,7 @@ impl Scene<'_> {
             Thing::Node(node) => format!("S{node}"),
             Thing::Entry { node, index } => {
                 let said = history.entry_text(node, index).unwrap_or_default();
-                format!("Entry {index} of S{node}: {said}")
+                t!("spacetime.entry", index, node, said)
             }
             Thing::Message(id) => match self.messages.get(id) {
                 Some(passage) => description(passage),
@@ -338,15 +339,16 @@ impl Scene<'_> {
 fn description(passage: &Passage) -> String {
     let message = Message::from(&passage.sent);
     let end = match (passage.end, message.held) {
-        (Some(end), _) if end.heard => format!("arrived at {}", moment(end.time)),
-        (Some(_), _) => "lost".to_string(),
-        (None, true) => "held".to_string(),
-        (None, false) => "on the way".to_string(),
+        (Some(end), _) if end.heard => t!("spacetime.arrived", time = moment(end.time)),
+        (Some(_), _) => t!("spacetime.lost").to_string(),
+        (None, true) => t!("spacetime.held").to_string(),
+        (None, false) => t!("spacetime.in-flight").to_string(),
     };
-    format!(
-        "{}, sent at {}, {end}",
-        message.line(),
-        moment(message.sent)
+    t!(
+        "spacetime.message",
+        message = message.line(),
+        time = moment(message.sent),
+        end
     )
 }
 

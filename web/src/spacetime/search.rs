@@ -1,6 +1,7 @@
 //! Events that contain certain words, looked for in the whole branch, a little in each frame.
 
 use super::scene::words;
+use crate::text::t;
 use raftwerk_sim::History;
 use raftwerk_wire::explain::explain;
 
@@ -98,8 +99,8 @@ impl Search {
         let here = at > 0 && self.hits[at - 1].step == position;
         match (self.wanted.is_empty(), here) {
             (true, _) => String::new(),
-            (false, true) => format!("{at} of {all}"),
-            (false, false) => format!("{all} found"),
+            (false, true) => t!("app.count-of", at, all),
+            (false, false) => t!("spacetime.found", all),
         }
     }
 }

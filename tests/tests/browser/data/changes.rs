@@ -29,7 +29,7 @@ async fn keys_are_created_changed_and_deleted_and_nobody_is_overwritten() -> Res
     browser.wait_for_text("#data-versions", "Chur").await?;
     press(&browser, "save").await?;
     browser
-        .wait_for_text("#data-conflict", "Not done: the key has changed since")
+        .wait_for_text("#data-conflict", "Not applied: the key has changed since")
         .await?;
     shows(&browser, "#data-conflict pre", &["Chur"]).await?;
     browser.screenshot(&artifact("data-conflict.png")).await?;
@@ -42,7 +42,7 @@ async fn keys_are_created_changed_and_deleted_and_nobody_is_overwritten() -> Res
     fill(&browser, "data-value", "Thun").await?;
     press(&browser, "save").await?;
     browser
-        .wait_for_text("#data-conflict", "exists already")
+        .wait_for_text("#data-conflict", "already exists")
         .await?;
     fill(&browser, "data-name", "town").await?;
     press(&browser, "save").await?;
@@ -68,7 +68,9 @@ async fn versions_show_their_differences_and_are_put_back() -> Result<()> {
     enter(&browser, "config").await?;
     browser.click("[data-version='2']").await?;
     shows(&browser, "#data-chosen mark", &["1111", "2222"]).await?;
-    browser.click("[data-choice='Changed since']").await?;
+    browser
+        .click("[data-choice='Compare with current']")
+        .await?;
     shows(
         &browser,
         "#data-chosen :is(del, ins)",
@@ -130,9 +132,7 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
     browser
         .wait_for_text("#data-lease", &format!("Lease {lease}"))
         .await?;
-    browser
-        .wait_for_text("#data-lease", "another 10 min")
-        .await?;
+    browser.wait_for_text("#data-lease", "TTL 10 min").await?;
     shows(&browser, "#data-lease a", &[key]).await?;
     browser.click("#data-lease a").await?;
     shows(&browser, "#data-lease a", &["u2"]).await?;
@@ -174,7 +174,9 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
 
     users(&["lease", "revoke", &lease])?;
     press(&browser, "save").await?;
-    browser.wait_for_text("#data-conflict", "has ended").await?;
+    browser
+        .wait_for_text("#data-conflict", "was revoked")
+        .await?;
     save("mine").await?;
     holds("a\rb\r\ny", false)
 }

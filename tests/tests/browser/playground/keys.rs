@@ -128,7 +128,7 @@ async fn panels_and_lessons_are_gone_through_by_keys() -> Result<()> {
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
-    for tab in ["events", "checks", "clients"] {
+    for tab in ["events", "checks", "figure2", "clients"] {
         browser.press("v").await?;
         browser
             .find(&format!("#tab-{tab}[aria-selected='true']"))
@@ -197,7 +197,7 @@ async fn switched_off_characters_stay_off_and_are_printed_nowhere() -> Result<()
     browser.press("ArrowRight").await?;
     browser.find(".node.selected").await?;
     let none = "return document.querySelector('[role=dialog]') === null \
-        && document.getElementById('help').title === 'Keys and signs' \
+        && document.getElementById('help').title === 'Shortcuts and legend' \
         && document.getElementById('start').title.endsWith('(Home)') \
         && document.querySelector('#inspector .actions kbd') === null";
     browser.wait_for(none).await?;

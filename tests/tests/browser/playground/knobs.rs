@@ -33,7 +33,7 @@ async fn elections_without_end_in_four_clicks() -> Result<()> {
     browser.click("#knobs-timeouts summary").await?;
     browser.click("#timeouts-half").await?;
     browser
-        .wait_for_text("#knobs-advice", "elections without end")
+        .wait_for_text("#knobs-advice", "no leader can be elected")
         .await?;
     browser.wait_for_text("#leader", "No leader").await?;
     let begun = position(&browser).await?;
@@ -132,7 +132,7 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
     browser.press("Escape").await?;
     browser.click("#members-add").await?;
     browser
-        .wait_for_text(".toast", "because no node leads now")
+        .wait_for_text(".toast", "because there is no leader")
         .await?;
     browser.must_be_quiet().await
 }

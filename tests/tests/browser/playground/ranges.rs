@@ -43,7 +43,7 @@ async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
     browser
-        .wait_for_text("#decisions", "has 4 replicas, while S4 has 0")
+        .wait_for_text("#decisions", "has 4 replicas, while node 4 has 0")
         .await?;
     let moving = hash(&browser).await?;
     browser.click("#share-open").await?;
@@ -186,7 +186,7 @@ async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()
     browser.find(".wall #ranges [data-holder='4']").await?;
     browser.press("PageDown").await?;
     browser
-        .wait_for_text("#told", "S4 becomes a learner")
+        .wait_for_text("#told", "S4 joins as a learner")
         .await?;
     browser.press("Escape").await?;
     browser.find("#decisions").await?;

@@ -116,7 +116,7 @@ struct Load {
 
 impl Load {
     async fn run(&self) -> Result<Phase, String> {
-        let not_begun = |why| format!("The load could not begin: {why}.");
+        let not_begun = |why| format!("Could not start the load: {why}.");
         let lease = format!("{{\"seconds\":{}}}", 60 * LEASE_MINUTES);
         let lease = self.open("leases", Some(lease)).await.map_err(not_begun)?;
         let session = self.open("sessions", None).await.map_err(not_begun)?;
@@ -137,12 +137,10 @@ impl Load {
         match missing {
             _ if count == 0 => Err("No write was acknowledged.".to_string()),
             _ if deleted == 404 => {
-                Err("The lease of the keys has ended early, so they cannot be checked.".into())
+                Err("The lease expired early, so the writes cannot be verified.".into())
             }
             Ok(missing) => Ok(Phase::Checked(missing, deleted == 204)),
-            Err(why) => Err(format!(
-                "The writes could not be read back, so nothing is known of them: {why}."
-            )),
+            Err(why) => Err(format!("Could not verify the writes: {why}.")),
         }
     }
 

@@ -96,7 +96,7 @@ impl Item {
     pub(super) fn guarded(ctx: &Context<Item>, id: &'static str, buttons: Html) -> Html {
         let props = ctx.props();
         let why = match (props.past, props.unlocked) {
-            (true, _) => "Nothing can be changed while Cluster shows the past.",
+            (true, _) => "Editing is disabled while you view history.",
             (_, false) => "to edit this key.",
             _ => return buttons,
         };
@@ -117,14 +117,14 @@ impl Item {
         let buttons = match (&self.now, self.doomed) {
             (Some(_), Some(revision)) => html! { <>
                 <b role="alert">{ "Delete this key from the cluster?" }</b>
-                { button("data-delete-it", "Delete it", self.may(ctx, Msg::Send(Deed::Delete, revision))) }
-                { button("data-keep", "Keep it", Some(does(ctx, Msg::Cancel))) }
+                { button("data-delete-it", "Delete key", self.may(ctx, Msg::Send(Deed::Delete, revision))) }
+                { button("data-keep", "Cancel", Some(does(ctx, Msg::Cancel))) }
             </> },
             (Some(now), None) => html! { <>
                 if text_of(now).is_some() { { button("data-edit", "Edit", edit) } }
                 { button("data-delete", "Delete", self.may(ctx, Msg::Delete)) }
             </> },
-            (None, _) if is_read => button("data-edit", "Create it", edit),
+            (None, _) if is_read => button("data-edit", "Create", edit),
             (None, _) => return html! {},
         };
         html! { <div class="row">{ Item::guarded(ctx, "data-arm", buttons) }</div> }
@@ -158,7 +158,7 @@ impl Item {
                 { Item::guarded(ctx, "data-arm", button("data-save", "Save", save)) }
                 { button("data-cancel", "Cancel", Some(does(ctx, Msg::Cancel))) }
                 <span id="data-hint" class="soft grow" role="status">{ hint }</span>
-                if is_json { { button("data-indent", "Indent", Some(does(ctx, Msg::Indent))) } }
+                if is_json { { button("data-indent", "Format", Some(does(ctx, Msg::Indent))) } }
             </div>
         </> }
     }
@@ -175,27 +175,25 @@ impl Item {
             Outcome::Done(_) => return html! {},
             Outcome::Failed(why) => (why.clone(), "", None),
             Outcome::Conflict(Conflict::Deleted(_)) => {
-                let text = "Not done: somebody has deleted this key since.";
-                (text.to_string(), "Create it again", None)
+                let text = "Not applied: the key was deleted after you opened it.";
+                (text.to_string(), "Recreate", None)
             }
             Outcome::Conflict(Conflict::LeaseEnded(lease)) => {
-                let text = format!("Not done: lease {lease} has ended since, and the key is gone.");
-                (text, "Create it again, without a lease", None)
+                let text = format!(
+                    "Not applied: lease {lease} expired or was revoked, which deleted the key."
+                );
+                (text, "Recreate without a lease", None)
             }
             Outcome::Conflict(Conflict::Changed(there)) => {
                 let what = if self.key.is_empty() {
-                    "exists already"
+                    "already exists"
                 } else {
-                    "has changed since"
+                    "has changed since you opened it"
                 };
                 let lease = there.lease.map(|id| format!(" belongs to lease {id}, and"));
                 let (revision, lease) = (there.mod_revision, lease.unwrap_or_default());
-                let text = format!("Not done: the key {what}. Revision {revision}{lease} is:");
-                let again = [
-                    "Save mine instead",
-                    "Delete it all the same",
-                    "Put it back all the same",
-                ];
+                let text = format!("Not applied: the key {what}. Revision {revision}{lease} is:");
+                let again = ["Overwrite", "Delete anyway", "Restore anyway"];
                 (text, again[*deed as usize], Some(there))
             }
         };
@@ -210,7 +208,7 @@ impl Item {
                     <div class="row">
                         { button("data-mine", again, self.may(ctx, Msg::Send(*deed, revision))) }
                         if theirs.is_some() {
-                            { button("data-theirs", "Take this one", Some(does(ctx, Msg::Edit(theirs.cloned())))) }
+                            { button("data-theirs", "Use this value", Some(does(ctx, Msg::Edit(theirs.cloned())))) }
                         }
                     </div>
                 }
@@ -238,7 +236,7 @@ pub fn out(entry: &Rc<Entry>, act: &Callback<Action>) -> Html {
     html! {
         <div class="row out">
             if can_copy() && text_of(entry).is_some() { { button("data-copy", "Copy", Some(copy)) } }
-            { button("data-file", "Save as a file", Some(save)) }
+            { button("data-file", "Download", Some(save)) }
         </div>
     }
 }

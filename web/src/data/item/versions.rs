@@ -43,10 +43,10 @@ fn beginning(history: &Page) -> String {
     let compacted = history.compacted;
     let lost = match history.entries.last() {
         _ if history.is_plain => {
-            return "A node runs an older version, which does not list earlier ones.".to_string();
+            return "Key history is unavailable while a node runs an older version.".to_string();
         }
         None if compacted > 0 => "If it ever existed, its versions are".to_string(),
-        Some(last) if last.deleted > 0 => "The versions before this are".to_string(),
+        Some(last) if last.deleted > 0 => "Earlier versions are".to_string(),
         Some(last) if last.version == 2 => "Version 1 is".to_string(),
         Some(last) if last.version > 2 => format!("Versions 1 to {} are", last.version - 1),
         _ => return String::new(),
@@ -116,10 +116,10 @@ impl Item {
             _ => value::view(&version.data, None, self.more(ctx)),
         };
         html! { <>
-            <div class="choices" role="group" aria-label="What is shown of this version">
-                if before.is_some() { { one("What it changed", Compare::Before) } }
-                if later.is_some() { { one("Changed since", Compare::Now) } }
-                { one("Its value", Compare::Nothing) }
+            <div class="choices" role="group" aria-label="Version view">
+                if before.is_some() { { one("Changes", Compare::Before) } }
+                if later.is_some() { { one("Compare with current", Compare::Now) } }
+                { one("Value", Compare::Nothing) }
             </div>
             { body }
         </> }
@@ -136,8 +136,8 @@ impl Item {
         let is_current = revision == self.revision();
         let back = self.may(ctx, Msg::Send(Deed::PutBack, self.revision()));
         let back = html! { <>
-            { button("data-put-back", "Put back", back) }
-            <span class="soft">{ "This value becomes a new version." }</span>
+            { button("data-put-back", "Restore", back) }
+            <span class="soft">{ "Writes this value as a new version." }</span>
         </> };
         html! {
             <li key={revision}>
@@ -172,7 +172,7 @@ impl Item {
         let end = match has_more {
             false => beginning(history),
             true if self.depth + 1 < LISTED.len() => String::new(),
-            true => format!("These are the last {}.", grouped(self.listed() as u64)),
+            true => format!("Showing the last {}.", grouped(self.listed() as u64)),
         };
         if history.entries.is_empty() && end.is_empty() {
             return html! {};
@@ -182,7 +182,7 @@ impl Item {
             <section id="data-versions">
                 <h3>{ "Versions" }</h3>
                 if self.history.as_ref().is_some_and(|newest| newest.entries.first() != history.entries.first()) {
-                    <p class="soft">{ "There are newer versions. They appear when you close the open one." }</p>
+                    <p class="soft">{ "Close this version to see newer ones." }</p>
                 }
                 <ol>{ for rows.map(|at| self.version(ctx, &history.entries, at)) }</ol>
                 if !end.is_empty() {

@@ -1,10 +1,10 @@
 //! A run in the forms that the rest of the page knows: the timeline, a lesson, nodes that keys act on.
 
 use super::{LONGEST, Run};
-use crate::lessons::words::Words;
 use crate::ranges::Scene;
-use crate::ranges::words::{deed, sentence};
+use crate::ranges::labels::action_label;
 use crate::replicas::Replicas;
+use crate::text::{self, t};
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::scenario::{Deed, LessonView, Standing};
 use raftwerk_sim::{Intervention, Recording, Timeline};
@@ -48,13 +48,13 @@ impl Run {
     fn status(&self) -> String {
         let cluster = &self.now.cluster;
         let state = match cluster.violation() {
-            Some(violation) => return format!("A check is violated: {violation}."),
-            None if self.now.tick >= LONGEST => "This run is full: start again.",
+            Some(violation) => return t!("ranges.violated", violation),
+            None if self.now.tick >= LONGEST => t!("ranges.full"),
             None if cluster.is_out_of_ids() => {
-                "A range has used all ids of the simulator: start again."
+                t!("ranges.out-of-ids")
             }
             None if cluster.view().leader.is_none() => {
-                "main has no leader, so the map cannot change."
+                t!("ranges.main-leaderless")
             }
             None => "",
         };
@@ -96,20 +96,20 @@ impl Run {
     }
 
     /// The lesson under way, as every lesson is shown.
-    pub fn lesson_view(&self, words: &Words) -> Option<LessonView> {
+    pub fn lesson_view(&self) -> Option<LessonView> {
         let (lesson, progress) = (self.lesson()?, self.now.progress);
         let place = (progress.scene + 1, lesson.scenes.len());
         // No intervention in one group stands for a deed among many.
         let request = |event| Deed {
-            text: sentence(words, &deed(&event)),
+            text: action_label(&event),
             what: Intervention::Calm,
         };
         Some(LessonView {
             id: lesson.id.to_string(),
-            title: words.pick(lesson.title).to_string(),
+            title: text::get(lesson.title).to_string(),
             sections: Vec::new(),
             place,
-            text: words.pick(lesson.scenes[progress.scene].text).to_string(),
+            text: text::get(lesson.scenes[progress.scene].text).to_string(),
             fresh: progress.done.is_none(),
             question: None,
             deed: self.asked().map(request),
@@ -120,6 +120,7 @@ impl Run {
             },
             here: progress.aside.is_none() || place.0 == place.1,
             ways: Vec::new(),
+            challenge: None,
         })
     }
 

@@ -1,35 +1,33 @@
-//! Taking something out of the page: the picture, the events, or a line for an article.
+//! Exports the picture, the events or an embed code.
 
 use super::App;
-use crate::action::Mode;
 use crate::export::{self, Export, MOST_EVENTS};
 use crate::screen;
+use crate::text::t;
 use yew::prelude::*;
 
 impl App {
     /// Hands something to the browser, or says why that is not possible.
     pub(super) fn export(&mut self, ctx: &Context<Self>, what: Export) {
         let outcome = match what {
-            Export::Svg | Export::Png if self.ranges => {
+            Export::Svg | Export::Png if self.router.ranges => {
                 export::save_picture(what, &Default::default(), &self.look(), &self.caption())
             }
-            Export::Text | Export::Json | Export::ShiViz if self.ranges => {
-                Err("Events belong to one Raft group. Choose a range first.".to_string())
+            Export::Text | Export::Json | Export::ShiViz if self.router.ranges => {
+                Err(t!("app.events-need-range").to_string())
             }
             Export::Svg | Export::Png => {
-                export::save_picture(what, &self.slow.view, &self.look(), &self.caption())
+                export::save_picture(what, &self.feed.slow.view, &self.look(), &self.caption())
             }
             Export::Text | Export::Json | Export::ShiViz => {
-                let shared = self.shared.borrow();
-                let events = match &shared.live {
-                    Some(live) => live.last_events(MOST_EVENTS),
-                    None => shared.driver.history().recent_events(MOST_EVENTS),
-                };
-                export::save_events(what, &crate::replicas::shown().events(events))
+                let events = self.shared.borrow().cluster().recent_events(MOST_EVENTS);
+                crate::text::in_english(|| {
+                    export::save_events(what, &crate::replicas::shown().events(events))
+                })
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {
                 Some(Ok(())) => Ok(()),
-                _ => Err("The browser does not print.".to_string()),
+                _ => Err(t!("app.print-failed").to_string()),
             },
             Export::Frame => {
                 let lesson = self.lesson_view().map(|lesson| lesson.id);
@@ -50,7 +48,7 @@ impl App {
         let driver = &self.shared.borrow().driver;
         let remark = driver.history().remark_here().map(str::to_string);
         let said = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));
-        said.filter(|_| self.mode == Mode::Playground)
+        said.filter(|_| self.caps().replay)
             .or_else(|| self.newest().map(|(what, _)| what))
             .unwrap_or_default()
     }

@@ -1,19 +1,30 @@
 //! The pages of Live, and the row of tabs between them: Cluster, Data and Ranges.
 
-use super::refresh::RIGHT;
-use super::{App, Room, Tab};
-use crate::action::{Action, Faults, LivePage, Mode};
+use crate::action::{Action, Faults, LivePage};
+use crate::app::feed::RIGHT;
+use crate::app::{App, Tab};
 use crate::console::drill::Drill;
 use crate::console::health::{self, Members};
 use crate::console::{Console, figures};
 use crate::data::{Data, Spot};
+use crate::host::Host;
 use crate::live::Live;
 use std::rc::Rc;
 use yew::prelude::*;
 
+#[derive(Default)]
+pub struct ConsoleState {
+    /// The connection to `main` while something else is shown, so that its history is kept.
+    pub parked: Option<Live>,
+    /// Whether the Data tab is open.
+    pub data: bool,
+    /// The folder and key that the Data tab shows, or showed last.
+    pub spot: Spot,
+}
+
 impl App {
     /// The tabs below the stage. A production cluster has no demo clients.
-    pub(super) fn console_tabs(&self) -> &'static [Tab] {
+    pub fn console_tabs(&self) -> &'static [Tab] {
         match self.faults() {
             Faults::None => &[Tab::Events, Tab::Node, Tab::Logs],
             _ => &[Tab::Events, Tab::Node, Tab::Logs, Tab::Kv],
@@ -21,28 +32,21 @@ impl App {
     }
 
     /// Cluster or Data. Ranges has a frame of its own, which the playground shares.
-    pub(super) fn console(&self, ctx: &Context<Self>) -> Html {
-        html! {
-            <div class={classes!("app", "is-live", (self.room == Room::Narrow).then_some("narrow"),
-                self.is_past().then_some("is-past"))}>
-                <div class="page" inert={self.has_dialog()}>
-                    { self.top() }
-                    { self.sharing() }
-                    { self.pages() }
-                    { self.notice() }
-                    if self.data { { self.data_page() } } else { { self.cluster_page(ctx) } }
-                </div>
-                { self.above(ctx) }
-            </div>
-        }
+    pub(super) fn console_view(&self, ctx: &Context<Self>) -> Html {
+        let content = html! { <>
+            { self.pages() }
+            { self.notice() }
+            if self.console.data { { self.data_page() } } else { { self.cluster_page(ctx) } }
+        </> };
+        self.frame(ctx, classes!("is-live"), content)
     }
 
     /// The row of tabs. The playground has none.
     pub(super) fn pages(&self) -> Html {
-        if self.mode != Mode::Live {
+        if self.shared.borrow().live.is_none() {
             return html! {};
         }
-        let shown = match (self.ranges, self.data) {
+        let shown = match (self.router.ranges, self.console.data) {
             (true, _) => LivePage::Ranges,
             (_, true) => LivePage::Data,
             _ => LivePage::Cluster,
@@ -52,7 +56,7 @@ impl App {
             html! { <button {id} aria-current={(page == shown).then_some("page")} {onclick}>{ name }</button> }
         };
         html! {
-            <nav class="tabs pages" aria-label="Pages of Live">
+            <nav class="tabs pages" aria-label="Console">
                 { tab("tab-cluster", "Cluster", LivePage::Cluster) }
                 { tab("tab-data", "Data", LivePage::Data) }
                 { tab("tab-ranges", "Ranges", LivePage::Ranges) }
@@ -60,26 +64,29 @@ impl App {
                     <a id="to-poll" href="poll" target="_blank" rel="noopener"
                         title="An example app: vote from phones while the leader is killed">{ "Poll" }</a>
                 }
+                if Host::is_node() && figures::known(false).user().is_some() {
+                    <a id="sign-out" href="./?sign-out">{ "Sign out" }</a>
+                }
             </nav>
         }
     }
 
     /// Goes to another page of Live.
-    pub(super) fn turn_to(&mut self, ctx: &Context<Self>, page: LivePage) {
-        if self.ranges != (page == LivePage::Ranges) {
-            self.show_ranges(ctx, !self.ranges);
-        } else if self.data != (page == LivePage::Data) {
+    pub fn turn_to(&mut self, ctx: &Context<Self>, page: LivePage) {
+        if self.router.ranges != (page == LivePage::Ranges) {
+            self.show_ranges(ctx, !self.router.ranges);
+        } else if self.console.data != (page == LivePage::Data) {
             self.leave(ctx);
         }
-        self.data = page == LivePage::Data;
+        self.console.data = page == LivePage::Data;
     }
 
     /// Goes to a folder or a key.
-    pub(super) fn browse(&mut self, ctx: &Context<Self>, spot: Spot) {
-        if !self.data || self.spot != spot {
+    pub fn browse(&mut self, ctx: &Context<Self>, spot: Spot) {
+        if !self.console.data || self.console.spot != spot {
             self.leave(ctx);
         }
-        (self.data, self.spot) = (true, spot);
+        (self.console.data, self.console.spot) = (true, spot);
     }
 
     fn data_page(&self) -> Html {
@@ -87,10 +94,10 @@ impl App {
             <main class="data-page">
                 if self.is_recorded() {
                     <section class="panel">
-                        <p class="empty">{ "A recording has the first keys of every node: select one in Cluster." }</p>
+                        <p class="empty">{ "A recording contains only each node's first keys. Select a node under Cluster to see them." }</p>
                     </section>
                 } else {
-                    <Data spot={self.spot.clone()} unlocked={self.unlocked} past={self.is_past()}
+                    <Data spot={self.console.spot.clone()} unlocked={self.lock.unlocked} past={self.is_past()}
                         act={self.wires.act.clone()} />
                 }
             </main>
@@ -110,24 +117,24 @@ impl App {
         let is_current = !past && known.too_old().is_none();
         let figures = known.figures.as_ref().filter(|_| is_current);
         let signed_out = known.figures.as_ref().is_some_and(|figures| figures.hidden);
-        let members = Members::of(&self.view);
+        let members = Members::of(&self.feed.view);
         let has_spare = members.as_ref().and_then(Members::spare) > Some(0);
         let is_opening = !past && members.is_some_and(|all| all.is_opening());
         let health = health::line(
-            &self.view,
+            &self.feed.view,
             figures,
-            self.reel.silence,
+            self.feed.reel.silence,
             is_demo && !past,
             act,
         );
         html! { <>
-            <main class={classes!("console", self.is_recorded().then_some("recorded"), (self.tab == Tab::Kv).then_some("with-clients"))}>
+            <main class={classes!("console", self.is_recorded().then_some("recorded"), (self.panels.tab == Tab::Kv).then_some("with-clients"))}>
                 if !is_opening { { health } }
                 <div class="numbers">
                     if is_demo && status.total > 0 {
                         <Drill {can_kill} own={status.own} {past} {has_spare} {signed_out} {act} />
                     }
-                    <Console view={self.view.clone()} reel={self.reel.clone()} {known} {act} />
+                    <Console view={self.feed.view.clone()} reel={self.feed.reel.clone()} {known} {act} />
                 </div>
                 <div class="seen">
                     <section class="views">{ self.stage() }</section>

@@ -1,0 +1,93 @@
+//! Signing in to a node's console, and the cluster's identity in the header and tab title.
+
+use crate::late::{cli, leader};
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, Viewport, cluster, until};
+use serde_json::json;
+use std::io::{Write, read_to_string};
+use std::net::TcpStream;
+
+/// Contains characters that are special in URLs and in Basic authentication.
+const PASSWORD: &str = "p%41:ß @/#";
+
+async fn sign_in(browser: &Browser, user: &str, password: &str) -> Result<()> {
+    browser.find("[data-state=form] #sign-in:enabled").await?;
+    browser
+        .script(&format!(
+            "user.value = '{user}'; password.value = '{password}'"
+        ))
+        .await?;
+    browser.click("#sign-in").await
+}
+
+fn get(port: u16, host: &str, accept: &str) -> Result<String> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+    stream.write_all(
+        format!("GET / HTTP/1.0\r\nHost: {host}\r\nAccept: {accept}\r\n\r\n").as_bytes(),
+    )?;
+    Ok(read_to_string(stream)?)
+}
+
+#[tokio::test]
+async fn only_root_can_sign_in_even_without_quorum() -> Result<()> {
+    let (mut nodes, ports) = cluster()?;
+    let url = format!("http://127.0.0.1:{}", ports[0]);
+    until("a leader", async || Ok(leader(&url).ok())).await?;
+    cli(&url, &["put", "city", "Basel"])?;
+    let browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("{url}/healthz")).await?;
+    for change in [
+        json!({"do": "add_user", "user": "root", "password": PASSWORD}),
+        json!({"do": "add_user", "user": "ada", "password": "secret"}),
+        json!({"do": "grant", "user": "root", "role": "root"}),
+        json!({"do": "enable"}),
+    ] {
+        let post = format!(
+            "return fetch('v1/access', {{method: 'POST', body: '{change}'}}).then(r => r.text())"
+        );
+        let error = browser.script(&post).await?;
+        ensure!(error == "", "{error}");
+    }
+    let api = get(ports[0], "localhost", "*/*")?;
+    ensure!(
+        api.contains("Basic realm") && api.contains("\"status\":401"),
+        "{api}"
+    );
+    let page = get(ports[0], "<i>", "text/html")?;
+    ensure!(
+        page.contains("&lt;i>") && page.contains("--allowed-hosts"),
+        "{page}"
+    );
+
+    browser.goto(&format!("{url}/?mode=live&data")).await?;
+    sign_in(&browser, "root", "wrong").await?;
+    browser
+        .wait_for_text("#error", "Wrong user or password")
+        .await?;
+    sign_in(&browser, "ada", "secret").await?;
+    browser.wait_for_text("#error", "root role").await?;
+    browser.script("location.reload()").await?;
+    browser.wait_for_text("h1", "Access denied").await?;
+    sign_in(&browser, "root", PASSWORD).await?;
+    browser.wait_for_text("#data-keys", "Basel").await?;
+    browser.wait_for_text("#identity", "root").await?;
+    let title =
+        |health| format!("return /^{health} · [0-9a-f]+ · root · 127.0.0.1/.test(document.title)");
+    browser.wait_for(&title("Healthy")).await?;
+    nodes.kill(3);
+    browser.wait_for(&title("Degraded")).await?;
+
+    nodes.kill(2);
+    browser.click("#sign-out").await?;
+    browser
+        .wait_for("return document.title.startsWith('Sign in')")
+        .await?;
+    sign_in(&browser, "root", PASSWORD).await?;
+    browser.wait_for(&title("Critical")).await?;
+    nodes.kill(1);
+    browser.wait_for(&title("No contact")).await?;
+    browser
+        .find(&format!("#nodes a[href$=':{}']", ports[1]))
+        .await
+        .map(drop)
+}

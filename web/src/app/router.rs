@@ -1,0 +1,190 @@
+//! Navigation between pages, and between the simulated and the live cluster.
+
+use super::ranges::connect;
+use super::views::View;
+use super::{App, Tab};
+use crate::action::{Mode, Selection};
+use crate::address;
+use crate::live::Live;
+use crate::page::{self, Page};
+use crate::screen::Screen;
+use crate::text;
+use yew::prelude::*;
+
+pub struct Router {
+    pub page: Page,
+    pub screen: Screen,
+    /// Whether the Ranges view is open.
+    pub ranges: bool,
+    /// Whether the recording that the URL names is still loading.
+    pub loading: bool,
+    pub bar: address::Bar,
+    /// Whether the URL may be out of date.
+    pub moved: bool,
+    /// Whether the run fits in the URL.
+    pub fits: bool,
+    /// Whether playback resumes when the run is visible again.
+    waits: bool,
+    /// The page and language that were last written to the document.
+    marks: Option<(Page, &'static str)>,
+}
+
+impl Router {
+    pub fn new() -> Router {
+        Router {
+            page: Page::Workbench,
+            screen: Screen::read(),
+            ranges: false,
+            loading: false,
+            bar: address::Bar::default(),
+            moved: false,
+            fits: true,
+            waits: false,
+            marks: None,
+        }
+    }
+
+    /// Updates the document's attributes and focus after a render.
+    pub fn mark_document(&mut self) {
+        let marks = (self.page, text::language());
+        let before = self.marks.replace(marks);
+        if before != Some(marks) {
+            page::mark(marks.0, marks.1);
+        }
+        // Makes scrolling keys work at once, and keeps Tab from restarting in the top bar.
+        if before.map(|(page, _)| page) != Some(self.page) {
+            super::focus("main.sheet, .app.reader .lesson h2");
+        }
+    }
+}
+
+impl App {
+    pub(super) fn mode(&self) -> Mode {
+        match self.shared.borrow().live {
+            Some(_) => Mode::Live,
+            None => Mode::Playground,
+        }
+    }
+
+    pub(super) fn set_mode(&mut self, ctx: &Context<Self>, mode: Mode) {
+        match mode {
+            _ if mode == self.mode() => {}
+            Mode::Playground => self.attach(ctx, None),
+            // An embedded or static page has no server to connect to.
+            Mode::Live if self.router.screen == Screen::Article || !self.host.has_live() => {}
+            Mode::Live => {
+                let live = self
+                    .console
+                    .parked
+                    .take()
+                    .unwrap_or_else(|| connect(ctx, None));
+                self.attach(ctx, Some(live));
+            }
+        }
+    }
+
+    /// Shows a live cluster or a recording, or the simulator for `None`.
+    pub(super) fn attach(&mut self, ctx: &Context<Self>, live: Option<Live>) {
+        self.observe(ctx, None);
+        text::set_live(live.is_some());
+        self.overlays.news &= live.is_none();
+        self.panels.tab = if live.is_some() {
+            Tab::Events
+        } else {
+            Tab::Node
+        };
+        (self.console.data, self.stage.selection) = (false, Selection::Nothing);
+        self.lock.engage();
+        let old = std::mem::replace(&mut self.shared.borrow_mut().live, live);
+        let connected = old.filter(|live| live.status().total > 0 && live.taken().is_none());
+        self.console.parked = connected.or(self.console.parked.take());
+        self.jumped();
+    }
+
+    /// Shows a page. The run of the playground waits behind those that do not show it.
+    pub(super) fn turn(&mut self, ctx: &Context<Self>, page: Page) {
+        self.overlays.close_popovers();
+        self.stage.picked = None;
+        self.lock.pending.clear();
+        if page != Page::Workbench {
+            self.router.ranges = false;
+            self.set_mode(ctx, Mode::Playground);
+        }
+        let mut shared = self.shared.borrow_mut();
+        shared.hidden = !page.has_run();
+        let driver = &mut shared.driver;
+        if !page.has_run() {
+            self.router.waits |= driver.playing();
+            driver.play(false);
+            (self.router.screen, self.overlays.toast) = (Screen::Desk, None);
+        } else if std::mem::take(&mut self.router.waits) {
+            driver.play(true);
+        }
+        self.overlays.news &= page != Page::Story;
+        self.router.page = page;
+    }
+
+    /// Goes to a page, so that *Back* leads to this one.
+    pub(super) fn visit(&mut self, ctx: &Context<Self>, page: Page) {
+        if page != self.router.page {
+            self.leave(ctx);
+            self.turn(ctx, page);
+            self.jumped();
+        }
+    }
+
+    /// Goes to the playground or to the live cluster.
+    pub(super) fn visit_source(&mut self, ctx: &Context<Self>, mode: Mode) {
+        if mode == Mode::Live && !self.host.has_live() {
+            self.overlays.news = true;
+            return;
+        }
+        let elsewhere = self.router.page != Page::Workbench;
+        if mode == self.mode() && !elsewhere && !self.is_recorded() {
+            if self.router.ranges {
+                self.show_ranges(ctx, false);
+            }
+            return;
+        }
+        self.leave(ctx);
+        self.turn(ctx, Page::Workbench);
+        if self.is_recorded() {
+            self.set_mode(ctx, Mode::Playground);
+        }
+        self.router.ranges &= !elsewhere;
+        // A figure has a button of its own that takes its run to the workbench.
+        if elsewhere && self.teaches() {
+            self.stage.names = Default::default();
+            let driver = &mut self.shared.borrow_mut().driver;
+            driver.restart(address::first_run());
+            driver.skip_first_election();
+        }
+        self.set_mode(ctx, mode);
+        self.jumped();
+    }
+
+    /// Whether the run belongs to a lesson or to a broken rule.
+    pub(super) fn teaches(&self) -> bool {
+        self.lesson_view().is_some()
+    }
+
+    /// Whether stage and logs are drawn large, without panels.
+    pub(super) fn is_large(&self) -> bool {
+        matches!(self.current_view(), View::Figure | View::Check)
+    }
+
+    /// Remembers the page for the next visit. Readers of an article have not visited.
+    pub(super) fn remember(&self) {
+        let lesson = self.lesson_view();
+        let query = match (self.router.page, self.mode(), lesson) {
+            _ if self.router.screen == Screen::Article => return,
+            (Page::Story, ..) => String::new(),
+            (Page::Lessons, ..) => "lessons".to_string(),
+            (Page::Figure, _, Some(lesson)) => format!("lesson={}", lesson.id),
+            (Page::Rules | Page::Figure, ..) => "break".to_string(),
+            (Page::Workbench, Mode::Playground, _) => "mode=playground".to_string(),
+            (Page::Workbench, Mode::Live, _) => "mode=live".to_string(),
+        };
+        page::remember(&query);
+    }
+}

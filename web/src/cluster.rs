@@ -1,0 +1,118 @@
+//! The interface between the UI and a cluster, whether simulated or live.
+//!
+//! The app reads and changes a cluster through [`Cluster`]. Components only get its [`Capabilities`].
+
+mod live;
+mod simulated;
+
+use crate::action::{Action, Faults, LOCKED, ONLY_NOW};
+use crate::driver::Undo;
+use crate::live::Arrival;
+use crate::panel::{ago, moment};
+use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_wire::view::{ClusterView, EventView};
+use std::rc::Rc;
+
+/// A cluster at the moment shown, which may be in its past.
+pub trait Cluster {
+    fn capabilities(&self) -> Capabilities;
+
+    fn supported_faults(&self) -> Faults;
+
+    /// The moment shown, in microseconds.
+    fn time(&self) -> f64;
+
+    /// Whether the moment shown advances by itself.
+    fn is_running(&self) -> bool;
+
+    /// Whether the moment shown is over and cannot be changed. A simulation branches instead.
+    fn is_past(&self) -> bool;
+
+    /// The state that the stage needs. Cheap enough to call after every event.
+    fn stage_view(&self) -> Rc<ClusterView>;
+
+    /// The complete state, including logs and keys.
+    fn full_view(&self) -> ClusterView;
+
+    /// The events for the panels, newest last. Routine events may be left out.
+    fn listed_events(&self) -> Vec<EventView>;
+
+    /// Up to `limit` events, newest last.
+    fn recent_events(&self, limit: usize) -> Vec<EventView>;
+
+    /// Up to `limit` faults, newest last.
+    fn recent_faults(&self, limit: usize) -> Vec<Landmark>;
+
+    fn find_event(&self, id: u64) -> Option<EventView>;
+
+    /// Whether a screen reader should announce the event.
+    fn is_notable(&self, event: &EventView) -> bool;
+
+    /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
+    fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String>;
+
+    /// Performs a playback action: play, pause, step or seek.
+    fn navigate(&mut self, action: &Action) -> Arrival;
+}
+
+/// What a kind of cluster supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capabilities {
+    /// Runs are deterministic, so they can be replayed, branched and shared.
+    pub replay: bool,
+    /// Individual messages can be held, dropped, duplicated or delivered.
+    pub message_faults: bool,
+    /// The UI can change membership, link quality and timeouts.
+    pub reconfigure: bool,
+    /// Invariants are checked across all nodes.
+    pub invariants: bool,
+    /// State comes from reports, which can be stale and use each node's own clock.
+    pub reported: bool,
+    /// Changes must be unlocked first.
+    pub guarded: bool,
+    /// The key that the Write and Read buttons use.
+    pub demo_key: &'static str,
+}
+
+impl Capabilities {
+    pub const SIMULATED: Capabilities = Capabilities {
+        replay: true,
+        message_faults: true,
+        reconfigure: true,
+        invariants: true,
+        reported: false,
+        guarded: false,
+        demo_key: "x",
+    };
+
+    pub const LIVE: Capabilities = Capabilities {
+        replay: false,
+        message_faults: false,
+        reconfigure: false,
+        invariants: false,
+        reported: true,
+        guarded: true,
+        // A real cluster may have a key `x` that matters.
+        demo_key: "raftwerk-demo",
+    };
+
+    /// Formats a time: relative to `now` for reports, and from the start of the run otherwise.
+    #[must_use]
+    pub fn timestamp(self, now: u64, time: u64) -> String {
+        if self.reported {
+            ago(now, time)
+        } else {
+            moment(time)
+        }
+    }
+
+    /// Why changes are currently rejected, if they are.
+    #[must_use]
+    pub fn lock_reason(self, unlocked: bool, past: bool) -> Option<&'static str> {
+        if past {
+            Some(ONLY_NOW)
+        } else {
+            (self.guarded && !unlocked).then_some(LOCKED)
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Real nodes, or a recording of them, as a [`Cluster`].
+
+use super::{Capabilities, Cluster};
+use crate::action::{Action, Faults};
+use crate::driver::Undo;
+use crate::live::{Arrival, Live, is_routine};
+use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_wire::view::{ClusterView, EventView};
+use std::rc::Rc;
+
+impl Cluster for Live {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::LIVE
+    }
+
+    fn supported_faults(&self) -> Faults {
+        let status = self.status();
+        if !status.chaos_allowed || self.range().is_some() || self.taken().is_some() {
+            Faults::None
+        } else if status.supervisor {
+            Faults::All
+        } else {
+            Faults::Network
+        }
+    }
+
+    fn time(&self) -> f64 {
+        self.now() as f64
+    }
+
+    fn is_running(&self) -> bool {
+        self.runs()
+    }
+
+    fn is_past(&self) -> bool {
+        !self.following()
+    }
+
+    fn stage_view(&self) -> Rc<ClusterView> {
+        Rc::new(self.stage())
+    }
+
+    fn full_view(&self) -> ClusterView {
+        self.whole()
+    }
+
+    fn listed_events(&self) -> Vec<EventView> {
+        self.events()
+    }
+
+    fn recent_events(&self, limit: usize) -> Vec<EventView> {
+        self.last_events(limit)
+    }
+
+    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+        self.faults(limit)
+    }
+
+    fn find_event(&self, id: u64) -> Option<EventView> {
+        self.event(id)
+    }
+
+    fn is_notable(&self, event: &EventView) -> bool {
+        event.event.kind.is_landmark() && !is_routine(&event.event.kind)
+    }
+
+    fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String> {
+        self.act(what).map(|()| None)
+    }
+
+    fn navigate(&mut self, action: &Action) -> Arrival {
+        self.travel(action)
+    }
+}

@@ -1,0 +1,101 @@
+//! The simulator as a [`Cluster`].
+
+use super::{Capabilities, Cluster};
+use crate::action::{Action, Faults};
+use crate::driver::{Driver, Undo};
+use crate::live::Arrival;
+use crate::replicas;
+use crate::text::t;
+use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_wire::view::{ClusterView, EventView};
+use std::rc::Rc;
+
+const LISTED_EVENTS: usize = 240;
+/// The length of a time step, in microseconds.
+const TIME_STEP: f64 = 10_000.0;
+
+impl Cluster for Driver {
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::SIMULATED
+    }
+
+    fn supported_faults(&self) -> Faults {
+        Faults::All
+    }
+
+    fn time(&self) -> f64 {
+        self.playhead()
+    }
+
+    fn is_running(&self) -> bool {
+        self.playing()
+    }
+
+    fn is_past(&self) -> bool {
+        false
+    }
+
+    fn stage_view(&self) -> Rc<ClusterView> {
+        self.view()
+    }
+
+    fn full_view(&self) -> ClusterView {
+        self.picture()
+    }
+
+    fn listed_events(&self) -> Vec<EventView> {
+        self.recent_events(LISTED_EVENTS)
+    }
+
+    fn recent_events(&self, limit: usize) -> Vec<EventView> {
+        self.history().recent_events(limit)
+    }
+
+    fn recent_faults(&self, limit: usize) -> Vec<Landmark> {
+        self.history().recent_faults(limit)
+    }
+
+    fn find_event(&self, id: u64) -> Option<EventView> {
+        self.history().event(id)
+    }
+
+    fn is_notable(&self, event: &EventView) -> bool {
+        event.event.kind.is_landmark()
+    }
+
+    fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String> {
+        let replicas = replicas::shown();
+        self.act(replicas.deed(what)?)
+            .map_err(|why| replicas.text(&why))
+    }
+
+    fn navigate(&mut self, action: &Action) -> Arrival {
+        use Action::{Back, Forward, NextLandmark, PreviousLandmark, Seek, Start};
+        if matches!(
+            action,
+            Back | Forward | PreviousLandmark | NextLandmark | Seek(_) | Start
+        ) {
+            self.play(false);
+        }
+        match *action {
+            Back => _ = self.back(),
+            Forward => _ = self.forward(),
+            PreviousLandmark => _ = self.previous_landmark(),
+            NextLandmark if self.next_landmark() => {}
+            NextLandmark => return Arrival::Nowhere(t!("app.no-landmark")),
+            Seek(position) => self.seek(position),
+            Start => self.seek(0),
+            Action::End => self.seek_end(),
+            Action::BackTime => self.shift(-TIME_STEP),
+            Action::ForwardTime => self.shift(TIME_STEP),
+            Action::SeekTime(time) => self.seek_time(time),
+            Action::Branch(branch) => self.switch(branch),
+            Action::TogglePlay => self.play(!self.playing()),
+            Action::Play(on) => self.play(on),
+            Action::Speed(notch) => self.set_notch(notch),
+            Action::QuietSkip(on) => self.set_quiet_skip(on),
+            _ => return Arrival::NotTime,
+        }
+        Arrival::Elsewhere
+    }
+}

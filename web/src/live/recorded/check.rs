@@ -1,0 +1,96 @@
+//! The parts of a recording that `raftwerk check` adds: the broken rule and a caption for each step.
+
+use super::{END, Playback, Recorded};
+use crate::action::Action;
+use crate::figure2::{Figure2, Mark};
+use crate::live::Live;
+use crate::live::flights::TRAVEL;
+use raftwerk_wire::past::{Caption, FailedCheck};
+use yew::prelude::*;
+
+/// A step begins this long before it is complete, so that its message is seen in flight.
+const LEAD: u64 = TRAVEL + 40_000;
+
+impl Live {
+    /// Describes the step that is shown. `None` unless `raftwerk check` made the recording.
+    #[must_use]
+    pub fn caption(&self) -> Option<String> {
+        Some(self.check_step()?.1.text.clone())
+    }
+
+    /// The banner that names the broken rule.
+    #[must_use]
+    pub fn violation(&self) -> Option<Html> {
+        let (check, _) = self.check_step()?;
+        Some(html! {
+            <div id="violation" class="banner check-banner" role="alert" lang="en">
+                <p><b>{ &check.headline }</b></p>
+                if let Some(query) = &check.lesson {
+                    <a href={format!("?{query}")} target="_blank" rel="noopener">{ "Open the lesson" }</a>
+                }
+            </div>
+        })
+    }
+
+    /// Figure 2 with the broken rule, and the program's input and output in the step that is shown.
+    #[must_use]
+    pub fn check_details(&self) -> Option<Html> {
+        let (check, step) = self.check_step()?;
+        let marks = vec![Mark {
+            rule: check.rule.clone(),
+            detail: check.detail.clone(),
+            broken: true,
+        }];
+        let stream = |title: &str, text: &str| html! { if !text.is_empty() { <h2>{ title }</h2><pre>{ text }</pre> } };
+        Some(html! {
+            <aside class="check-details" aria-label="Failure details">
+                <Figure2 {marks} />
+                <section class="streams" tabindex="0" lang="en" aria-label="Input and output of this step">
+                    { stream("Input", &step.input) }
+                    { stream("Standard error", &step.stderr) }
+                    { stream("Output", &step.output) }
+                </section>
+            </aside>
+        })
+    }
+
+    fn check_step(&self) -> Option<(&FailedCheck, &Caption)> {
+        let check = self.0.recorded.as_ref()?.check.as_ref()?;
+        Some((
+            check,
+            check.captions.get(position(&check.captions, self.now()))?,
+        ))
+    }
+}
+
+impl Recorded {
+    /// The moment that a stepping action leads to. Stepping forward animates the step's message.
+    pub(super) fn step(&self, here: u64, action: &Action) -> Option<u64> {
+        let captions = &self.check.as_ref()?.captions;
+        let current = position(captions, here);
+        let target = match action {
+            Action::Start => 0,
+            Action::Back | Action::BackTime | Action::PreviousLandmark => current.saturating_sub(1),
+            Action::Forward | Action::ForwardTime | Action::NextLandmark => current + 1,
+            _ => return None,
+        };
+        let until = captions.get(target).map_or(END, moment);
+        if target > current && target < captions.len() {
+            self.playback
+                .set(Some(Playback::new(until.saturating_sub(LEAD), until)));
+        }
+        Some(until)
+    }
+}
+
+fn moment(caption: &Caption) -> u64 {
+    END.saturating_sub(caption.age)
+}
+
+/// The index of the last step that has begun.
+fn position(captions: &[Caption], now: u64) -> usize {
+    captions
+        .iter()
+        .rposition(|caption| moment(caption) <= now + LEAD)
+        .unwrap_or(0)
+}

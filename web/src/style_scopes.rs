@@ -1,0 +1,125 @@
+//! Checks that a style sheet cannot affect elements outside its view or component.
+//!
+//! Each sheet starts with `/* scope: .root #other */`. Every selector must require one of those roots,
+//! and a root belongs to one sheet.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The only sheets that may declare `scope: *`.
+const GLOBAL: [&str; 2] = ["style.css", "print.css"];
+
+/// Splits text into pairs of a prefix and the contents of the brackets that follow it.
+fn groups(text: &str, open: char, close: char) -> Vec<(&str, &str)> {
+    let (mut found, mut depth, mut start, mut inner) = (Vec::new(), 0, 0, 0);
+    for (at, character) in text.char_indices() {
+        if character == open && depth == 0 {
+            inner = at;
+        }
+        depth += i32::from(character == open) - i32::from(character == close);
+        if character == close && depth == 0 {
+            found.push((&text[start..inner], &text[inner + 1..at]));
+            start = at + 1;
+        }
+    }
+    found.push((&text[start..], ""));
+    found
+}
+
+fn alternatives(list: &str) -> impl Iterator<Item = &str> {
+    let mut depth = 0;
+    list.split(move |character| {
+        depth += i32::from(character == '(') - i32::from(character == ')');
+        character == ',' && depth == 0
+    })
+}
+
+fn requires_root(selector: &str, roots: &[&str]) -> bool {
+    let continues = |next: char| next.is_alphanumeric() || matches!(next, '-' | '_');
+    groups(selector, '(', ')')
+        .into_iter()
+        .any(|(outer, inner)| {
+            let is_named = |root: &&str| {
+                outer
+                    .split(root)
+                    .skip(1)
+                    .any(|rest| !rest.starts_with(continues))
+            };
+            roots.iter().any(is_named)
+                || !outer.ends_with(":not")
+                    && !inner.is_empty()
+                    && alternatives(inner).all(|one| requires_root(one, roots))
+        })
+}
+
+/// The selectors that can match without any of the roots. Nested rules inherit their parent's scope.
+fn leaks(css: &str, roots: &[&str]) -> Vec<String> {
+    let code: String = css
+        .split("*/")
+        .filter_map(|part| part.split("/*").next())
+        .collect();
+    let mut found = Vec::new();
+    for (head, body) in groups(&code, '{', '}') {
+        match head.trim() {
+            head if head.is_empty() || head.starts_with("@keyframes") => {}
+            head if head.starts_with('@') => found.extend(leaks(body, roots)),
+            head => found.extend(
+                alternatives(head)
+                    .filter(|one| !requires_root(one, roots))
+                    .map(|one| one.trim().to_string()),
+            ),
+        }
+    }
+    found
+}
+
+#[test]
+fn unscoped_selectors_are_found() {
+    let css = "/* a, b { */ .story .cover, :where(.story) p { b {} } @keyframes k { to {} } \
+        @media (width < 1px) { .story, .cover {} } .story-x {} :not(.story) {} :is(.story, p) {}";
+    assert_eq!(
+        leaks(css, &[".story"]),
+        [".cover", ".story-x", ":not(.story)", ":is(.story, p)"]
+    );
+}
+
+#[test]
+fn every_style_sheet_stays_in_its_scope() {
+    let (mut owners, mut problems) = (BTreeMap::new(), Vec::new());
+    for entry in Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../static")
+        .read_dir()
+        .unwrap()
+    {
+        let path = entry.unwrap().path();
+        let name = path.file_name().unwrap().to_str().unwrap();
+        if path.extension().is_none_or(|extension| extension != "css") || GLOBAL.contains(&name) {
+            continue;
+        }
+        let css = std::fs::read_to_string(&path).unwrap();
+        let Some((scope, _)) = css
+            .strip_prefix("/* scope:")
+            .and_then(|rest| rest.split_once("*/"))
+        else {
+            problems.push(format!("{name}: start the file with /* scope: .root */"));
+            continue;
+        };
+        let roots = Vec::from_iter(scope.split_whitespace());
+        for root in &roots {
+            assert!(
+                root.starts_with(['.', '#', '[']),
+                "{name}: {root} is not a class, ID or attribute"
+            );
+            if let Some(other) = owners.insert(root.to_string(), name.to_string()) {
+                problems.push(format!("{name}: {root} belongs to {other}"));
+            }
+        }
+        problems.extend(
+            leaks(&css, &roots)
+                .iter()
+                .map(|selector| format!("{name}: `{selector}` is out of scope")),
+        );
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+    assert_eq!(owners["#story"], "story.css");
+}
