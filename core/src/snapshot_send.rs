@@ -1,4 +1,4 @@
-//! Sending a snapshot to a peer that lacks trimmed entries (paper 7, thesis 5.3).
+//! Sending a snapshot to a peer that lacks trimmed entries (paper 7, thesis 5.1).
 //!
 //! Only a refusal shows that a peer needs a snapshot, so only a peer that was just heard is sent
 //! one. Any reply that fits the log ends it, and a failure leads back to probing (trap S8).

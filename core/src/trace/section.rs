@@ -2,7 +2,7 @@
 //! one of the few that tell the story of a run.
 
 use super::{
-    CommitReason, ElectionReason, FallBack, FollowerReason, IgnoreReason, Kind, ReadProof, Role,
+    CommitReason, ElectionReason, FallBack, FollowerReason, IgnoreReason, Kind, Pace, ReadProof, Role,
     Step, VoteRefusal,
 };
 use crate::io::ReadPath;
@@ -15,9 +15,9 @@ impl Kind {
             Kind::Booted { .. } => "P figure 2, T3.8",
             Kind::BecameFollower { reason, .. } => match reason {
                 FollowerReason::QuorumSilent { .. } => "T6.2",
-                FollowerReason::DiskStalled { .. } => "T10.2.1",
+                FollowerReason::DiskStalled { .. } => "T6.2",
                 FollowerReason::Removed => "T4.2.2",
-                FollowerReason::VoteLost => "P5.2",
+                FollowerReason::Started | FollowerReason::LeaderSpoke { .. } | FollowerReason::VoteLost => "P5.2",
                 FollowerReason::Voted { .. } => "T6.4.1, T9.6",
                 FollowerReason::InstallsSnapshot => "P7",
                 _ => "P5.1",
@@ -28,17 +28,14 @@ impl Kind {
             } => "T3.10",
             Kind::ElectionTimedOut { .. } | Kind::StartedElection { .. } => "P5.2",
             Kind::StartedPreVote { .. } => "T9.6",
-            Kind::GrantedVote { pre, .. } | Kind::CountedVote { pre, .. } => {
-                if *pre {
-                    "T9.6"
-                } else {
-                    "P5.2"
-                }
-            }
+            Kind::GrantedVote { pre: true, .. } | Kind::CountedVote { pre: true, .. } => "T9.6",
+Kind::GrantedVote { .. } => "P5.2, P5.4.1",
+Kind::CountedVote { .. } => "P5.2",
             Kind::RefusedVote { reason, .. } => match reason {
                 VoteRefusal::LeaderAlive { .. } => "T4.2.3",
                 VoteRefusal::LogBehind { .. } => "P5.4.1",
-                VoteRefusal::NoMembership => "T4.4",
+                VoteRefusal::OlderTerm { .. } => "P5.1",
+VoteRefusal::NoMembership => "T4.4",
                 VoteRefusal::Silent { .. } => "T6.4.1",
                 VoteRefusal::Suspect => "FAST 2018",
                 _ => "P5.2",
@@ -109,12 +106,14 @@ impl Kind {
             | Kind::PeerTrusted { .. } => "FAST 2018",
             Kind::Ignored { .. } => "P5.1",
             Kind::Fenced { .. } => "T3.8",
+Kind::ChangedPace { pace: Pace::Snapshot, .. } => "P7",
+Kind::ChangedPace { .. } => "P5.3, T10.2.2",
             Kind::AppendedCommand { .. }
             | Kind::AcceptedAppend { .. }
             | Kind::RefusedAppend { .. }
             | Kind::CutLog { .. }
             | Kind::Backtracked { .. }
-            | Kind::ChangedPace { .. }
+            
             | Kind::Matched { .. }
             | Kind::Applying { .. } => "P5.3",
             Kind::SnapshotTaken { .. } | Kind::SnapshotDue { .. } | Kind::Trimmed { .. } => {
@@ -123,7 +122,7 @@ impl Kind {
             Kind::SnapshotIgnored { .. }
             | Kind::InstallingSnapshot { .. }
             | Kind::SnapshotInstalled { .. } => "P7",
-            Kind::SnapshotSent { .. } | Kind::SnapshotUnsent { .. } => "P7, T5.3",
+            Kind::SnapshotSent { .. } | Kind::SnapshotUnsent { .. } => "P7, T5.1",
         }
     }
 
@@ -217,12 +216,12 @@ mod tests {
         }
         let reasons = [
             (FollowerReason::QuorumSilent { heard: 1, need: 2 }, "T6.2"),
-            (FollowerReason::DiskStalled { waited: heard }, "T10.2.1"),
+            (FollowerReason::DiskStalled { waited: heard }, "T6.2"),
             (FollowerReason::Removed, "T4.2.2"),
             (FollowerReason::VoteLost, "P5.2"),
             (FollowerReason::Voted { to: leader }, "T6.4.1, T9.6"),
             (FollowerReason::InstallsSnapshot, "P7"),
-            (FollowerReason::LeaderSpoke { leader }, "P5.1"),
+            (FollowerReason::LeaderSpoke { leader }, "P5.2"),
         ];
         for (reason, section) in reasons {
             assert_eq!(follows(Role::Leader, reason).section(), section);

@@ -1,4 +1,4 @@
-//! Snapshots (P7, P figure 13; T5.1 to T5.3).
+//! Snapshots (P7, P figure 13; T5.1).
 
 use super::state::{Log, State, agreement, has, last, term_at};
 use super::{Rule, Ruling, must};
@@ -23,7 +23,7 @@ const USELESS: Rule = Rule {
 };
 const LEADER_SENDS: Rule = Rule {
     says: "a leader sends a snapshot of its own",
-    section: "P7, T5.3",
+    section: "P7, T5.1",
 };
 const ON_DISK_FIRST: Rule = Rule {
     says: "the state machine gets a snapshot that is on disk in place of the log",
@@ -106,7 +106,7 @@ fn ignored(state: &State, id: NodeId, end: LogId, why: SnapshotUseless) -> Rulin
     must(fits || node.starting, USELESS, || format!("{end}: {why:?}"))
 }
 
-/// T5.3: for a peer that needs trimmed entries.
+/// T5.1: for a peer that needs trimmed entries.
 fn sent(state: &State, id: NodeId, end: LogId) -> Ruling {
     let node = state.node(id);
     // The trace may not have named the snapshot that it started from yet.

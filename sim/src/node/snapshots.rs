@@ -1,4 +1,4 @@
-//! Snapshots at a host: taking, sending and receiving them (paper 7, thesis 5.3).
+//! Snapshots at a host: taking, sending and receiving them (paper 7, thesis 5.1).
 //!
 //! The bytes travel in chunks, one at a time per stream. Each answer says how much the receiver
 //! has. So a stream that restarts, after a break or from another sender, continues where the last

@@ -1,4 +1,4 @@
-//! Pieces of a snapshot on their way to a peer, and the answers to them (paper 7, thesis 5.3).
+//! Pieces of a snapshot on their way to a peer, and the answers to them (paper 7, thesis 5.1).
 //!
 //! The core's messages say what a snapshot covers. Its bytes travel beside them, and each piece
 //! names its snapshot and session. A piece is answered with how much the receiver has, whatever
