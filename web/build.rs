@@ -1,32 +1,49 @@
-//! Packs scenario files into the page, without their spaces: the lessons, their earlier editions, and
-//! the runs of broken rules.
+//! Embeds the message catalog and the minified scenario files in the web UI.
 
 use serde_json::Value;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 fn main() {
     pack("../static/scenarios", "scenarios.rs");
     pack("../static/scenarios/earlier", "earlier.rs");
     pack("../static/rules", "rules.rs");
+    pack("../static/challenges", "challenges.rs");
+    write(
+        "text.rs",
+        read("text", "txt").into_iter().map(|(_, text)| text),
+    );
 }
 
-/// Writes the texts of the files in a folder as a slice, by their `order`.
-fn pack(folder: &str, name: &str) {
-    println!("cargo::rerun-if-changed={folder}");
+/// Embeds the scenarios in a directory, sorted by their `order`.
+fn pack(directory: &str, name: &str) {
     let mut all = Vec::new();
-    for entry in fs::read_dir(folder).expect("the scenarios are there") {
-        let path = entry.expect("the folder is readable").path();
-        if path.extension().is_some_and(|end| end == "json") {
-            let text = fs::read_to_string(&path).expect("a scenario is readable");
-            let file: Value = serde_json::from_str(&text)
-                .unwrap_or_else(|why| panic!("{}: {why}", path.display()));
-            all.push((file["order"].as_u64(), file.to_string()));
-        }
+    for (path, text) in read(directory, "json") {
+        let file: Value =
+            serde_json::from_str(&text).unwrap_or_else(|why| panic!("{}: {why}", path.display()));
+        all.push((file["order"].as_u64(), file.to_string()));
     }
     all.sort();
-    let lines = all.iter().map(|(_, text)| format!("{text:?},"));
-    let list = format!("&[{}]", lines.collect::<String>());
-    let out = env::var("OUT_DIR").expect("cargo names the folder");
-    fs::write(Path::new(&out).join(name), list).expect("the folder is writable");
+    write(name, all.into_iter().map(|(_, text)| text));
+}
+
+fn read(directory: &str, extension: &str) -> Vec<(PathBuf, String)> {
+    println!("cargo::rerun-if-changed={directory}");
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).expect("the directory exists") {
+        let path = entry.expect("the directory is readable").path();
+        if path.extension().is_some_and(|end| end == extension) {
+            let text = fs::read_to_string(&path).expect("the file is readable");
+            files.push((path, text));
+        }
+    }
+    files.sort();
+    files
+}
+
+/// Writes the texts as a Rust slice expression.
+fn write(name: &str, texts: impl Iterator<Item = String>) {
+    let items: String = texts.map(|text| format!("{text:?},")).collect();
+    let out = env::var("OUT_DIR").expect("cargo sets OUT_DIR");
+    fs::write(Path::new(&out).join(name), format!("&[{items}]")).expect("OUT_DIR is writable");
 }

@@ -160,9 +160,9 @@ impl Checks {
     /// The checks that apply to every world, for a screen.
     pub fn view(&self) -> Vec<CheckView> {
         let broken = self.violation.as_ref().map(|violation| violation.check);
-        let view = |(_, name, statement): &(Check, &str, &str)| CheckView {
+        let view = |(_, name, statement): &(Check, &str, &'static str)| CheckView {
             name: (*name).to_string(),
-            statement: (*statement).to_string(),
+            statement: crate::text::get(statement).to_string(),
             holds: broken != Some(*name),
         };
         let counts = |name: &str| !self.only_harm || HARM.contains(&name);
@@ -264,7 +264,16 @@ pub const HARM: [&str; 9] = [
 /// Every check with its statement.
 #[cfg(feature = "sabotage")]
 pub fn statements() -> impl Iterator<Item = (&'static str, &'static str)> {
-    ALL.iter().map(|(_, name, statement)| (*name, *statement))
+    ALL.iter()
+        .map(|(_, name, key)| (*name, crate::text::get(key)))
+}
+
+/// A check's title and statement in the current language. Its name is a stable identifier.
+#[must_use]
+pub fn describe_check(name: &str) -> Option<(&'static str, &'static str)> {
+    let (.., key) = ALL.iter().find(|(_, known, _)| *known == name)?;
+    let catalog = &crate::text::CATALOG;
+    catalog.find(&format!("{key}.title")).zip(catalog.find(key))
 }
 
 /// Place of an output in the order that every drain follows.

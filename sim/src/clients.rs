@@ -42,10 +42,10 @@ pub enum Ending {
         /// For a stale read: how old the answer may be, microseconds.
         age: Option<u64>,
     },
-    /// Certainly not executed, and why.
-    Failed(String),
+    /// Certainly not executed, with the catalog key of the reason.
+    Failed(&'static str),
     /// Perhaps executed.
-    Unknown(String),
+    Unknown(&'static str),
 }
 
 /// A finished operation.
@@ -208,7 +208,7 @@ impl Client {
             current.node = env.setup.node_after(current.node);
         }
         if env.now >= current.give_up {
-            let why = "no answer in time".to_string();
+            let why = "op.timed_out";
             let maybe = current.maybe;
             self.finish(
                 env,
@@ -370,7 +370,7 @@ impl Client {
             }
             Answer::UnknownSession | Answer::StaleSequence { .. } => {
                 let maybe = current.maybe;
-                let why = "the session is gone".to_string();
+                let why = "op.session_expired";
                 let ending = if maybe {
                     Ending::Unknown(why)
                 } else {
@@ -398,7 +398,7 @@ impl Client {
                 self.ask(env)
             }
             Refusal::TooLarge => {
-                self.finish(env, Ending::Failed("the command is too large".to_string()));
+                self.finish(env, Ending::Failed("op.too_large"));
                 None
             }
             Refusal::Overloaded => self.pause(env, node),

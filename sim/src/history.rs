@@ -17,6 +17,7 @@ mod replay;
 
 use crate::intervention::Intervention;
 use crate::setup::Setup;
+use crate::text::t;
 use crate::timeline::Recorder;
 use crate::world::World;
 use branch::Branch;
@@ -155,9 +156,7 @@ impl History {
     fn intervene(&mut self, what: Intervention, at: u64, aside: bool) -> Result<(), String> {
         let position = self.position();
         if position >= MAX_POSITION {
-            return Err(format!(
-                "The run is full at {MAX_POSITION} events; start a new one."
-            ));
+            return Err(t!("error.run_full", MAX_POSITION));
         }
         let at = at.clamp(
             self.now(),
@@ -271,9 +270,9 @@ impl History {
             .branches
             .iter()
             .position(|b| b.id != here && !is_parent(b.id));
-        oldest.map(Some).ok_or_else(|| {
-            format!("There are {MAX_BRANCHES} branches, each from the last; start a new run.")
-        })
+        oldest
+            .map(Some)
+            .ok_or_else(|| t!("error.too_many_branches", MAX_BRANCHES))
     }
 
     // ------------------------------------------------------------------ the tree
@@ -294,7 +293,7 @@ impl History {
         owner.expect("the first branch begins at 0").0
     }
 
-    fn act_at(&self, position: u64) -> Option<(u64, Intervention)> {
+    pub(crate) fn act_at(&self, position: u64) -> Option<(u64, Intervention)> {
         self.owner(position).acts.get(&position).cloned()
     }
 
@@ -339,7 +338,7 @@ impl History {
 }
 
 /// Plays an event that is already recorded: the next of the world, or an intervention at its time.
-fn repeat(world: &mut World, act: Option<(u64, Intervention)>) {
+pub(crate) fn repeat(world: &mut World, act: Option<(u64, Intervention)>) {
     match act {
         Some((at, what)) => {
             let done = world.act_at(&what, at);

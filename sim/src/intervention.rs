@@ -359,15 +359,18 @@ mod tests {
         };
         assert_eq!(
             change(vec![]).to_string(),
-            "S1 is to change the voters to S1 S2"
+            "S1 is asked to change the voters to S1 S2"
         );
         assert_eq!(
             change(vec![3]).to_string(),
-            "S1 is to change the voters to S1 S2, the learners to S3"
+            "S1 is asked to change the voters to S1 S2, the learners to S3"
         );
         let transfer = |to| Intervention::Transfer { node, to }.to_string();
-        assert_eq!(transfer(None), "S1 is to hand over");
-        assert_eq!(transfer(Some(2)), "S1 is to hand over to S2");
+        assert_eq!(transfer(None), "S1 is asked to transfer leadership");
+        assert_eq!(
+            transfer(Some(2)),
+            "S1 is asked to transfer leadership to S2"
+        );
     }
 
     #[test]

@@ -62,6 +62,7 @@ mod setup;
 mod shared;
 mod shrink;
 mod snapshot;
+pub mod text;
 mod timeline;
 mod trail;
 mod transact;
@@ -69,6 +70,7 @@ mod watch;
 mod workload;
 mod world;
 
+pub use checks::describe_check;
 #[cfg(feature = "sabotage")]
 pub use checks::statements;
 pub use checks::{HARM, ModelChange, Violation};
@@ -80,7 +82,8 @@ pub use intervention::{Intervention, Op};
 pub use node_events::{HostState, NodeEvent};
 pub use picture::PeerFlight;
 pub use recording::{
-    Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, seal, text,
+    Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, seal,
+    text::{decode, unfenced},
     too_large, unseal,
 };
 pub use rng::{Purpose, Stream};

@@ -4,6 +4,7 @@
 use crate::clients::{Client, Ending, FinishedOperation, Operation};
 use crate::intervention::Op;
 use crate::network::{ClientRequest, Content, Reply, ReplyBody, RequestBody};
+use crate::text::t;
 use crate::transact;
 use raftwerk_core::Refusal;
 use raftwerk_kv::{Answer, Command, KeyValue, Request, StoreError};
@@ -46,6 +47,7 @@ fn waiting(operation: &Operation) -> OperationView {
         started: operation.started,
         ended: None,
         answer: None,
+        read: None,
         outcome: None,
     }
 }
@@ -59,6 +61,10 @@ fn finished(operation: &FinishedOperation) -> OperationView {
         started: operation.started,
         ended: Some(operation.ended),
         answer: Some(answer),
+        read: match &operation.ending {
+            Ending::Read { item, .. } => item.as_ref().map(pair),
+            _ => None,
+        },
         outcome: Some(outcome.to_string()),
     }
 }
@@ -66,15 +72,15 @@ fn finished(operation: &FinishedOperation) -> OperationView {
 fn result(op: &Op, ending: &Ending) -> (&'static str, String) {
     match ending {
         Ending::Read { item: None, age } => {
-            ("ok", format!("{} is not set{}", op.key(), old(op, *age)))
+            ("ok", t!("op.missing", key = op.key(), age = old(op, *age)))
         }
         Ending::Read {
             item: Some(item),
             age,
         } => ("ok", format!("{}{}", shown(item), old(op, *age))),
         Ending::Written(answer) => written(op, answer),
-        Ending::Failed(why) => ("failed", why.clone()),
-        Ending::Unknown(why) => ("unknown", format!("{why}; it may have been done")),
+        Ending::Failed(why) => ("failed", t!(why).to_string()),
+        Ending::Unknown(why) => ("unknown", t!("op.unknown", why = t!(why))),
     }
 }
 
@@ -83,41 +89,47 @@ fn old(op: &Op, age: Option<u64>) -> String {
     let stale = ReadMode::Stale;
     match (op, age) {
         (Op::Get { mode, .. }, Some(age)) if *mode == stale => {
-            format!(" (at most {} ms old)", age.div_ceil(1_000))
+            format!(" ({})", t!("op.age", ms = age.div_ceil(1_000)))
         }
-        (Op::Get { mode, .. }, None) if *mode == stale => " (age unknown)".to_string(),
+        (Op::Get { mode, .. }, None) if *mode == stale => format!(" ({})", t!("op.age_unknown")),
         _ => String::new(),
     }
 }
 
 fn shown(item: &KeyValue) -> String {
-    // All of the value: the client that asked wants to read it.
-    let (key, value) = (show_bytes(&item.key), String::from_utf8_lossy(&item.value));
-    format!("{key}={value} at revision {}", item.mod_revision)
+    t!("op.found", pair = pair(item), revision = item.mod_revision)
+}
+
+/// The value is not truncated, because the client asked to read it.
+fn pair(item: &KeyValue) -> String {
+    format!(
+        "{}={}",
+        show_bytes(&item.key),
+        String::from_utf8_lossy(&item.value)
+    )
 }
 
 fn written(op: &Op, answer: &Answer) -> (&'static str, String) {
     match answer {
-        Answer::Put { revision, .. } => ("ok", format!("written as revision {revision}")),
+        Answer::Put { revision, .. } => ("ok", t!("op.written_as_revision", revision)),
         Answer::Deleted {
             previous: Some(_),
             revision,
-        } => ("ok", format!("deleted as revision {revision}")),
-        Answer::Deleted { previous: None, .. } => ("ok", format!("{} was not set", op.key())),
+        } => ("ok", t!("op.deleted_as_revision", revision)),
+        Answer::Deleted { previous: None, .. } => ("ok", t!("op.was_not_set", key = op.key())),
         Answer::Compared {
             succeeded: true,
             revision,
             ..
-        } => ("ok", format!("written as revision {revision}")),
+        } => ("ok", t!("op.written_as_revision", revision)),
         Answer::Compared {
             current: Some(item),
             ..
-        } => ("failed", format!("not as expected: {}", shown(item))),
-        Answer::Compared { current: None, .. } => (
-            "failed",
-            format!("not as expected: {} is not set", op.key()),
-        ),
-        Answer::Refused(StoreError::Moved) => ("failed", "another range has this key".to_string()),
+        } => ("failed", t!("op.mismatch", found = shown(item))),
+        Answer::Compared { current: None, .. } => {
+            ("failed", t!("op.mismatch_missing", key = op.key()))
+        }
+        Answer::Refused(StoreError::Moved) => ("failed", t!("op.another_range_key").to_string()),
         other => ("ok", format!("{other:?}")),
     }
 }
@@ -142,17 +154,17 @@ pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageVie
         let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
         match (&question.what, &request) {
             (RequestBody::Read { key, mode }, _) => {
-                field("asks", format!("get {}", show_bytes(key)));
-                field("read", mode.name().to_string());
+                field(t!("op.asks"), format!("get {}", show_bytes(key)));
+                field(t!("op.read"), mode.name().to_string());
             }
-            (_, Some(request)) => field("asks", request.describe()),
+            (_, Some(request)) => field(t!("op.asks"), request.describe()),
             _ => {}
         }
         if let Some(tag) = request.and_then(|request| request.session) {
-            field("session", tag.session.to_string());
-            field("sequence", tag.sequence.to_string());
+            field(t!("op.session"), tag.session.to_string());
+            field(t!("op.sequence"), tag.sequence.to_string());
         }
-        field("attempt", question.attempt.to_string());
+        field(t!("op.attempt"), question.attempt.to_string());
     }
     MessageView {
         kind: kind.to_string(),
@@ -176,7 +188,7 @@ pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Messa
     let mut fields = Vec::new();
     if with_fields {
         fields = learned(&reply.result, op);
-        fields.push(("attempt".to_string(), reply.attempt.to_string()));
+        fields.push((t!("op.attempt").to_string(), reply.attempt.to_string()));
     }
     MessageView {
         kind: "Answer".to_string(),
@@ -194,29 +206,31 @@ fn learned(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
     match result {
         ReplyBody::Done { id, answer } => {
             let text = match (answer, op) {
-                (Answer::SessionOpened { session }, _) => format!("session {session} is open"),
+                (Answer::SessionOpened { session }, _) => t!("op.session_open", session),
                 (answer, Some(op)) => written(op, &transact::plain(answer.clone())).1,
                 (answer, None) => format!("{answer:?}"),
             };
-            field("says", text);
-            field("entry", id.to_string());
+            field(t!("op.says"), text);
+            field(t!("op.entry"), id.to_string());
         }
         ReplyBody::Read {
             item, applied, age, ..
         } => {
-            let value = item.as_ref().map_or("not set".to_string(), shown);
+            let value = item.as_ref().map_or(t!("op.not_set").to_string(), shown);
             let old = op.map_or_else(String::new, |op| old(op, *age));
-            field("says", format!("{value}{old}"));
-            field("covers entries up to", applied.to_string());
+            field(t!("op.says"), format!("{value}{old}"));
+            field(t!("op.covers_entries_up"), applied.to_string());
         }
         ReplyBody::Refused(Refusal::NotLeader { hint, .. }) => {
-            field("refused", "not the leader".to_string());
-            let named = hint.map_or("nobody".to_string(), |node| node.to_string());
-            field("names as leader", named);
+            field(t!("op.refused"), t!("op.not_leader").to_string());
+            let named = hint.map_or(t!("op.nobody").to_string(), |node| node.to_string());
+            field(t!("op.names_as_leader"), named);
         }
-        ReplyBody::Refused(why) => field("refused", refusal(*why)),
-        ReplyBody::Lost | ReplyBody::OldMap => field("outcome", "certainly not done".to_string()),
-        ReplyBody::Unknown => field("outcome", "may have been done or not".to_string()),
+        ReplyBody::Refused(why) => field(t!("op.refused"), refusal(*why)),
+        ReplyBody::Lost | ReplyBody::OldMap => {
+            field(t!("op.outcome"), t!("op.certainly_not_done").to_string())
+        }
+        ReplyBody::Unknown => field(t!("op.outcome"), t!("op.may_have_been_done").to_string()),
     }
     fields
 }
@@ -228,18 +242,22 @@ pub(crate) fn shipped(content: &Content, with_fields: bool) -> Option<MessageVie
         Content::Chunk(chunk) => {
             let to = chunk.offset + chunk.bytes.len() as u64;
             let fields = vec![
-                field("snapshot up to", chunk.meta.last.to_string()),
-                field("bytes", format!("{} to {to}", chunk.offset)),
-                field("of", chunk.meta.bytes.to_string()),
+                field(t!("op.snapshot_up"), chunk.meta.last.to_string()),
+                field(t!("op.bytes"), t!("op.byte_range", from = chunk.offset, to)),
+                field(t!("op.total_bytes"), chunk.meta.bytes.to_string()),
             ];
             ("SnapshotChunk", chunk.lane.term, None, fields)
         }
         Content::ChunkAck(got) => {
-            let on_disk = if got.staged { "yes" } else { "no" };
+            let on_disk = if got.staged {
+                t!("op.yes")
+            } else {
+                t!("op.no")
+            };
             let fields = vec![
-                field("snapshot up to", got.last.to_string()),
-                field("bytes here", got.upto.to_string()),
-                field("complete, on disk", on_disk.to_string()),
+                field(t!("op.snapshot_up"), got.last.to_string()),
+                field(t!("op.bytes_received"), got.upto.to_string()),
+                field(t!("op.complete_disk"), on_disk.to_string()),
             ];
             ("SnapshotChunkReply", got.lane.term, Some(true), fields)
         }

@@ -8,6 +8,8 @@
 //! |--------------|----------------------------------------------------|
 //! | `file`       | the content of a scenario file, and its validation |
 //! | `broken`     | a scenario in which every node breaks a rule       |
+//! | `challenge`  | goals for the reader, and their verification       |
+//! | `show`       | what the web UI draws                              |
 //! | `command`    | interventions as text                              |
 //! | `expression` | conditions about a run, in one line                |
 //! | `trace`      | trace events as lines                              |
@@ -17,20 +19,24 @@
 //! | `tempo`      | how fast time runs between two texts of a lesson   |
 
 mod broken;
+mod challenge;
 mod command;
 mod expression;
 mod file;
 mod lesson;
 mod player;
+mod show;
 mod tempo;
 mod trace;
 mod words;
 
 pub use broken::{Broken, KEPT, Source};
+pub use challenge::{Challenge, ChallengeView, Condition, SOLUTION, Verdict};
 pub use command::{COMMANDS, Line, Order, Pattern, Verb};
 pub use expression::{Expression, Facts, Value};
 pub use file::{Ask, Choice, File, Fork, Step, Times, Topic, When};
 pub use lesson::{Deed, Lesson, LessonView, Pace, Question, Standing};
 pub use player::{Directive, Note, Player};
+pub use show::{Detail, Show};
 pub use trace::Trace;
 pub use words::Quote;

@@ -3,7 +3,10 @@
 //! Its size is limited to [`MAX_SPANS`] spans per node and [`MAX_MARKS`] marks. Beyond that, the
 //! shortest spans are merged with their neighbours, and every second commit mark is dropped.
 
+mod writes;
+
 use crate::intervention::Intervention;
+use crate::text::t;
 use crate::world::World;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
@@ -85,6 +88,9 @@ pub enum LandmarkKind {
 #[derive(Clone, Debug)]
 pub(crate) struct Recorder {
     timeline: Timeline,
+    /// Kept apart from `timeline`, because their text depends on the reader's language.
+    marks: Vec<Mark>,
+    pub writes: writes::Writes,
     committed: u64,
     elections: u64,
     violated: bool,
@@ -104,6 +110,8 @@ impl Recorder {
         let (committed, elections) = (world.committed(), world.counts().elections);
         let mut recorder = Recorder {
             timeline,
+            marks: Vec::new(),
+            writes: writes::Writes::default(),
             committed,
             elections,
             violated: false,
@@ -119,8 +127,9 @@ impl Recorder {
         let (time, position) = (world.now(), world.events());
         let mut copy = self.clone();
         copy.timeline.end_time = time;
+        copy.writes.truncate(position);
         // Many events may share a time, so their numbers decide what belongs to the branch.
-        copy.timeline.marks.retain(|mark| mark.position <= position);
+        copy.marks.retain(|mark| mark.position <= position);
         copy.timeline.lanes.truncate(world.nodes.len());
         for lane in &mut copy.timeline.lanes {
             lane.spans.retain(|span| span.position <= position);
@@ -135,9 +144,10 @@ impl Recorder {
 
     /// The last faults up to an event, newest first.
     pub fn faults_until(&self, position: u64, count: usize) -> Vec<Landmark> {
-        let marks = self.timeline.marks.iter().rev();
-        let faults = marks.filter(|m| m.kind == LandmarkKind::Fault && m.position <= position);
-        faults.take(count).cloned().collect()
+        let marks = self.marks.iter().rev();
+        let faults =
+            marks.filter(|m| matches!(m.subject, Subject::Fault(_)) && m.position <= position);
+        faults.take(count).map(Mark::landmark).collect()
     }
 
     /// Records an intervention.
@@ -146,30 +156,24 @@ impl Recorder {
             what,
             Intervention::Ask { .. } | Intervention::Propose { .. } | Intervention::Confirm(_)
         ) {
-            self.mark(world, LandmarkKind::Fault, what.to_string());
-            let mark = self.timeline.marks.last_mut();
-            mark.into_iter()
-                .for_each(|mark| mark.what = Some(what.clone()));
+            self.mark(world, Subject::Fault(what.clone()));
         }
     }
 
     /// Records an event.
     pub fn after(&mut self, world: &World) {
         self.timeline.end_time = world.now();
+        self.writes.record(world);
         self.lanes(world);
         let (committed, elections) = (world.committed(), world.counts().elections);
         if elections > self.elections {
             let leader = world.newest_leader().unwrap_or_default();
-            self.mark(world, LandmarkKind::Leader, format!("S{leader} leads"));
+            self.mark(world, Subject::Leader(leader));
             self.elections = elections;
         }
         if committed > self.committed {
             if committed.is_multiple_of(self.commit_step) {
-                self.mark(
-                    world,
-                    LandmarkKind::Commit,
-                    format!("index {committed} is committed"),
-                );
+                self.mark(world, Subject::Commit(committed));
             }
             self.committed = committed;
         }
@@ -177,7 +181,7 @@ impl Recorder {
             && !self.violated
         {
             self.violated = true;
-            self.mark(world, LandmarkKind::Violation, violation.check.to_string());
+            self.mark(world, Subject::Violation(violation.check));
         }
     }
 
@@ -214,15 +218,13 @@ impl Recorder {
         }
     }
 
-    fn mark(&mut self, world: &World, kind: LandmarkKind, text: String) {
+    fn mark(&mut self, world: &World, subject: Subject) {
         let (time, position) = (world.now(), world.events());
-        let marks = &mut self.timeline.marks;
-        marks.push(Landmark {
+        let marks = &mut self.marks;
+        marks.push(Mark {
             time,
             position,
-            kind,
-            text,
-            what: None,
+            subject,
         });
         if marks.len() <= MAX_MARKS {
             return;
@@ -233,10 +235,13 @@ impl Recorder {
         self.thinned = position;
         for all in [false, true] {
             let mut count = 0_u32;
-            let marks = &mut self.timeline.marks;
+            let marks = &mut self.marks;
             marks.retain(|mark| {
-                let thin = mark.kind != LandmarkKind::Violation
-                    && (all || mark.kind == LandmarkKind::Commit);
+                let thin = match mark.subject {
+                    Subject::Violation(_) => false,
+                    Subject::Commit(_) => true,
+                    _ => all,
+                };
                 count += u32::from(thin);
                 !thin || count.is_multiple_of(2)
             });
@@ -249,6 +254,7 @@ impl Recorder {
     /// The timeline as it is now.
     pub fn picture(&self) -> Timeline {
         let mut timeline = self.timeline.clone();
+        timeline.marks = self.marks.iter().map(Mark::landmark).collect();
         for lane in &mut timeline.lanes {
             if let Some(last) = lane.spans.last_mut() {
                 last.to = timeline.end_time;
@@ -265,8 +271,7 @@ impl Recorder {
             .iter()
             .map(|lane| lane.spans.len())
             .sum();
-        (spans * size_of::<Span>() + self.timeline.marks.len() * (size_of::<Landmark>() + 24))
-            as u64
+        (spans * size_of::<Span>() + self.marks.len() * size_of::<Mark>()) as u64
     }
 }
 
@@ -278,4 +283,41 @@ fn join_shortest(spans: &mut Vec<Span>) {
     };
     let gone = spans.remove(shortest);
     spans[shortest - 1].to = gone.to;
+}
+
+/// A [`Landmark`] without its text.
+#[derive(Clone, Debug)]
+struct Mark {
+    time: u64,
+    position: u64,
+    subject: Subject,
+}
+
+#[derive(Clone, Debug)]
+enum Subject {
+    Commit(u64),
+    Fault(Intervention),
+    Violation(&'static str),
+    Leader(u64),
+}
+
+impl Mark {
+    fn landmark(&self) -> Landmark {
+        let (kind, text, what) = match &self.subject {
+            Subject::Commit(index) => (LandmarkKind::Commit, t!("landmark.commit", index), None),
+            Subject::Leader(node) => (LandmarkKind::Leader, t!("landmark.leader", node), None),
+            Subject::Fault(what) => (LandmarkKind::Fault, what.to_string(), Some(what.clone())),
+            Subject::Violation(check) => {
+                let title = crate::describe_check(check).map_or(*check, |(title, _)| title);
+                (LandmarkKind::Violation, title.to_string(), None)
+            }
+        };
+        Landmark {
+            time: self.time,
+            position: self.position,
+            kind,
+            text,
+            what,
+        }
+    }
 }

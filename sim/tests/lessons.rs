@@ -373,3 +373,32 @@ fn a_lesson_that_has_gained_a_stop_is_taken_up_with_its_answer() {
     assert_eq!((now.text, now.question), (then.text, then.question));
     assert_eq!(now.place.0, then.place.0 + 1);
 }
+
+#[test]
+fn an_overwritten_write_is_reported_from_that_moment_on() {
+    let (mut lesson, mut history) = Lesson::begin(file("two-leaders")).unwrap();
+    to_the_end(&mut lesson, &mut history);
+    let lost = history.view(history.now()).lost.unwrap();
+    assert_eq!((&*lost.entry.text, lost.committed), ("put x=2", false));
+    history.seek(lesson.before(&history));
+    assert_eq!(history.view(history.now()).lost, None);
+}
+
+#[test]
+fn lessons_run_the_same_in_german_and_never_lose_a_committed_write() {
+    for id in ids() {
+        raftwerk_wire::text::set_language("de");
+        let (mut lesson, mut history) = Lesson::begin(file(&id)).unwrap();
+        while to_a_stop(&mut lesson, &mut history) {
+            assert!(
+                history
+                    .view(history.now())
+                    .lost
+                    .is_none_or(|lost| !lost.committed),
+                "{id}"
+            );
+        }
+        raftwerk_wire::text::set_language("en");
+        assert_eq!(history.hash(), headless(file(&id)), "{id}");
+    }
+}

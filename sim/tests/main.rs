@@ -2,6 +2,7 @@
 //! and run in parallel. `cargo test -p raftwerk-sim history::` runs those of one file.
 
 mod autopilot;
+mod challenges;
 mod history;
 mod hostile;
 mod hosts;

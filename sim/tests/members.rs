@@ -36,7 +36,7 @@ fn a_leader_hands_over_when_it_is_asked() {
     let transfer = |node, to| Intervention::Transfer { node, to };
     let hash = world.hash();
     for (what, why) in [
-        (transfer(to, None), "it does not lead; S"),
+        (transfer(to, None), "it is not the leader; try S"),
         (transfer(leader, Some(9)), "There is no S9"),
         (transfer(0, None), "There is no S0"),
     ] {
@@ -56,14 +56,14 @@ fn members_go_become_learners_and_come_back() {
     let rest: Vec<u64> = (1..=5).filter(|node| *node != leader).collect();
     let voters = |world: &World| world.members().voters;
     let message = world.act(&reconfigure(leader, &[], &[1])).unwrap_err();
-    assert!(message.contains("nobody would vote"), "{message}");
+    assert!(message.contains("there would be no voters"), "{message}");
     // Two are removed at once: through a joint membership.
     let three = [leader, rest[0], rest[1]];
     world
         .act(&reconfigure(leader, &three, &rest[2..3]))
         .unwrap();
     let message = world.act(&reconfigure(leader, &three, &[])).unwrap_err();
-    assert!(message.contains("under way"), "{message}");
+    assert!(message.contains("in progress"), "{message}");
     run(&mut world, 2_000_000);
     assert_eq!(voters(&world).len(), 3);
     assert_eq!(world.members().learners, [NodeId(rest[2])]);

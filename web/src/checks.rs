@@ -2,8 +2,8 @@
 //! simulated run. A violation is named in a banner that leads to the event.
 
 use crate::action::Action;
-use crate::lessons::words::translated;
 use crate::panel::PanelProps;
+use crate::text::t;
 use raftwerk_wire::view::CheckView;
 use yew::prelude::*;
 
@@ -13,20 +13,18 @@ pub fn Checks(props: &PanelProps) -> Html {
     let checks = &props.view.checks;
     if checks.is_empty() {
         let text = match props.caps.invariants {
-            true => "No check has run yet.",
+            true => t!("checks.no_check_run_yet"),
             false => {
-                "These checks compare all nodes at the same moment, so they run only in the \
-                 playground and the simulator. A live node that sees a broken rule stops and \
-                 reports it."
+                t!("checks.unavailable")
             }
         };
-        return translated! { <section class="check-list panel"><p class="empty">{ text }</p></section> };
+        return html! { <section class="check-list panel"><p class="empty">{ text }</p></section> };
     }
     let holding = checks.iter().filter(|check| check.holds).count();
-    translated! {
-        <section class="check-list panel" aria-label="Checks">
+    html! {
+        <section class="check-list panel" aria-label={t!("checks.checks")}>
             <p class="soft">
-                { format!("{holding} of {} hold, checked after every event.", checks.len()) }
+                { t!("checks.summary", holding, count = checks.len()) }
             </p>
             <ul>{ for checks.iter().map(|check| one(props, check)) }</ul>
         </section>
@@ -39,16 +37,20 @@ fn one(props: &PanelProps, check: &CheckView) -> Html {
         .violation
         .as_ref()
         .filter(|violation| violation.check == check.name);
-    let state = if check.holds { "holds" } else { "violated" };
+    let state = if check.holds {
+        t!("checks.holds")
+    } else {
+        t!("checks.violated")
+    };
     html! {
         <li key={check.name.clone()} data-holds={check.holds.to_string()}>
-            <b>{ &check.name }</b>
+            <b>{ title(&check.name) }</b>
             <span class="state">{ state }</span>
             <p>{ &check.statement }</p>
             if let Some(violation) = violation {
                 <p class="detail">{ &violation.detail }</p>
                 <button onclick={props.does(Action::Seek(violation.event))}>
-                    { "Go to the event" }</button>
+                    { t!("checks.go_event") }</button>
             }
         </li>
     }
@@ -60,17 +62,23 @@ pub fn Banner(props: &PanelProps) -> Html {
     let Some(violation) = &props.view.violation else {
         return html! {};
     };
-    translated! {
+    html! {
         <div id="banner-violation" class="banner" role="alert">
             <svg viewBox="0 0 24 24" aria-hidden="true">
                 <path d="M12 2.5 23 21.5H1Z" />
                 <path class="mark" d="M12 9V14.5M12 17.3V18.2" />
             </svg>
-            <p><b>{ format!("{} is violated. ", violation.check) }</b>{ &violation.detail }</p>
+            <p><b>{ t!("checks.violation", check = title(&violation.check)) }</b>{ " " }{ &violation.detail }</p>
             if props.caps.replay {
                 <button onclick={props.does(Action::Seek(violation.event))}>
-                    { "Go to the event" }</button>
+                    { t!("checks.go_event") }</button>
             }
         </div>
     }
+}
+
+/// A check's title in the current language.
+#[must_use]
+pub fn title(name: &str) -> &str {
+    raftwerk_sim::describe_check(name).map_or(name, |(title, _)| title)
 }

@@ -3,10 +3,10 @@
 //! time and reports only a sample of that, so there it is routine, too, and is not counted.
 
 use crate::action::{Action, Selection};
-use crate::lessons::words::translated;
 use crate::live;
 use crate::palette::term_class;
-use crate::panel::{PanelProps};
+use crate::panel::PanelProps;
+use crate::text::t;
 use raftwerk_core::trace::{Cause, Kind, Timer};
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::explain;
@@ -63,13 +63,13 @@ pub fn Events(props: &PanelProps) -> Html {
         (false, true) => Shown::Notable,
     };
     let lines = lines(&props.events, faults, only, shown);
-    translated! {
-        <section class="events panel" aria-label="Events">
-            <h2 class="visually-hidden">{ "Events" }</h2>
+    html! {
+        <section class="events panel" aria-label={t!("events.events")}>
+            <h2 class="visually-hidden">{ t!("events.events") }</h2>
             <div class="head">
-                <label>{ "Node " }
+                <label>{ t!("events.node") }{ " " }
                     <select id="events-node" onchange={onnode}>
-                        <option value="" selected={only.is_none()}>{ "all" }</option>
+                        <option value="" selected={only.is_none()}>{ t!("events.all") }</option>
                         { for props.view.nodes.iter().map(|card| html! {
                             <option value={card.id.to_string()} selected={only == Some(card.id)}>
                                 { format!("S{}", card.id) }</option>
@@ -78,7 +78,7 @@ pub fn Events(props: &PanelProps) -> Html {
                 </label>
                 <label class="check">
                     <input type="checkbox" id="events-routine" checked={*all} onchange={onall} />
-                    { "with routine" }
+                    { t!("events.show_routine") }
                 </label>
             </div>
             if lines.is_empty() {
@@ -92,10 +92,10 @@ pub fn Events(props: &PanelProps) -> Html {
 
 fn empty(props: &PanelProps) -> &'static str {
     match (props.events.is_empty(), props.caps.reported) {
-        (true, false) => "Nothing has happened yet. Press play, or step forward.",
-        (true, true) => "No node has reported an event yet.",
-        (false, false) => "No recent events on this node.",
-        (false, true) => "Nothing but routine has happened lately.",
+        (true, false) => t!("events.none"),
+        (true, true) => t!("events.no_reports"),
+        (false, false) => t!("events.no_recent_events_node"),
+        (false, true) => t!("events.only_routine"),
     }
 }
 
@@ -185,12 +185,7 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
             Line::Event(event) => one(props, event),
             Line::Fault(mark) => fault(props, mark),
             Line::Folded(count) => {
-                let noun = if *count == 1 {
-                    "routine event"
-                } else {
-                    "routine events"
-                };
-                let text = format!("+ {count} {noun}");
+                let text = t!("events.folded", count);
                 html! { <li key={format!("f{at}")} class="folded">{ text }</li> }
             }
         };
@@ -202,7 +197,7 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
         html! {
             <div key={at} class="term-group">
                 <h3>
-                    <i class={classes!("swatch", term_class(term))} />{ format!("Term {term}") }
+                    <i class={classes!("swatch", term_class(term))} />{ t!("events.term", term) }
                 </h3>
                 <ol>{ items }</ol>
             </div>

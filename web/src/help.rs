@@ -2,10 +2,10 @@
 
 mod signs;
 
-use crate::cluster::Capabilities;
 use crate::action::Action;
+use crate::cluster::Capabilities;
 use crate::keys::{Does, KEYS, Row};
-use crate::lessons::words::translated;
+use crate::text::t;
 use yew::prelude::*;
 
 /// Props of [`Help`].
@@ -36,37 +36,35 @@ pub fn Help(props: &HelpProps) -> Html {
     }
     let caps = props.caps;
     let works = |row: &Row| !props.ranges || row.keys[0].1.is_for_ranges();
-    let key = |row: &Row| match row.what(caps.replay).filter(|_| works(row)) {
+    let key = |row: &Row| match row.what(caps).filter(|_| works(row)) {
         Some(_) if props.ranges && caps.replay && row.keys[0].1 == Does::BackTime => {
-            html! { <><dt>{ row.caps() }</dt><dd>{ "back, forward 250 ms" }</dd></> }
+            html! { <><dt>{ row.caps() }</dt><dd>{ t!("help.range_step") }</dd></> }
         }
         Some(what) => html! { <><dt>{ row.caps() }</dt><dd>{ what }</dd></> },
         None => html! {},
     };
-    let part = |(name, rows): &(&str, &[Row])| {
+    let part = |(name, rows): &(&'static str, &[Row])| {
         html! { <section>
-            <h3>{ *name }</h3>
+            <h3>{ t!(name) }</h3>
             <dl class="keys">{ for rows.iter().map(key) }</dl>
         </section> }
     };
-    translated! {
-        <div class="dialog wide" role="dialog" aria-modal="true" aria-label="Help">
+    html! {
+        <div class="dialog wide" role="dialog" aria-modal="true" aria-label={t!("help.help")}>
             <div class="row between">
-                <h2>{ "Keys and signs" }</h2>
-                <button ref={button} onclick={close}>{ "Close" }</button>
+                <h2>{ t!("help.title") }</h2>
+                <button ref={button} onclick={close}>{ t!("common.close") }</button>
             </div>
             if !props.letters {
-                <p class="soft">{ "Single-character keys are switched off in the settings." }</p>
+                <p class="soft">{ t!("help.letters_off") }</p>
             }
             <div class="columns">
                 <div class="parts">{ for KEYS.iter().filter(|(_, rows)| rows.iter().any(works)).map(part) }</div>
                 <div>
-                    <h3>{ "Signs" }</h3>
+                    <h3>{ t!("help.legend") }</h3>
                     <dl class="signs">if props.ranges { { crate::ranges::signs() } } else { { signs::all() } }</dl>
                     <p class="soft" hidden={props.ranges}>
-                        { "Click anything to see its details. Double-click to crash a node or cut a \
-                           link. Right-click or press long for more actions. Swipe through the cluster to \
-                           partition it. Drag from node to node to cut their link." }
+                        { t!("help.gestures") }
                     </p>
                 </div>
             </div>

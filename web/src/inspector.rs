@@ -16,11 +16,11 @@ mod store;
 use crate::action::{Action, Faults, Selection};
 use crate::keys::{self, Does};
 use crate::knobs;
-use crate::lessons::words::{translated, words};
 use crate::live::requests::executor;
 use crate::long::Long;
 use crate::membership;
 use crate::panel::PanelProps;
+use crate::text::t;
 use crate::why::Why;
 use raftwerk_sim::Intervention;
 use yew::prelude::*;
@@ -49,8 +49,8 @@ pub fn Inspector(props: &PanelProps) -> Html {
     };
     // A node's pane has its own place for the reason of its last event.
     let why = !matches!(props.selection, Selection::Node(_));
-    translated! {
-        <section class="inspector panel" id="inspector" aria-label="Inspector" ref={panel}>
+    html! {
+        <section class="inspector panel" id="inspector" aria-label={t!("inspector.inspector")} ref={panel}>
             { body }
             if why { <Why ..props.clone() /> }
         </section>
@@ -62,16 +62,18 @@ fn overview(props: &PanelProps) -> Html {
     let outside = membership::outside(&props.view);
     let line = |card: &raftwerk_wire::view::NodeCard| {
         let text = match (&card.view, fields::condition_name(card.condition)) {
-            (Some(view), None) => format!(
-                "{}, term {}, commit {} of {}",
-                fields::standing(view, outside.contains(&card.id)),
-                view.term,
-                view.commit,
-                view.log.last
+            (Some(view), None) => t!(
+                "inspector.summary",
+                role = fields::standing(view, outside.contains(&card.id)),
+                term = view.term,
+                commit = view.commit,
+                last = view.log.last
             ),
-            (_, Some(_)) if outside.contains(&card.id) => "not a member, off".to_string(),
+            (_, Some(_)) if outside.contains(&card.id) => {
+                t!("inspector.not_member_off").to_string()
+            }
             (_, Some(condition)) => condition.to_string(),
-            (None, None) => "unknown".to_string(),
+            (None, None) => t!("common.unknown").to_string(),
         };
         html! {
             <li key={card.id}>
@@ -82,14 +84,14 @@ fn overview(props: &PanelProps) -> Html {
         }
     };
     html! { <>
-        <div class="head"><h2>{ "Nodes" }</h2></div>
+        <div class="head"><h2>{ t!("inspector.nodes") }</h2></div>
         if props.view.nodes.is_empty() {
-            <p class="empty">{ "No node is known yet." }</p>
+            <p class="empty">{ t!("inspector.no_node_known_yet") }</p>
         } else {
             <ul class="plain">{ for props.view.nodes.iter().map(line) }</ul>
             { knobs::all(props) }
             <p class="soft hint">
-                { "Select a node, link, message, log entry or client to see its details." }
+                { t!("inspector.select_node_link_message") }
             </p>
         }
     </> }
@@ -144,12 +146,12 @@ fn lock_hint(props: &PanelProps) -> Html {
         _ if props.supported == Faults::None => return html! {},
         (false, _) => return html! {},
         (true, Some(why)) => why,
-        (true, None) => "Changes are unlocked. These actions affect real processes.",
+        (true, None) => t!("inspector.unlocked"),
     };
     html! { <p class="soft hint">{ text }</p> }
 }
 
 /// A line of a list of facts.
 fn fact(name: &str, value: impl Into<String>) -> Html {
-    html! { <><dt>{ name.to_string() }</dt><dd><Long text={words().say(&value.into())} /></dd></> }
+    html! { <><dt>{ name.to_string() }</dt><dd><Long text={Into::<String>::into(value)} /></dd></> }
 }

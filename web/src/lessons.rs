@@ -3,10 +3,9 @@
 //!
 //! The list is a page (here); a lesson under way has a strip beside the stage
 //! (`strip`). Its texts come from the file, with values of the run; what is right comes from the run
-//! alone. All other words around lessons are in `words`.
+//! alone.
 
 mod strip;
-pub mod words;
 
 pub use strip::LessonStrip;
 
@@ -14,9 +13,9 @@ use crate::action::{Action, Course};
 use crate::media::storage;
 use crate::page::Page;
 use crate::ranges::LESSONS;
+use crate::text::t;
 use raftwerk_sim::scenario::{File, Topic};
 use std::sync::Arc;
-use words::{Words, words};
 use yew::prelude::*;
 
 /// The text of each scenario.
@@ -35,7 +34,7 @@ thread_local! {
     static ALL: Vec<Arc<File>> = {
         let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
         let mut files = Vec::from_iter(files.map(Arc::new));
-        files.sort_by_key(|file| (file.topic, file.order, file.id.clone()));
+        files.sort_by_key(|file| (file.advanced, file.topic, file.order, file.id.clone()));
         files
     };
 }
@@ -51,8 +50,10 @@ pub fn all() -> Vec<Arc<File>> {
 /// There is none.
 pub fn find(id: &str) -> Result<Arc<File>, String> {
     let found = all().into_iter().find(|file| file.id == id);
-    let found = found.or_else(|| crate::rules::find(id));
-    found.ok_or_else(|| format!("There is no lesson {id:?}."))
+    let found = found
+        .or_else(|| crate::rules::find(id))
+        .or_else(|| crate::challenges::find(id));
+    found.ok_or_else(|| t!("lesson.unknown", id))
 }
 
 /// Every edition of a lesson that a link may have been made in, today's first.
@@ -70,12 +71,13 @@ pub struct Entry {
     pub title: String,
     /// `None`: it is played on the screen of ranges.
     topic: Option<Topic>,
+    advanced: bool,
     minutes: usize,
 }
 
 /// The scenarios, then the lessons about ranges.
 fn entries() -> Vec<Entry> {
-    let (words, mut entries) = (words(), Vec::new());
+    let mut entries = Vec::new();
     for file in all() {
         let texts = file
             .words
@@ -85,10 +87,8 @@ fn entries() -> Vec<Entry> {
         let stops = file.steps.iter().filter(|step| step.say.is_some()).count();
         entries.push(Entry {
             id: file.id.clone(),
-            title: file
-                .text(words.code, "title")
-                .unwrap_or(&file.id)
-                .to_string(),
+            title: text(&file, "title").to_string(),
+            advanced: file.advanced,
             topic: Some(file.topic),
             minutes: minutes(texts.map(String::as_str), stops),
         });
@@ -96,10 +96,11 @@ fn entries() -> Vec<Entry> {
     for lesson in &LESSONS {
         entries.push(Entry {
             id: lesson.id.to_string(),
-            title: words.pick(lesson.title).to_string(),
+            title: t!(lesson.title).to_string(),
+            advanced: true,
             topic: None,
             minutes: minutes(
-                lesson.scenes.iter().map(|scene| scene.text[0]),
+                lesson.scenes.iter().map(|scene| t!(scene.text)),
                 lesson.scenes.len(),
             ),
         });
@@ -122,7 +123,7 @@ fn minutes<'a>(texts: impl Iterator<Item = &'a str>, stops: usize) -> usize {
 }
 
 /// The lessons that were played to their end in this browser.
-fn done() -> Vec<String> {
+pub fn done() -> Vec<String> {
     let stored = storage().and_then(|storage| storage.get_item(DONE_KEY).ok().flatten());
     let ids = stored.unwrap_or_default();
     ids.split_whitespace().map(str::to_string).collect()
@@ -141,42 +142,93 @@ pub fn finish(id: &str) {
 
 /// The page that lists all lessons.
 pub fn list(act: &Callback<Action>) -> Html {
-    let (words, lessons, done) = (words(), entries(), done());
-    let topic = |(topic, name): (Option<Topic>, &'static str)| {
-        let mine = lessons.iter().filter(|lesson| lesson.topic == topic);
-        let entries = mine.map(|lesson| entry(act, words, lesson, done.contains(&lesson.id)));
-        html! { <section><h2>{ name }</h2><ol>{ for entries }</ol></section> }
+    let (lessons, done) = (entries(), done());
+    let items = |group: &[Entry]| -> Html {
+        group
+            .iter()
+            .map(|lesson| entry(act, lesson, done.contains(&lesson.id)))
+            .collect()
+    };
+    let (basic, advanced) = lessons.split_at(lessons.partition_point(|lesson| !lesson.advanced));
+    let topics = |lessons: &[Entry], heading: &'static str| {
+        let groups = lessons.chunk_by(|one, other| one.topic == other.topic);
+        html! {
+            <div class="topics">{ for groups.map(|group| html! {
+                <section><@{heading}>{ topic_name(group[0].topic) }</@><ol>{ items(group) }</ol></section>
+            }) }</div>
+        }
     };
     let story = act.reform(|_: MouseEvent| Action::Visit(Page::Story));
     html! {
         <div id="lessons">
-            <h1>{ words.list }</h1>
-            <p class="lead">{ words.about }</p>
-            <button id="to-story" onclick={story}>{ words.bar.story }{ " \u{2192}" }</button>
-            <div class="topics">
-                { for Topic::ALL.map(Some).into_iter().zip(words.topics).map(topic) }
-                { topic((None, words.ranges)) }
-            </div>
+            <h1>{ t!("lesson.list") }</h1>
+            <p class="lead">{ t!("lesson.about") }</p>
+            <button id="to-story" onclick={story}>{ t!("lesson.story") }{ " \u{2192}" }</button>
+            { topics(basic, "h2") }
+            <h2>{ t!("challenge.list") }</h2>
+            <p class="lead">{ t!("challenge.about") }</p>
+            { crate::challenges::cards(act) }
+            <h2>{ t!("lesson.advanced") }</h2>
+            <p class="lead">{ t!("lesson.advanced_about") }</p>
+            { topics(advanced, "h3") }
+            { crate::figure2::credit() }
         </div>
     }
 }
 
-fn entry(act: &Callback<Action>, words: &Words, lesson: &Entry, done: bool) -> Html {
-    let id = lesson.id.clone();
-    let href = format!("?lesson={id}");
-    // A modified click is left to the browser, which opens a new tab or window.
-    let act = act.clone();
-    let onclick = move |event: MouseEvent| {
+fn topic_name(topic: Option<Topic>) -> &'static str {
+    match topic {
+        Some(Topic::Start) => t!("lesson.topic_start"),
+        Some(Topic::Elections) => t!("lesson.topic_elections"),
+        Some(Topic::Partitions) => t!("lesson.topic_partitions"),
+        Some(Topic::Log) => t!("lesson.topic_log"),
+        Some(Topic::Disks) => t!("lesson.topic_disks"),
+        Some(Topic::Reads) => t!("lesson.topic_reads"),
+        Some(Topic::Members) => t!("lesson.topic_members"),
+        Some(Topic::Snapshots) => t!("lesson.topic_snapshots"),
+        None => t!("lesson.topic_ranges"),
+    }
+}
+
+/// A scenario's text in the current language.
+#[must_use]
+pub fn text<'a>(file: &'a File, key: &str) -> &'a str {
+    file.text(crate::text::language(), key).unwrap_or_default()
+}
+
+/// The click handler for a link to a lesson. A modified click is left to the browser.
+pub fn open(act: &Callback<Action>, id: &str) -> Callback<MouseEvent> {
+    let (act, id) = (act.clone(), id.to_string());
+    Callback::from(move |event: MouseEvent| {
         if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
             event.prevent_default();
             act.emit(Action::Lesson(Course::Begin(id.clone())));
         }
-    };
+    })
+}
+
+fn entry(act: &Callback<Action>, lesson: &Entry, done: bool) -> Html {
+    let (href, onclick) = (format!("?lesson={}", lesson.id), open(act, &lesson.id));
     html! {
         <li><a {href} data-lesson={lesson.id.clone()} data-done={done.to_string()} {onclick}>
             <span>{ &lesson.title }</span>
-            if done { <span role="img" aria-label={words.done}>{ "\u{2713}" }</span> }
+            if done { <span role="img" aria-label={t!("lesson.done")}>{ "\u{2713}" }</span> }
             <span class="soft">{ format!("{} min", lesson.minutes) }</span>
         </a></li>
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_lesson_has_all_languages() {
+        assert_eq!(all().len(), SCENARIOS.len());
+        for file in all() {
+            for (code, _) in crate::text::LANGUAGES {
+                assert!(file.words.contains_key(code), "{} in {code}", file.id);
+            }
+        }
     }
 }

@@ -12,12 +12,14 @@ mod keyboard;
 mod summary;
 
 use crate::action::{Action, Selection};
+use crate::look::{command, cut};
 use crate::panel::PanelProps;
 use crate::size::use_size;
+use crate::text::t;
 use extent::Extent;
 use ghosts::Ghosts;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{NodeCondition, NodeView};
+use raftwerk_wire::view::{LostEntry, NodeCondition, NodeView};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
@@ -28,6 +30,8 @@ use yew::prelude::*;
 const NEWEST_AT: f64 = 0.8;
 /// A ghost of a removed entry stays this long (milliseconds).
 const GHOST: u32 = 1_500;
+/// The height of the note about a lost write, where there is no legend for it to replace (pixels).
+const LOST_NOTE: f64 = 30.0;
 
 /// What part of the logs is in sight (CSS pixels).
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -92,7 +96,16 @@ pub fn Logs(props: &PanelProps) -> Html {
     let room = use_size(&frame);
     let mut extent = Extent::of(&props.view, &props.look);
     if props.large {
-        extent = extent.enlarged(room, props.view.nodes.len(), !props.names.is_empty());
+        let note = if props.view.lost.is_some() && props.look.details {
+            LOST_NOTE
+        } else {
+            0.0
+        };
+        extent = extent.enlarged(
+            (room.0, room.1 - note),
+            props.view.nodes.len(),
+            !props.names.is_empty(),
+        );
     }
     let ghosts = use_ghosts(props);
     {
@@ -119,28 +132,30 @@ pub fn Logs(props: &PanelProps) -> Html {
     let look = &props.look;
     let class = classes!("logs", "panel", props.large.then_some("large"));
     html! {
-        <section {class} role="group" aria-label="Logs" lang={look.words.code} ref={frame}>
+        <section {class} role="group" aria-label={t!("logs.logs")} lang={look.lang} ref={frame}>
             if !props.large {
                 <div class="head">
-                    <h2>{ "Logs" }</h2>
+                    <h2>{ t!("logs.logs") }</h2>
                     { legend(props) }
                     if !*following {
                         <button class="small" id="logs-latest" onclick={jump}>
-                            { look.say("Jump to latest") }</button>
+                            { t!("logs.jump_latest") }</button>
                     }
                     if !props.caps.reported { { switch(props) } }
                 </div>
             }
             if props.view.nodes.is_empty() {
-                <p class="empty">{ look.say("No node is known yet.") }</p>
+                <p class="empty">{ t!("inspector.no_node_known_yet") }</p>
             } else {
                 <div class="log-scroll" ref={scroller} {onscroll} tabindex="0" role="application"
-                    aria-label={look.say("Logs. Arrow keys move from entry to entry.")}
+                    aria-label={t!("logs.logs_arrow_keys_move")}
                     onclick={click(props)} onkeydown={keyboard::onkeydown(props)}>
                     { cells::grid(props, extent, (left, sight.width), &visible) }
                 </div>
-                if props.large && !look.details { { legend(props) } }
-                { summary::table(&props.view, look) }
+                if let Some(lost) = props.view.lost.as_ref().filter(|_| props.large) {
+                    { lost_note(lost) }
+                } else if props.large && !look.details { { legend(props) } }
+                { summary::table(&props.view) }
             }
         </section>
     }
@@ -220,24 +235,24 @@ fn leader(props: &PanelProps) -> Option<&NodeView> {
 /// The signs that this look has.
 fn legend(props: &PanelProps) -> Html {
     let look = &props.look;
-    let whose = leader(props).map(|view| format!("next and match of S{}", view.id));
+    let whose = leader(props).map(|view| t!("logs.progress", node = view.id));
     let key = |shown: bool, class: &'static str, what: &str| {
-        html! { if shown { <span><i class={classes!("key", class)} />{ look.say(what) }</span> } }
+        html! { if shown { <span><i class={classes!("key", class)} />{ what }</span> } }
     };
     let open = match (look.details, look.commits) {
-        (true, _) => "not known committed",
-        (_, true) => "not committed yet",
-        _ => "not agreed yet",
+        (true, _) => t!("logs.not_known_committed"),
+        (_, true) => t!("logs.not_committed_yet"),
+        _ => t!("logs.not_agreed_yet"),
     };
     html! {
         <div class="legend" aria-hidden="true">
             { key(true, "dashed", open) }
-            { key(look.details, "applied", "applied") }
+            { key(look.details, "applied", t!("inspector.applied")) }
             if let Some(whose) = whose.filter(|_| look.details) {
-                <span><i class="key next" /><i class="key match" />{ look.say(&whose) }</span>
+                <span><i class="key next" /><i class="key match" />{ whose }</span>
             }
-            { key(look.commits, "wavy", "not on disk") }
-            { key(look.faint, "faint", "housekeeping") }
+            { key(look.commits, "wavy", t!("logs.not_disk")) }
+            { key(look.faint, "faint", t!("logs.housekeeping")) }
         </div>
     }
 }
@@ -248,12 +263,27 @@ fn switch(props: &PanelProps) -> Html {
     let choice = |values: bool, name: &str| {
         html! {
             <button data-values={values.to_string()} aria-pressed={(look.values == values).to_string()}
-                onclick={props.does(Action::Values(values))}>{ look.say(name) }</button>
+                onclick={props.does(Action::Values(values))}>{ name }</button>
         }
     };
     html! {
-        <div class="segments" role="group" aria-label={look.say("Nodes and logs show")}>
-            { choice(true, "Values") }{ choice(false, "Terms") }
+        <div class="segments" role="group" aria-label={t!("logs.nodes_logs_show")}>
+            { choice(true, t!("logs.values")) }{ choice(false, t!("logs.terms")) }
         </div>
+    }
+}
+
+/// An overwritten write, struck out. Without it, repaired logs would show no sign of the loss.
+fn lost_note(lost: &LostEntry) -> Html {
+    let index = lost.entry.index;
+    let note = if lost.committed {
+        t!("logs.lost", index)
+    } else {
+        t!("logs.discarded", index)
+    };
+    html! {
+        <p class="lost-write" data-committed={lost.committed.to_string()}>
+            <s>{ cut(command(&lost.entry).unwrap_or_default(), extent::COMMAND) }</s>{ note }
+        </p>
     }
 }

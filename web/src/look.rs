@@ -1,7 +1,7 @@
 //! How stage and logs draw a cluster, so that they show what a sentence speaks of: values or terms,
 //! only what has been explained, the named things lit, and all words in the reader's language.
 //!
-//! `names` finds what a sentence names, `lesson` derives the look of a lesson from its texts, and
+//! `names` finds what a sentence names, `lesson` derives the look of a lesson from its file, and
 //! `sentence` draws a sentence with each name in the colour of its thing.
 
 mod lesson;
@@ -10,10 +10,12 @@ mod sentence;
 
 pub use names::Name;
 
-use crate::lessons::words::{Words, english};
+use crate::action::Action;
 use crate::palette::term_class;
-use raftwerk_wire::view::{EntryView, ItemView, NodeCard, NodeCondition, NodeView};
+use raftwerk_sim::scenario::File;
+use raftwerk_wire::view::{EntryView, ItemView, NodeCard, NodeCondition};
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// How a cluster is drawn. The default is the workbench: terms, every detail, in English.
 #[derive(Clone, PartialEq)]
@@ -34,12 +36,18 @@ pub struct Look {
     pub logs: bool,
     /// The clients are drawn.
     pub clients: bool,
+    /// Whether the action bar suggests what to try next.
+    pub suggestions: bool,
+    /// Whether each node shows the vote on its disk.
+    pub votes: bool,
+    /// The challenge being attempted, which may forbid some actions.
+    pub challenge: Option<Arc<File>>,
     /// The key whose value the nodes show; `None`: the one that each has changed last.
     pub key: Option<Rc<str>>,
     /// What lights up.
     pub lit: Rc<Vec<Name>>,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
 }
 
 impl Default for Look {
@@ -53,18 +61,29 @@ impl Default for Look {
             faint: true,
             logs: true,
             clients: true,
+            suggestions: true,
+            votes: false,
+            challenge: None,
             key: None,
             lit: Rc::default(),
-            words: english(),
+            lang: crate::text::language(),
         }
     }
 }
 
 impl Look {
-    /// One of our own English phrases in the language of this look.
+    /// Whether to offer this action.
     #[must_use]
-    pub fn say(&self, english: &str) -> String {
-        self.words.say(english)
+    pub fn allows(&self, action: &Action) -> bool {
+        match (
+            self.challenge
+                .as_ref()
+                .and_then(|file| file.challenge.as_ref()),
+            action,
+        ) {
+            (Some(challenge), Action::Do(what)) => challenge.allows(what),
+            _ => true,
+        }
     }
 
     /// Whether this lights up.
@@ -87,20 +106,8 @@ impl Look {
         let view = card.view.as_ref().filter(|_| runs)?;
         let items = view.store.items.iter();
         let wanted = |item: &&ItemView| self.key.as_ref().is_none_or(|key| **key == item.key);
-        match items.filter(wanted).max_by_key(|item| item.mod_revision) {
-            Some(item) => Some(format!("{}={}", item.key, item.value)),
-            None => self.on_disk(view).map(str::to_string),
-        }
-    }
-
-    /// The last plain write of the key on a node's disk. A beginner knows nothing of applying, and
-    /// would take a node that has applied nothing yet, as after a restart, for one that lost its data.
-    fn on_disk<'a>(&self, view: &'a NodeView) -> Option<&'a str> {
-        let key = self.key.as_deref().filter(|_| !self.details)?;
-        let entries = view.log.entries.iter().rev();
-        let durable = entries.filter(|entry| entry.index <= view.disk.durable);
-        let mut commands = durable.filter_map(command);
-        commands.find(|text| text.split('=').next() == Some(key) && !text.contains(' '))
+        let item = items.filter(wanted).max_by_key(|item| item.mod_revision)?;
+        Some(format!("{}={}", item.key, item.value))
     }
 
     /// Whether a leader keeps the votes that elected it: only while elections are being explained.
@@ -115,18 +122,8 @@ impl Look {
         match (card.condition, self.value(card)) {
             (NodeCondition::Crashed, _) => "tone-dead",
             _ if !self.values => term_class(card.view.as_ref().map_or(0, |view| view.term)),
-            (_, Some(pair)) => self.value_tone(&pair),
+            (_, Some(pair)) => value_tone(&pair),
             (_, None) => "tone-empty",
-        }
-    }
-
-    /// The class that colours a value: strong if it is named.
-    #[must_use]
-    pub fn value_tone(&self, pair: &str) -> &'static str {
-        if self.names_value(pair) {
-            "tone-named"
-        } else {
-            "tone-value"
         }
     }
 }
@@ -153,4 +150,11 @@ pub fn cut(text: &str, most: usize) -> String {
         return text.to_string();
     }
     text.chars().take(most - 1).chain(['\u{2026}']).collect()
+}
+
+/// The color class for `key=value`. A value always has the same color, and consecutive numbers differ.
+#[must_use]
+pub fn value_tone(pair: &str) -> &'static str {
+    let last = pair.bytes().last().unwrap_or_default();
+    ["tone-value-3", "tone-value", "tone-value-2"][usize::from(last % 3)]
 }

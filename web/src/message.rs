@@ -2,6 +2,7 @@
 
 use crate::stage::geometry::Way;
 use crate::stage::shapes;
+use crate::text::t;
 use raftwerk_wire::view::{ClientFlight, ClusterView, Flight, MessageView};
 
 /// A message on the way.
@@ -39,13 +40,18 @@ impl Message<'_> {
     /// What it is, in one line.
     #[must_use]
     pub fn line(&self) -> String {
-        let ((from, to), title) = (self.ends(), shapes::title(self.content));
-        let term = if self.has_term() {
-            format!(", term {}", self.content.term)
+        format!("{}: {}", shapes::title(self.content), self.route())
+    }
+
+    /// Its sender, receiver and term.
+    #[must_use]
+    pub fn route(&self) -> String {
+        let ((from, to), term) = (self.ends(), self.content.term);
+        if self.has_term() {
+            t!("message.route_in_term", from, to, term)
         } else {
-            String::new()
-        };
-        format!("{title}: {from} to {to}{term}")
+            t!("message.route", from, to)
+        }
     }
 
     /// Whether it carries a term; what clients ask carries none.

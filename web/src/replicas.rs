@@ -8,6 +8,7 @@
 mod ids;
 
 use crate::live::bar::Reel;
+use crate::text::t;
 use raftwerk_sim::{Intervention, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
@@ -18,9 +19,6 @@ use std::rc::Rc;
 const MOST: usize = 64;
 /// How long the streams of a live range may take to open (microseconds).
 const OPENING: u64 = 15_000_000;
-const CRASHES: &str = " crashes";
-const NO_REPLICA: &str =
-    "That node holds no replica of this range. Ranges decides where replicas go.";
 
 thread_local! {
     static SHOWN: RefCell<Rc<Replicas>> = RefCell::default();
@@ -171,11 +169,7 @@ impl Replicas {
                 .map(|replica| self.node(replica))
             {
                 Some(0) => (named, rest) = (named + "(gone)", tail),
-                // The simulator also stops a replica that is deleted or not yet made, while its node runs.
-                Some(node) if tail.starts_with(CRASHES) => {
-                    named = format!("{named}S{node}'s replica stops");
-                    rest = &tail[CRASHES.len()..];
-                }
+
                 Some(node) => (named, rest) = (format!("{named}S{node}"), tail),
                 None => (named, rest) = (named + "S", after),
             }
@@ -261,6 +255,10 @@ impl Replicas {
             mark.text = self.text(&mark.text);
             let ids = mark.what.iter_mut().flat_map(ids::of_intervention);
             ids.for_each(|id| *id = self.node(*id));
+            // The simulator also stops a replica that is deleted or not yet created, while its node runs.
+            if let (Some(Intervention::Crash(node @ 1..)), Some(_)) = (&mark.what, &self.range) {
+                mark.text = t!("events.replica_stops", node);
+            }
         }
         marks
     }
@@ -293,7 +291,8 @@ impl Replicas {
             fits &= *id > 0;
         }
         let fits = fits || self.range.is_none();
-        fits.then_some(what).ok_or_else(|| NO_REPLICA.to_string())
+        fits.then_some(what)
+            .ok_or_else(|| t!("stage.no_replica").to_string())
     }
 }
 
@@ -361,7 +360,7 @@ mod tests {
     #[test]
     fn what_a_client_wrote_stays_as_it_is() {
         let replicas = Replicas::parse("r.3.1", 2).unwrap();
-        assert_eq!(replicas.text("S1 crashes."), "S3's replica stops.");
+        assert_eq!(replicas.text("S1 crashes."), "S3 crashes.");
         assert_eq!(replicas.to_text().unwrap(), "r.3.1");
         assert_eq!(
             replicas.text("S1 asks S2's help (S5): put S1=S2, DNS1, S"),

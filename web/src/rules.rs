@@ -11,10 +11,10 @@ mod source;
 
 pub use cards::cards;
 pub use lessons::of_lesson;
-pub use result::{ending, next, opening};
+pub use result::{ending, next, opening, verdict};
 pub use source::source;
 
-use crate::lessons::words::words;
+use crate::lessons::text;
 use raftwerk_sim::scenario::{File, KEPT};
 use raftwerk_sim::{Recording, Run};
 use std::sync::Arc;
@@ -62,14 +62,4 @@ pub fn kept(recording: &Recording) -> Recording {
         claim: None,
         ..run
     })
-}
-
-/// One of two texts, by the reader's language.
-fn say(english: &'static str, german: &'static str) -> &'static str {
-    words().pick([english, german])
-}
-
-/// A text of a scenario in the reader's language.
-fn text<'a>(file: &'a File, key: &str) -> &'a str {
-    file.text(words().code, key).unwrap_or_default()
 }

@@ -25,13 +25,14 @@ pub mod shapes;
 mod sprite;
 mod tools;
 
-use crate::cluster::Capabilities;
 use crate::action::{Action, Faults, ONLY_NOW, Selection};
+use crate::cluster::Capabilities;
 use crate::look::{Look, Name};
 use crate::membership;
 use crate::message;
 use crate::picture::Picture;
 use crate::size::SizeWatch;
+use crate::text::t;
 use action_bar::ActionBar;
 use card::{Card, Item};
 use clients::Clients;
@@ -81,6 +82,9 @@ pub struct StageProps {
     pub caps: Capabilities,
     /// Whether it has the action bar.
     pub actions: bool,
+    /// Whether tapping a node crashes or restarts it, instead of opening its actions.
+    #[prop_or_default]
+    pub tap_crashes: bool,
     /// The faults that the cluster supports.
     #[prop_or_default]
     pub faults: Faults,
@@ -234,7 +238,7 @@ impl Component for Stage {
                 if let Some(Ok(Some(title))) = root.map(|root| root.query_selector("title"))
                     && let Some(flight) = flight
                 {
-                    title.set_text_content(Some(&props.look.say(&flight.line())));
+                    title.set_text_content(Some(&flight.line()));
                 }
                 false
             }
@@ -287,10 +291,10 @@ impl Component for Stage {
             None if !look.details => Selection::Nothing,
             _ => props.selection,
         };
-        let (cards, words) = (props.view.nodes.iter(), look.words);
+        let (cards, lang) = (props.view.nodes.iter(), look.lang);
         html! {
-            <div {class} lang={words.code} style={format!("--unit:{unit:.2}")}>
-                <div class="board" ref={self.board.clone()} role="group" aria-label="Cluster"
+            <div {class} {lang} style={format!("--unit:{unit:.2}")}>
+                <div class="board" ref={self.board.clone()} role="group" aria-label={t!("stage.cluster")}
                     onpointerdown={link.callback(Msg::Down)}
                     onpointermove={link.callback(Msg::Move)}
                     onpointerup={link.callback(Msg::Up)}
@@ -305,24 +309,25 @@ impl Component for Stage {
                         onpointerout={link.callback(|event| Msg::Hover(event, false))} />
                     <svg class="above" viewBox={size}>
                         if props.actions {
-                            <Cuts geometry={self.geometry.clone()} groups={membership::sides(&props.view)} {words} />
+                            <Cuts geometry={self.geometry.clone()} groups={membership::sides(&props.view)} {lang} />
                         }
                         <g class="nodes">{ for cards.map(|card| self.node(props, card, &outside)) }</g>
-                        <Ticks geometry={self.geometry.clone()} {confirmed} {words} />
+                        <Ticks geometry={self.geometry.clone()} {confirmed} {lang} />
                         <path class="lasso" ref={self.trail.clone()} />
                     </svg>
                 </div>
                 if look.clients && !props.view.clients.is_empty() && !props.view.nodes.is_empty() {
-                    <Clients clients={clients::faces(&props.view, look)} {words}
+                    <Clients clients={clients::faces(&props.view, look)} {lang}
                         width={self.geometry.client * unit}
                         selection={props.selection} act={props.act.clone()} />
                 }
                 if !props.large {
-                    <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} {words}
+                    <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} {lang}
                         act={props.act.clone()} />
                 }
                 if has_bar || props.picked.is_some() {
                     <ActionBar view={Picture(props.view.0.clone())} caps={props.caps} faults={props.faults} {selection}
+                        look={look.clone()} tapped={self.card.map(|(target, _)| target)}
                         picked={props.picked.clone()} resume={props.actions && !look.details} act={props.act.clone()} />
                 }
                 { self.card(ctx) }
@@ -379,7 +384,7 @@ impl Stage {
 
     /// What lies below messages and nodes.
     fn ground(&self, props: &StageProps, outside: &[u64], halves: Vec<membership::Half>) -> Html {
-        let (view, words, tools) = (&props.view, props.look.words, !props.large);
+        let (view, lang, tools) = (&props.view, props.look.lang, !props.large);
         let selected = match props.selection {
             Selection::Link(from, to) => Some((from, to)),
             _ => None,
@@ -387,12 +392,12 @@ impl Stage {
         let groups = membership::sides(view);
         html! { <>
             <Beliefs geometry={self.geometry.clone()} pairs={beliefs(props)} />
-            <Outlines geometry={self.geometry.clone()} groups={groups.clone()} {words} {tools} />
+            <Outlines geometry={self.geometry.clone()} groups={groups.clone()} {lang} {tools} />
             <Links geometry={self.geometry.clone()} cuts={view.cuts.clone()} used={links::used(view)}
                 clogs={view.clogs.clone()} settings={view.settings.clone()} {selected}
-                outside={outside.to_vec()} {words} />
+                outside={outside.to_vec()} {lang} />
             // Above the links, which lead from one half to the other.
-            <Outlines geometry={self.geometry.clone()} {groups} {halves} above=true {words} {tools} />
+            <Outlines geometry={self.geometry.clone()} {groups} {halves} above=true {lang} {tools} />
         </> }
     }
 
@@ -412,7 +417,7 @@ impl Stage {
             face.age = None;
         }
         html! {
-            <NodeGlyph key={card.id} {face} {at} words={props.look.words}
+            <NodeGlyph key={card.id} {face} {at} lang={props.look.lang}
                 radius={self.geometry.node} side={self.geometry.side(card.id)}
                 selected={props.selection == Selection::Node(card.id)}
                 caught={props.picked.as_ref().is_some_and(|picked| picked.contains(&card.id))} />
@@ -431,7 +436,7 @@ impl Stage {
         content.items.retain(|item| {
             item.does
                 .iter()
-                .all(|action| props.faults.rejects(action).is_none())
+                .all(|action| props.faults.rejects(action).is_none() && props.look.allows(action))
         });
         // Beginners get a node's basic actions, which are those with a shortcut.
         if !props.look.details && matches!(target, Target::Node(_)) {
@@ -441,15 +446,17 @@ impl Stage {
             return html! {};
         }
         if !props.large && !props.look.details {
-            content
-                .items
-                .push(Item::new("Details", None, vec![Action::Details(true)]));
+            content.items.push(Item::new(
+                t!("stage.details"),
+                None,
+                vec![Action::Details(true)],
+            ));
         }
         let clearance = match target {
             Target::Node(_) => (self.geometry.node + 18.0) * self.unit,
             _ => 14.0,
         };
-        let content = content.said(props.look.words);
+
         let close = ctx.link().callback(|()| Msg::CloseCard);
         html! { <Card key={format!("{target:?}")} at={self.on_screen(at)} stage={self.size} {content}
         {clearance} focus={self.card_takes_focus} act={props.act.clone()} {close} /> }

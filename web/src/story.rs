@@ -4,11 +4,13 @@
 //! Each figure has its own run. It asks for frames only from a press of its button to its next sentence,
 //! and stops when it leaves the screen. After its last sentence, the reader can take it over.
 
-use crate::cluster::Capabilities;
+mod cover;
+
 use crate::action::{Action, Course, Selection};
+use crate::cluster::Capabilities;
 use crate::driver::Driver;
 use crate::figure::Figure;
-use crate::lessons::{self, LessonStrip, words::words};
+use crate::lessons::{self, LessonStrip};
 use crate::logs::Logs;
 use crate::look::Look;
 use crate::panel::PanelProps;
@@ -16,6 +18,7 @@ use crate::picture::Picture;
 use crate::rules;
 use crate::stage::layout::Layout;
 use crate::stage::{SharedLayer, Stage};
+use crate::text::t;
 use raftwerk_sim::scenario::{File, KEPT};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
@@ -31,6 +34,13 @@ const NUDGE: f64 = 200.0;
 /// Every figure, each drawn into its place in the text.
 pub fn figures(lang: &'static str, calm: bool) -> Html {
     let document = web_sys::window().and_then(|window| window.document());
+    let cover = document.as_ref().and_then(|d| d.get_element_by_id("cover"));
+    let cover = cover.map(|place| {
+        create_portal(
+            html! { <cover::Cover place={place.clone()} {lang} {calm} /> },
+            place,
+        )
+    });
     let Some(places) = document.and_then(|d| d.query_selector_all("[data-chapter]").ok()) else {
         return html! {};
     };
@@ -42,7 +52,10 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
         let chapter = html! { <Chapter {id} place={place.clone()} {lang} {calm} /> };
         Some(create_portal(chapter, place))
     };
-    (0..places.length()).filter_map(figure).collect()
+    (0..places.length())
+        .filter_map(figure)
+        .chain(cover)
+        .collect()
 }
 
 /// Props of [`Chapter`].
@@ -68,6 +81,8 @@ enum Msg {
 /// The state of a figure that the reader has taken over.
 #[derive(Default)]
 struct FreePlay {
+    /// The lesson that it continues.
+    lesson: String,
     look: Look,
     selection: Selection,
     picked: Option<Vec<u64>>,
@@ -138,7 +153,9 @@ impl Component for Chapter {
 
     fn view(&self, ctx: &Context<Self>) -> Html {
         let lesson = self.driver.lesson();
-        let id = lesson.as_ref().map_or(&ctx.props().id, |lesson| &lesson.id);
+        let id = lesson
+            .as_ref()
+            .map_or(&self.free.lesson, |lesson| &lesson.id);
         let rule = rules::about(id);
         let code = rule
             .as_ref()
@@ -146,7 +163,7 @@ impl Component for Chapter {
         let look = match &lesson {
             Some(lesson) => Look::of_lesson(lesson),
             None => Look {
-                words: words(),
+                lang: ctx.props().lang,
                 lit: Rc::default(),
                 ..self.free.look.clone()
             },
@@ -184,10 +201,15 @@ impl Component for Chapter {
                         chapter=true act={act.clone()} />
                 } else {
                     <div class="row free">
+                        if self.picture.violation.is_some() {
+                            { rules::verdict(&self.picture) }
+                        } else if rule.is_some() {
+                            <p>{ t!("story.break_hint") }</p>
+                        }
                         <button onclick={act.reform(move |_| Action::Play(!playing))}>
-                            { if playing { words().time.pause } else { words().time.play } }</button>
-                        <button onclick={act.reform(move |_| restart.clone())}>{ words().again }</button>
-                        if let Some(why) = &self.free.error { <p role="alert">{ words().say(why) }</p> }
+                            { if playing { t!("common.pause") } else { t!("common.play") } }</button>
+                        <button onclick={act.reform(move |_| restart.clone())}>{ t!("lesson.again") }</button>
+                        if let Some(why) = &self.free.error { <p role="alert">{ why }</p> }
                     </div>
                 }
             },
@@ -218,9 +240,9 @@ impl Chapter {
     /// The lines that hold a rule, with a button that deletes it or puts it back.
     fn code(&self, rule: &File, deleted: bool) -> Html {
         let (label, next) = if deleted {
-            (words().restore_line, format!("{}{KEPT}", rule.id))
+            (t!("story.restore_line"), format!("{}{KEPT}", rule.id))
         } else {
-            (words().delete_line, rule.id.clone())
+            (t!("story.delete_line"), rule.id.clone())
         };
         let onclick = self
             .act
@@ -241,6 +263,16 @@ impl Chapter {
         self.free = FreePlay::default();
         if let (Course::Leave, Some(lesson)) = (course, self.driver.lesson()) {
             self.free.look = Look::of_lesson(&lesson);
+            if rules::about(&lesson.id).is_some() {
+                // A rule's script stops the timers and ends in a damaged cluster, so start a fresh one.
+                let mut setup = self.driver.history().setup().clone();
+                let normal = crate::address::first_run();
+                (setup.timing, setup.patience) = (normal.timing, normal.patience);
+                self.driver.restart(setup);
+                self.driver.skip_first_election();
+                self.free.look.timers = true;
+            }
+            self.free.lesson = lesson.id;
             self.driver.play(true);
         }
         self.driver.follow(course).is_ok()

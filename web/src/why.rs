@@ -3,9 +3,9 @@
 
 use crate::action::{Action, Selection};
 use crate::events::{sentence, when};
-use crate::lessons::words::translated;
 use crate::live;
 use crate::panel::PanelProps;
+use crate::text::t;
 use raftwerk_core::trace::Cause;
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::{cause, explain};
@@ -36,9 +36,9 @@ pub fn Why(props: &PanelProps) -> Html {
         return by_hand(props, fault);
     }
     let Some(event) = chosen.or(newest) else {
-        return translated! {
+        return html! {
             <section class="why panel" aria-labelledby="why-title">
-                <h2 id="why-title">{ "Why" }</h2>
+                <h2 id="why-title">{ t!("why.why") }</h2>
                 <p class="soft">{ nothing(props) }</p>
             </section>
         };
@@ -48,13 +48,13 @@ pub fn Why(props: &PanelProps) -> Html {
         let pinned = pinned.clone();
         Callback::from(move |_: MouseEvent| pinned.set(None))
     };
-    translated! {
+    html! {
         <section class="why panel" aria-labelledby="why-title" data-event={event.id.to_string()}>
             <div class="head">
                 <h2 id="why-title">{ title(props, is_chosen) }</h2>
                 <span class="when">{ when(props, event.event.at.0) }</span>
                 if is_chosen {
-                    <button class="quiet small" onclick={unpin}>{ "Latest" }</button>
+                    <button class="quiet small" onclick={unpin}>{ t!("why.latest") }</button>
                 }
             </div>
             <p class="what">{ explanation.what }</p>
@@ -105,7 +105,7 @@ fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
 /// A fault has no chain of causes: a person or a lesson did it.
 fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
     let meaning = fault.what.as_ref().and_then(Intervention::meaning);
-    translated! {
+    html! {
         <section class="why panel" aria-labelledby="why-title">
             <div class="head">
                 <h2 id="why-title">{ title(props, false) }</h2>
@@ -114,7 +114,7 @@ fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
             <p class="what">{ sentence(&fault.text) }</p>
             if let Some(meaning) = meaning { <p class="compared">{ meaning }</p> }
             if props.caps.replay {
-                <p class="rule">{ "This was done from outside, not by a rule of Raft." }</p>
+                <p class="rule">{ t!("why.injected") }</p>
             }
         </section>
     }
@@ -122,22 +122,22 @@ fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
 
 fn nothing(props: &PanelProps) -> &'static str {
     match (props.caps.replay, props.selection) {
-        (true, Selection::Node(_)) => "Nothing has happened on this node yet.",
+        (true, Selection::Node(_)) => t!("why.no_node_events"),
         (false, Selection::Node(_)) => {
-            "This node has reported no event since the page was opened."
+            t!("why.no_node_reports")
         }
-        (true, _) => "Nothing has happened yet. Press play, or step forward.",
-        (false, _) => "No node has reported an event yet.",
+        (true, _) => t!("events.none"),
+        (false, _) => t!("events.no_reports"),
     }
 }
 
 fn title(props: &PanelProps, pinned: bool) -> String {
     match props.selection {
-        _ if pinned => "Why this event".to_string(),
+        _ if pinned => t!("why.why_event").to_string(),
         Selection::Node(node) | Selection::Entry { node, .. } => {
-            format!("Why: last event on S{node}")
+            t!("why.last_event_on_node", node)
         }
-        _ => "Why: last event".to_string(),
+        _ => t!("why.why_last_event").to_string(),
     }
 }
 
@@ -155,7 +155,7 @@ fn chain(
             break;
         }
         if steps.len() >= LONGEST_CHAIN {
-            cut = Some("and so on, further back");
+            cut = Some(t!("why.more"));
             break;
         }
         match props.event(id) {
@@ -164,16 +164,19 @@ fn chain(
                 at = before;
             }
             None => {
-                cut = Some("what came before is no longer kept");
+                cut = Some(t!("why.expired"));
                 break;
             }
         }
     }
-    let end = cut.map_or_else(|| beginning(&at.event.cause), ToString::to_string);
+    let end = cut.map_or_else(
+        || t!("why.because", cause = cause(&at.event.cause)),
+        ToString::to_string,
+    );
     html! {
-        <ol class="chain" aria-label="What led to it, nearest first">
+        <ol class="chain" aria-label={t!("why.causes")}>
             { for steps.into_iter().map(|step| one(props, step, pinned)) }
-            <li class="end">{ format!("because {end}") }</li>
+            <li class="end">{ end }</li>
         </ol>
     }
 }
@@ -192,22 +195,14 @@ fn begins(event: &EventView, before: impl FnOnce() -> Option<EventView>) -> bool
     own && !before().is_some_and(same_input)
 }
 
-/// Where a chain begins, in words.
-fn beginning(begun: &Cause) -> String {
-    match begun {
-        Cause::Message { from } => format!("a message from {from} arrived"),
-        other => cause(other),
-    }
-}
-
 fn one(props: &PanelProps, event: EventView, pinned: &UseStateHandle<Option<EventView>>) -> Html {
     let text = explain(&event.event).what;
     let (act, caps, pinned) = (props.act.clone(), props.caps, pinned.clone());
     let (key, step, kept) = (event.id, event.step, event);
     let time = when(props, kept.event.at.0);
     let hint = match caps.replay {
-        true => "Go to this moment",
-        false => "Explain this event",
+        true => t!("why.go_moment"),
+        false => t!("why.explain_event"),
     };
     let onclick = Callback::from(move |_: MouseEvent| {
         pinned.set(Some(kept.clone()));

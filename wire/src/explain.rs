@@ -9,13 +9,16 @@ mod compared;
 mod members;
 mod reads;
 mod rule;
+mod source;
 mod suspect;
 mod words;
 
+use crate::text::t;
 pub use members::decision;
+pub use source::section;
 pub use suspect::suspicion;
-pub use words::{abort, cause, refusal, role_name, section, timer_name};
-use words::{count, end, entries, fence, ignored, names, span, useless, vote_word};
+pub use words::{abort, cause, refusal, role_name, timer_name};
+use words::{entries, fence, ignored, names, span, useless, vote_word};
 
 use raftwerk_core::trace::{
     CommitReason, ElectionReason, Event, FollowerReason, Held, InstallReason, Kind, Pace, Role,
@@ -40,11 +43,7 @@ pub fn explain(event: &Event) -> Explanation {
     Explanation {
         what: what(event),
         compared: compared::compared(event),
-        rule: format!(
-            "{} {}.",
-            rule::rule(&event.kind),
-            section(event.kind.section())
-        ),
+        rule: format!("{} {}.", rule::rule(&event.kind), source::of(&event.kind)),
     }
 }
 
@@ -57,7 +56,7 @@ pub(crate) fn what(event: &Event) -> String {
         Kind::ElectionTimedOut { waited, leader } => timed_out(node, waited.0, *leader),
         Kind::ElectionPutOff { why, left } => reads::put_off(node, *why, *left),
         Kind::StartedPreVote { proposed, .. } => {
-            format!("{node} asks whether it could win term {proposed}. Its own stays {term}.")
+            t!("event.pre_vote", node, proposed, term)
         }
         Kind::StartedElection { reason, .. } => started_election(node, term, *reason),
         Kind::GrantedVote {
@@ -73,47 +72,44 @@ pub(crate) fn what(event: &Event) -> String {
             from, pre, granted, ..
         } => counted_vote(node, *from, *pre, *granted),
         Kind::BecameLeader { votes } => {
-            format!(
-                "{node} wins term {term} with the votes of {}.",
-                names(votes)
-            )
+            t!("event.elected", node, term, voters = names(votes))
         }
-        Kind::AppendedNoop { id } => format!("{node} opens its term with an empty entry at {id}."),
+        Kind::AppendedNoop { id } => t!("event.noop", node, id = id.index),
         Kind::AppendedCommand { ticket, id } => {
-            format!("{node} appends the command of request {ticket} at {id}.")
+            t!("event.appended", node, ticket, id = id.index)
         }
-        Kind::FoundLeader { leader } => format!("{node} learns that {leader} leads term {term}."),
+        Kind::FoundLeader { leader } => t!("event.found_leader", node, leader, term),
         Kind::AcceptedAppend {
             leader, last, new, ..
         } => {
-            let new = count(*new as u64, "new entry");
-            format!("{node} accepts {new} from {leader}. Their logs agree up to {last}.")
+            t!("event.accepted", node, new, leader, last)
         }
         Kind::RefusedAppend {
             leader, prev, mine, ..
         } => refused_append(node, *leader, *prev, *mine),
         Kind::CutLog { at, removed, .. } => {
-            let removed = count(*removed, "entry");
-            format!("{node} removes {removed} from {at} on: they conflict with its leader's.")
+            t!("event.truncated", node, removed, at)
         }
         Kind::Backtracked {
             peer, probe, next, ..
-        } => format!("{peer} does not have {probe}. {node} tries again from {next}."),
+        } => t!("event.backtracked", peer, probe = probe.index, node, next),
         Kind::ChangedPace { peer, pace, next } => changed_pace(node, *peer, *pace, *next),
         Kind::Matched { peer, to } => {
-            format!("{node} learns that {peer} has everything up to {to} on disk.")
+            t!("event.matched", node, peer, to)
         }
         Kind::Committed { from, to, reason } => committed(node, *from, *to, reason),
-        Kind::CommitWithheld { at, own } => format!(
-            "A majority has entry {} of term {}, which is over. {node} does not commit it yet: \
-             it waits for entry {own} of its own term.",
-            at.index, at.term
+        Kind::CommitWithheld { at, own } => t!(
+            "event.commit_withheld",
+            index = at.index,
+            term = at.term,
+            node,
+            own
         ),
         Kind::HeldForDisk { what } => held(node, *what),
         Kind::Released { what } => released(node, *what),
-        Kind::Persisted { durable, .. } => format!("{node}'s disk has the log up to {durable}."),
+        Kind::Persisted { durable, .. } => t!("event.persisted", node, durable),
         Kind::Applying { from, to } => {
-            format!("{node} applies {} to its store.", entries(*from, *to))
+            t!("event.applying", node, entries = entries(*from, *to))
         }
         Kind::ReadQueued { .. }
         | Kind::LeaseTaken { .. }
@@ -129,86 +125,68 @@ pub(crate) fn what(event: &Event) -> String {
             members,
             rolled_back,
         } => {
-            let verb = if *rolled_back {
-                "goes back to"
+            let (index, voters) = (id.index, names(&members.voters));
+            if *rolled_back {
+                t!("event.configuration_reverted", node, index, voters)
             } else {
-                "takes"
-            };
-            let voters = names(&members.voters);
-            format!("{node} {verb} the members of entry {id}: voters {voters}.")
+                t!("event.configuration_adopted", node, index, voters)
+            }
         }
         Kind::TransferStarted {
             to, why, matched, ..
         } => transfer_started(node, *to, *why, *matched),
         Kind::SentTimeoutNow { to, last } => {
-            format!("{to} has everything up to {last}. {node} asks it to campaign now.")
+            t!("event.timeout_now", to, last = last.index, node)
         }
         Kind::TransferAborted { to, why } => {
-            format!("{node} gives up the transfer to {to}: {}.", abort(*why))
+            t!("event.transfer_aborted", node, to, why = abort(*why))
         }
         Kind::Decided { decision } => {
             let what = members::decision(decision);
-            format!("{node}'s autopilot decides: {what}.")
+            t!("event.autopilot", node, what)
         }
         Kind::ChangeStarted {
-            ticket,
-            target,
-            new_voters,
-        } => members::change_started(node, *ticket, target, new_voters),
-        Kind::LearnerCaughtUp { peer, round, .. } => {
-            let rounds = count(*round, "round");
-            format!("{peer} keeps up with {node} after {rounds}. It may vote.")
-        }
+            target, new_voters, ..
+        } => members::change_started(node, target, new_voters),
+        Kind::LearnerCaughtUp { peer, round, .. } => t!("event.caught_up", peer, node, round),
         Kind::AppendedMembership { id, step } => members::appended(node, *id, *step),
         Kind::ChangeAborted { why } => {
-            format!("{node} gives up the change of members: {}.", abort(*why))
+            t!("event.change_aborted", node, why = abort(*why))
         }
         Kind::MembershipCommitted { id } => {
-            format!("{node} knows that the members of entry {id} are committed.")
+            t!("event.configuration_committed", node, id = id.index)
         }
-        Kind::MetOutsider { peer } => format!(
-            "{peer} asks for votes and does not know that it was removed. {node} sends to it until \
-             it does."
-        ),
-        Kind::Parted { peer, told } => {
-            let why = if *told {
-                "has learned"
-            } else {
-                "is too silent to learn"
-            };
-            format!("{peer} {why} that it was removed. {node} stops sending to it.")
-        }
+        Kind::MetOutsider { peer } => t!("event.removed_candidate", peer, node),
+        Kind::Parted { peer, told: true } => t!("event.removal_known", peer, node),
+        Kind::Parted { peer, told: false } => t!("event.removal_unknown", peer, node),
         Kind::Ignored { from, reason } => {
-            format!(
-                "{node} ignores a message from {from}: {}.",
-                ignored(*reason)
-            )
+            t!("event.ignored", node, from, why = ignored(*reason))
         }
-        Kind::Fenced { why } => format!("{node} stops for good in this life: {}.", fence(*why)),
+        Kind::Fenced { why } => t!("event.fenced", node, why = fence(*why)),
         Kind::SnapshotTaken { last, .. } => {
-            format!("{node} has its state up to {last} in a snapshot on disk.")
+            t!("event.snapshot_taken", node, last = last.index)
         }
         Kind::SnapshotIgnored { last, why } => {
-            format!(
-                "{node} does not need the snapshot up to {last}: {}.",
-                useless(*why)
+            t!(
+                "event.snapshot_ignored",
+                node,
+                last = last.index,
+                why = useless(*why)
             )
         }
         Kind::Trimmed { base, removed, .. } => {
-            let removed = count(*removed, "entry");
-            format!("{node} drops {removed} from its log, up to {base}: a snapshot holds them.")
+            t!("event.compacted", node, base = base.index, removed)
         }
         Kind::SnapshotDue { entries, .. } => {
-            let entries = count(*entries, "entry");
-            format!("{node} has applied {entries} since its last snapshot. It is time for one.")
+            t!("event.snapshot_due", node, entries)
         }
-        Kind::SnapshotSent { peer, last, .. } => format!(
-            "{peer} lacks entries that {node} has dropped. {node} sends its snapshot up to {last}."
-        ),
+        Kind::SnapshotSent { peer, last, .. } => {
+            t!("event.snapshot_sent", peer, node, last = last.index)
+        }
         Kind::SnapshotUnsent { peer, last, why } => unsent(node, *peer, *last, *why),
         Kind::InstallingSnapshot { last, reason, .. } => installing(node, *last, *reason),
         Kind::SnapshotInstalled { last } => {
-            format!("{node}'s disk has the snapshot up to {last}. Its store loads it.")
+            t!("event.snapshot_installed", node, last = last.index)
         }
         Kind::FoundRot { .. }
         | Kind::ElectionForgone { .. }
@@ -220,60 +198,50 @@ pub(crate) fn what(event: &Event) -> String {
 
 fn unsent(node: NodeId, peer: NodeId, last: LogId, why: SendEnd) -> String {
     let why = match why {
-        SendEnd::Failed => "it did not get there",
-        SendEnd::Unanswered => "it got there, but no answer came",
+        SendEnd::Failed => t!("reason.send_failed"),
+        SendEnd::Unanswered => t!("reason.unacknowledged"),
     };
-    format!("{node} gives up sending {peer} the snapshot up to {last}: {why}.")
+    t!("event.snapshot_aborted", node, peer, last = last.index, why)
 }
 
 fn installing(node: NodeId, last: LogId, reason: InstallReason) -> String {
-    let why = match reason {
-        InstallReason::Ahead { end } => format!("which {}", ends_before(end)),
-        InstallReason::Conflict { .. } => "which contradicts it".to_string(),
-    };
-    format!("{node} puts the snapshot up to {last} in place of its log, {why}.")
-}
-
-fn ends_before(end: LogId) -> String {
-    match end.index {
-        Index(0) => "is empty".to_string(),
-        _ => format!("ends before it, at {end}"),
+    let index = last.index;
+    match reason {
+        InstallReason::Ahead { .. } => t!("event.installing_ahead", node, index),
+        InstallReason::Conflict { .. } => t!("event.installing_conflict", node, index),
     }
 }
 
 fn booted(node: NodeId, term: Term, vote: Option<NodeId>, last: LogId) -> String {
-    let vote = vote.map_or("no vote".into(), |to| format!("a vote for {to}"));
-    format!(
-        "{node} starts. Its disk holds term {term}, {vote} and a log that {}.",
-        end(last)
-    )
+    let vote = vote.map_or("null".into(), |to| to.to_string());
+    t!("event.booted", node, term, vote, index = last.index)
 }
 
 fn became_follower(node: NodeId, was: Role, reason: FollowerReason) -> String {
     let was = role_name(was);
     match reason {
-        FollowerReason::Started => format!("{node} starts as a follower."),
+        FollowerReason::Started => t!("event.started", node),
         FollowerReason::HigherTerm { from, theirs, .. } => {
-            format!("{node}, {was}, hears term {theirs} from {from}. It takes that term.")
+            t!("event.higher_term", node, was, theirs, from)
         }
         FollowerReason::LeaderSpoke { leader } => {
-            format!("{node}, {was}, hears {leader}, the leader of its term, and follows.")
+            t!("event.follows_leader", node, was, leader)
         }
         FollowerReason::VoteLost => {
-            format!("{node}, {was}, cannot win any more: a majority refuses. It follows.")
+            t!("event.election_lost", node, was)
         }
         FollowerReason::Voted { to } => {
-            format!("{node} voted for {to}. It asks no more for itself.")
+            t!("event.stops_campaigning", node, to)
         }
         FollowerReason::QuorumSilent { .. } => {
-            format!("{node}, {was}, hears no majority for an election timeout. It steps down.")
+            t!("event.quorum_lost", node, was)
         }
         FollowerReason::DiskStalled { .. } => {
-            format!("{node}, {was}, has waited for its own disk too long. It steps down.")
+            t!("event.disk_stalled", node, was)
         }
-        FollowerReason::Removed => format!("{node}, {was}, is no longer a voter. It steps down."),
+        FollowerReason::Removed => t!("event.removed", node, was),
         FollowerReason::InstallsSnapshot => {
-            format!("{node}, {was}, gets a snapshot in place of its log. It follows.")
+            t!("event.follows_snapshot", node, was)
         }
     }
 }
@@ -281,34 +249,34 @@ fn became_follower(node: NodeId, was: Role, reason: FollowerReason) -> String {
 fn timed_out(node: NodeId, waited: u64, leader: Option<NodeId>) -> String {
     let waited = span(waited);
     match leader {
-        Some(leader) => format!("{node} has heard nothing from {leader} for {waited}."),
-        None => format!("{node} has heard no leader for {waited}."),
+        Some(leader) => t!("event.leader_timeout", node, leader, waited),
+        None => t!("event.timeout", node, waited),
     }
 }
 
 fn started_election(node: NodeId, term: Term, reason: ElectionReason) -> String {
     let why = match reason {
-        ElectionReason::Timeout => "after its timeout",
-        ElectionReason::PreVoteWon => "because a majority would vote for it",
-        ElectionReason::TimeoutNow => "because the leader hands over",
+        ElectionReason::Timeout => t!("reason.timeout"),
+        ElectionReason::PreVoteWon => t!("reason.pre_vote_won"),
+        ElectionReason::TimeoutNow => t!("reason.timeout_now"),
     };
-    format!("{node} becomes candidate in term {term} {why}, and votes for itself.")
+    t!("event.election", node, term, why)
 }
 
 fn transfer_started(node: NodeId, to: NodeId, why: TransferReason, matched: Index) -> String {
     let why = match why {
-        TransferReason::Asked => "is asked to hand over",
-        TransferReason::Removed => "is no longer a voter and hands over",
-        TransferReason::DiskStalled => "waits too long for its own disk and hands over",
+        TransferReason::Asked => t!("reason.transfer_requested"),
+        TransferReason::Removed => t!("reason.transfer_removed"),
+        TransferReason::DiskStalled => t!("reason.transfer_disk"),
     };
-    format!("{node} {why} to {to}, whose disk has the log up to {matched}.")
+    t!("event.transfer", node, to, matched, why)
 }
 
 fn granted_vote(node: NodeId, to: NodeId, pre: bool, proposed: Term) -> String {
     if pre {
-        format!("{to} asks about term {proposed}. {node} says that it would vote for {to}.")
+        t!("event.pre_vote_granted", node, to, proposed)
     } else {
-        format!("{to} asks {node} for its vote in term {proposed}. {node} gives it.")
+        t!("event.vote_granted", to, node, proposed)
     }
 }
 
@@ -316,90 +284,77 @@ fn refused_vote(node: NodeId, to: NodeId, pre: bool, proposed: u64, why: VoteRef
     let word = vote_word(pre);
     let why = match why {
         VoteRefusal::LeaderAlive { leader, heard } => {
-            format!("it heard its leader {leader} {} ago", span(heard.0))
+            t!("reason.leader_alive", leader, time = span(heard.0))
         }
-        VoteRefusal::OlderTerm { mine, .. } => format!("{node} is in term {mine} already"),
-        VoteRefusal::VotedFor(other) => format!("its vote in this term went to {other}"),
-        VoteRefusal::LogBehind { theirs, mine } => {
-            format!("{to}'s log {}, {node}'s {}", end(theirs), end(mine))
-        }
-        VoteRefusal::Leading => format!("{node} leads this term itself"),
-        VoteRefusal::NoMembership => format!("{node} knows no members yet"),
+        VoteRefusal::OlderTerm { mine, .. } => t!("reason.older_term", node, mine),
+        VoteRefusal::VotedFor(other) => t!("reason.already_voted", other),
+        VoteRefusal::LogBehind { .. } => t!("reason.log_behind", to),
+        VoteRefusal::Leading => t!("reason.leading", node),
+        VoteRefusal::NoMembership => t!("reason.voter_unconfigured", node),
         VoteRefusal::Silent { why, left } => reads::silent(node, why, left),
-        VoteRefusal::Suspect => format!("part of {node}'s log rotted, and it has not got it back"),
+        VoteRefusal::Suspect => t!("reason.voter_corrupt", node),
     };
-    format!("{to} asks {node} for its {word} in term {proposed}. {node} refuses: {why}.")
+    t!("event.vote_denied", to, node, word, proposed, why)
 }
 
 fn counted_vote(node: NodeId, from: NodeId, pre: bool, granted: bool) -> String {
-    let from = if from == node {
-        "itself".to_string()
+    let vote = vote_word(pre);
+    if !granted {
+        t!("event.counted_denial", node, from, vote)
+    } else if from == node {
+        t!("event.counted_own_vote", node, vote)
     } else {
-        from.to_string()
-    };
-    let answer = if granted { "yes" } else { "no" };
-    format!("{node} counts a {answer} from {from} ({}).", vote_word(pre))
+        t!("event.counted_vote", node, vote, from)
+    }
 }
 
 fn refused_append(node: NodeId, leader: NodeId, prev: LogId, mine: Option<Term>) -> String {
     let (at, theirs) = (prev.index, prev.term);
     match mine {
-        Some(mine) => format!(
-            "{node} refuses entries from {leader}: at index {at} it has term {mine}, \
-             {leader} has term {theirs}."
-        ),
-        None => format!("{node} refuses entries from {leader}: it has no entry at index {at}."),
+        Some(mine) => t!("event.rejected_term", node, leader, at, mine, theirs),
+        None => t!("event.rejected_gap", node, leader, at),
     }
 }
 
 fn changed_pace(node: NodeId, peer: NodeId, pace: Pace, next: Index) -> String {
     match pace {
-        Pace::Probe => format!("{node} looks for the place where {peer}'s log meets its own."),
+        Pace::Probe => t!("event.probing", node, peer),
         Pace::Replicate => {
-            format!("{peer} agrees. {node} sends from {next} on without waiting for answers.")
+            t!("event.pipelining", peer, node, next)
         }
-        Pace::Snapshot => format!("{node} must send {peer} a snapshot first."),
+        Pace::Snapshot => t!("event.needs_snapshot", node, peer),
     }
 }
 
 fn committed(node: NodeId, from: Index, to: Index, reason: &CommitReason) -> String {
-    let which = entries(from.next(), to);
-    let (is, has) = if from.next() == to {
-        ("is", "it")
-    } else {
-        ("are", "them")
-    };
     match reason {
-        CommitReason::Quorum { .. } => {
-            format!("{node} commits {which}: a majority has {has} on disk.")
-        }
-        CommitReason::Leader(leader) => {
-            format!("{node} learns from {leader} that {which} {is} committed.")
-        }
-        CommitReason::Snapshot(last) => {
-            format!("{node} learns from a snapshot up to {last} that {which} {is} committed.")
-        }
+        CommitReason::Quorum { .. } => t!(
+            "event.committed",
+            node,
+            entries = entries(from.next(), to),
+            count = to.0.saturating_sub(from.0)
+        ),
+        CommitReason::Leader(leader) => t!("event.commit_from_leader", node, leader, to),
+        CommitReason::Snapshot(_) => t!("event.commit_from_snapshot", node, to),
     }
 }
 
 fn held(node: NodeId, what: Held) -> String {
     match what {
-        Held::Vote(to) => format!("{node} holds back its vote for {to} until it is on disk."),
-        Held::OwnVote => format!("{node} does not count its own vote until it is on disk."),
+        Held::Vote(to) => t!("event.vote_held", node, to),
+        Held::OwnVote => t!("event.own_vote_held", node),
         Held::Acknowledgement { to, received, .. } => {
-            format!(
-                "{node} has entry {received} in memory. It reports to {to} only what is on disk."
-            )
+            t!("event.ack_held", node, received, to)
         }
     }
 }
 
 fn released(node: NodeId, what: Held) -> String {
     match what {
-        Held::Vote(to) => format!("{node}'s vote for {to} is on disk. Now it is sent."),
-        Held::OwnVote => format!("{node}'s own vote is on disk. Now it counts."),
+        Held::Vote(to) => t!("event.vote_sent", node, to),
+        Held::OwnVote => t!("event.own_vote_persisted", node),
         Held::Acknowledgement { to, durable, .. } => {
-            format!("{node} has entry {durable} on disk. Now it reports that to {to}.")
+            t!("event.ack_sent", node, durable, to)
         }
     }
 }

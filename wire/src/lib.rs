@@ -43,6 +43,7 @@ pub mod problem;
 pub mod ranges;
 pub mod record;
 pub mod snapshot;
+pub mod text;
 pub mod transaction;
 pub mod view;
 pub mod watch;

@@ -1,5 +1,6 @@
 //! How a message's picture is taken: its outline, which is enough to draw it, and its fields.
 
+use crate::text::t;
 use crate::view::{EntryView, MessageView};
 use raftwerk_core::{AppendResult, Body, Message};
 
@@ -47,18 +48,22 @@ fn fields(body: &Body) -> Vec<(String, String)> {
     let mut field = |name: &str, value: String| fields.push((name.to_string(), value));
     match body {
         Body::PreVote { proposed, last } => {
-            field("would campaign in term", proposed.to_string());
-            field("last entry", last.to_string());
+            field(t!("field.proposed_term"), proposed.to_string());
+            field("lastLogIndex", last.index.to_string());
+            field("lastLogTerm", last.term.to_string());
         }
         Body::PreVoteReply { proposed, granted } => {
-            field("asked about term", proposed.to_string());
-            field("granted", granted.to_string());
+            field(t!("field.proposed_term"), proposed.to_string());
+            field("voteGranted", granted.to_string());
         }
         Body::Vote { last, transfer } => {
-            field("last entry", last.to_string());
-            field("leader handed over", transfer.to_string());
+            field("lastLogIndex", last.index.to_string());
+            field("lastLogTerm", last.term.to_string());
+            if *transfer {
+                field(t!("field.leadership_transfer"), transfer.to_string());
+            }
         }
-        Body::VoteReply { granted } => field("granted", granted.to_string()),
+        Body::VoteReply { granted } => field("voteGranted", granted.to_string()),
         Body::Append {
             lane: _,
             round,
@@ -67,13 +72,17 @@ fn fields(body: &Body) -> Vec<(String, String)> {
             commit,
             standing: _,
         } => {
-            field("round", round.to_string());
-            field("entry before", prev.to_string());
-            field("entries", entries.len().to_string());
+            field("prevLogIndex", prev.index.to_string());
+            field("prevLogTerm", prev.term.to_string());
+            field("entries[]", entries.len().to_string());
             for entry in entries.iter().take(MOST_ENTRIES) {
-                field(&entry.id.to_string(), EntryView::from(entry).text);
+                field(
+                    &format!("log[{}]", entry.id.index),
+                    EntryView::from(entry).text,
+                );
             }
-            field("commit index", commit.to_string());
+            field("leaderCommit", commit.to_string());
+            field(t!("field.round"), round.to_string());
         }
         Body::AppendReply {
             lane: _,
@@ -81,51 +90,58 @@ fn fields(body: &Body) -> Vec<(String, String)> {
             result,
             token: _,
         } => {
-            field("round", round.to_string());
+            field(
+                "success",
+                matches!(result, AppendResult::Accepted { .. }).to_string(),
+            );
+            field(t!("field.round"), round.to_string());
             match result {
                 AppendResult::Accepted { durable, received } => {
-                    field("on disk", durable.to_string());
-                    field("received", received.to_string());
+                    field("matchIndex", durable.to_string());
+                    field(t!("field.received"), received.to_string());
                 }
                 AppendResult::Refused { probe, hint } => {
-                    field("refused entry before", probe.to_string());
-                    field("try", hint.to_string());
+                    field(t!("field.rejected_prevlogindex"), probe.index.to_string());
+                    field(t!("field.suggested_index"), hint.index.to_string());
                 }
                 AppendResult::Regaining { durable, received } => {
-                    field("its log rotted, on disk now", durable.to_string());
-                    field("received", received.to_string());
+                    field(t!("field.recovered_up"), durable.to_string());
+                    field(t!("field.received"), received.to_string());
                 }
                 AppendResult::Lacking { probe, hint } => {
-                    field("its log rotted, lacks entry before", probe.to_string());
-                    field("try", hint.to_string());
+                    field(t!("field.recovering_lacks_index"), probe.index.to_string());
+                    field(t!("field.suggested_index"), hint.index.to_string());
                 }
-                AppendResult::Outdated => field("refused", "older term".to_string()),
+                AppendResult::Outdated => {
+                    field(t!("field.rejected"), t!("field.stale_term").to_string())
+                }
             }
         }
-        Body::ReadIndex { request } => field("request", request.to_string()),
+        Body::ReadIndex { request } => field(t!("field.request"), request.to_string()),
         Body::ReadIndexReply { request, index } => {
-            field("request", request.to_string());
-            let index = index.map_or("not proven".to_string(), |i| i.to_string());
-            field("read index", index);
+            field(t!("field.request"), request.to_string());
+            let index = index.map_or(t!("field.not_confirmed").to_string(), |i| i.to_string());
+            field(t!("field.read_index"), index);
         }
         Body::SnapshotOffer {
             lane: _,
             round,
             meta,
         } => {
-            field("round", round.to_string());
-            field("up to", meta.last.to_string());
-            field("bytes", meta.bytes.to_string());
+            field(t!("field.round"), round.to_string());
+            field("lastIncludedIndex", meta.last.index.to_string());
+            field("lastIncludedTerm", meta.last.term.to_string());
+            field(t!("field.bytes"), meta.bytes.to_string());
         }
         Body::SnapshotReply {
             lane: _,
             round,
             matched,
         } => {
-            field("round", round.to_string());
-            field("on disk", matched.to_string());
+            field(t!("field.round"), round.to_string());
+            field("matchIndex", matched.to_string());
         }
-        other => field("content", format!("{other:?}")),
+        other => field(t!("field.content"), format!("{other:?}")),
     }
     fields
 }

@@ -1,6 +1,7 @@
 //! How a node's picture is taken: from the core's `view()` and the store, nothing else.
 
 use crate::explain;
+use crate::text::t;
 use crate::view::{
     ChangeView, DiskView, EntryView, ItemView, LogView, NodeView, PeerView, PilotView, ReadView,
     SHOWN_KEYS, SnapshotView, StoreView, TimerView, TransferView, VoteView, show_bytes,
@@ -226,14 +227,14 @@ fn read(waiting: PendingReads) -> ReadView {
 
 fn held(held: Held) -> String {
     match held {
-        Held::Vote(to) => format!("vote for {to}, until term and vote are on disk"),
-        Held::OwnVote => "own vote, until term and vote are on disk".to_string(),
+        Held::Vote(to) => t!("view.held_vote", to),
+        Held::OwnVote => t!("view.held_own_vote").to_string(),
         Held::Acknowledgement {
             to,
             received,
             durable,
         } => {
-            format!("acknowledgement of {received} to {to}; on disk up to {durable}")
+            t!("view.held_ack", received, to, durable)
         }
     }
 }
@@ -241,10 +242,10 @@ fn held(held: Held) -> String {
 fn switches(view: View<'_>) -> Vec<String> {
     let switches = view.config().switches;
     [
-        (switches.pre_vote, "pre-vote"),
-        (switches.check_quorum, "check-quorum"),
-        (switches.stickiness, "stickiness"),
-        (switches.lease_reads, "lease reads"),
+        (switches.pre_vote, t!("event.kind_pre_vote")),
+        (switches.check_quorum, t!("view.check_quorum")),
+        (switches.stickiness, t!("view.stickiness")),
+        (switches.lease_reads, t!("view.lease_reads")),
     ]
     .into_iter()
     .filter(|(on, _)| *on)

@@ -22,7 +22,8 @@ mod state;
 
 pub use client::{ClientView, OperationView};
 pub use cluster::{
-    CheckView, Clog, ClusterView, EventView, Group, NodeCard, NodeCondition, ViolationView,
+    CheckView, Clog, ClusterView, EventView, Group, LostEntry, NodeCard, NodeCondition,
+    ViolationView,
 };
 pub use flight::{ClientFlight, Flight, MessageView};
 pub use node::{

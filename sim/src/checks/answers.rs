@@ -3,6 +3,7 @@
 
 use super::oracle::ExpectedAnswer;
 use super::{Check, Checks, is_turned_away};
+use crate::text::t;
 use raftwerk_core::LogId;
 use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
 use raftwerk_wire::view::show_bytes;
@@ -45,7 +46,13 @@ impl Checks {
             }
             Some(known) if known != digest => self.fail(
                 Check::SameState,
-                format!("S{node} has digest {digest:x} after index {index}, others have {known:x}"),
+                t!(
+                    "violation.digest",
+                    node,
+                    index,
+                    digest = format!("{digest:x}"),
+                    known = format!("{known:x}")
+                ),
             ),
             Some(_) => {}
         }
@@ -74,7 +81,7 @@ impl Checks {
         };
         if right != *answer {
             let (said, right) = (said(answer), said(&right));
-            let detail = format!("S{node} answers index {index} with {said}, not {right}");
+            let detail = t!("violation.response", node, index, said, right);
             self.fail(check, detail);
         }
     }
@@ -86,7 +93,7 @@ impl Checks {
         if found != Some(id.term.0) {
             self.fail(
                 Check::Acknowledged,
-                format!("{id} was reported as done; committed there: {found:?}"),
+                t!("violation.acknowledged", id, found = format!("{found:?}")),
             );
         }
         match write.tag {
@@ -182,10 +189,7 @@ impl Checks {
             return;
         };
         if point < floor {
-            let detail = format!(
-                "S{node} answers with read point {point} from index {applied}, finished before: \
-                 {floor}"
-            );
+            let detail = t!("violation.stale_read", node, point, applied, floor);
             self.fail(Check::FreshReads, detail);
         }
         self.finish(applied);

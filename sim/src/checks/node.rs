@@ -5,6 +5,7 @@ use super::ledger::{CommitRecord, EntryRecord, hash_of};
 use super::members::holds;
 use super::{Check, Checks};
 use crate::node::Node;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, LogId, NodeId, Raft};
 
@@ -140,7 +141,7 @@ impl Checks {
                 let other = self.leaders[place].1;
                 self.fail(
                     Check::ElectionSafety,
-                    format!("S{other} and S{node} both lead in term {term}"),
+                    t!("violation.two_leaders", other, node, term),
                 );
             }
         }
@@ -164,15 +165,20 @@ impl Checks {
         if index > 0 && found != wanted {
             let committed = wanted.map_or(0, |(term, _)| term);
             let has = match found {
-                None => "no entry there".to_string(),
-                Some((other, _)) if other != committed => format!("one of term {other}"),
-                Some(_) => "another entry of that term".to_string(),
+                None => t!("violation.no_entry").to_string(),
+                Some((other, _)) if other != committed => t!("violation.other_term", other),
+                Some(_) => t!("violation.other_entry").to_string(),
             };
             self.fail(
                 Check::LeaderCompleteness,
-                format!(
-                    "S{node} leads term {term} and its log ends at {last}; entry {index} was \
-                     committed in term {committed}, it has {has}"
+                t!(
+                    "violation.incomplete_leader",
+                    node,
+                    term,
+                    last,
+                    index,
+                    committed,
+                    has
                 ),
             );
         }
@@ -267,7 +273,7 @@ impl Checks {
                     let was = committed.term;
                     self.fail(
                         Check::CommittedStays,
-                        format!("S{node} commits {id}, committed there before: term {was}"),
+                        t!("violation.recommitted", node, id, was),
                     );
                     self.on_undone(node, id);
                 }

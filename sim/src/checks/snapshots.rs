@@ -7,6 +7,7 @@
 
 use super::{Check, Checks};
 use crate::snapshot::Snapshot;
+use crate::text::t;
 use raftwerk_core::{LogId, Raft};
 use raftwerk_kv::Store;
 
@@ -86,7 +87,13 @@ impl Checks {
             let digest = store.digest();
             self.fail(
                 Check::SameState,
-                format!("S{node} has digest {digest:x} of index {applied}, others: {known:x?}"),
+                t!(
+                    "violation.snapshot_digest",
+                    node,
+                    applied,
+                    digest = format!("{digest:x}"),
+                    known = format!("{known:x?}")
+                ),
             );
         }
         // Commands between that index and the snapshot's end would be lost for good.

@@ -363,7 +363,10 @@ fn a_cluster_that_stands_still_is_seen() {
 fn every_check_has_a_name_of_its_own_and_a_statement() {
     let names: BTreeSet<&str> = ALL.iter().map(|(_, name, _)| *name).collect();
     assert_eq!(names.len(), ALL.len());
-    assert!(ALL.iter().all(|(_, _, statement)| statement.ends_with('.')));
+    assert!(
+        ALL.iter()
+            .all(|(_, _, key)| crate::text::get(key).ends_with('.'))
+    );
     let mut checks = Checks::default();
     assert!(checks.view().iter().all(|check| check.holds));
     checks.fail(Check::LogMatching, "seen".into());

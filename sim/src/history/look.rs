@@ -195,6 +195,8 @@ impl History {
     #[must_use]
     pub fn view(&self, playhead: u64) -> ClusterView {
         let mut view = self.world.view(playhead);
+        let writes = &self.branches[self.current].timeline.writes;
+        view.lost = writes.lost(&view, self.position());
         for (card, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
             card.last_event = self.event(node.last_event);
         }

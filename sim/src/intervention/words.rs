@@ -1,6 +1,7 @@
 //! Operations and interventions as sentences.
 
 use super::{Intervention, Op};
+use crate::text::t;
 use std::fmt;
 
 impl fmt::Display for Op {
@@ -30,122 +31,97 @@ impl fmt::Display for Op {
 impl fmt::Display for Intervention {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Intervention::Crash(node) => write!(f, "S{node} crashes"),
-            Intervention::Restart(node) => write!(f, "S{node} restarts"),
-            Intervention::Freeze(node) => write!(f, "S{node} freezes"),
-            Intervention::Thaw(node) => write!(f, "S{node} thaws"),
-            Intervention::TimeOut(node) => write!(f, "S{node} times out"),
-            Intervention::Beat(node) => write!(f, "S{node} sends a heartbeat"),
-            Intervention::CompleteWrite(node) => write!(f, "the disk of S{node} completes a write"),
-            Intervention::StallDisk(node) => write!(f, "the disk of S{node} hangs"),
-            Intervention::ResumeDisk(node) => write!(f, "the disk of S{node} goes on"),
-            Intervention::Isolate(node) => write!(f, "S{node} is isolated"),
-            Intervention::Reconnect(node) => write!(f, "S{node} is reconnected"),
-            Intervention::Cut { from, to } => write!(f, "S{from} to S{to} is cut"),
-            Intervention::Restore { from, to } => write!(f, "S{from} to S{to} is restored"),
-            Intervention::Partition(groups) => {
-                f.write_str("the network is split:")?;
-                for (i, group) in groups.iter().enumerate() {
-                    f.write_str(if i == 0 { " " } else { " | " })?;
-                    f.write_str(&names(group))?;
-                }
-                Ok(())
+            Intervention::Crash(node) => f.write_str(&t!("action.crashes", node)),
+            Intervention::Restart(node) => f.write_str(&t!("action.restarts", node)),
+            Intervention::Freeze(node) => f.write_str(&t!("action.freezes", node)),
+            Intervention::Thaw(node) => f.write_str(&t!("action.thaws", node)),
+            Intervention::TimeOut(node) => f.write_str(&t!("action.times_out", node)),
+            Intervention::Beat(node) => f.write_str(&t!("action.sends_heartbeat", node)),
+            Intervention::CompleteWrite(node) => {
+                f.write_str(&t!("action.disk_completes_write", node))
             }
-            Intervention::Heal => f.write_str("every link is restored"),
-            Intervention::Drop(id) => write!(f, "message {id} is lost"),
-            Intervention::Deliver(id) => write!(f, "message {id} arrives now"),
-            Intervention::Duplicate(id) => write!(f, "message {id} is doubled"),
-            Intervention::Hold(id) => write!(f, "message {id} is held"),
-            Intervention::Release(id) => write!(f, "message {id} goes on"),
-            Intervention::Transfer { node, to: None } => write!(f, "S{node} is to hand over"),
+            Intervention::StallDisk(node) => f.write_str(&t!("action.disk_hangs", node)),
+            Intervention::ResumeDisk(node) => f.write_str(&t!("action.disk_goes", node)),
+            Intervention::Isolate(node) => f.write_str(&t!("action.isolated", node)),
+            Intervention::Reconnect(node) => f.write_str(&t!("action.reconnected", node)),
+            Intervention::Cut { from, to } => f.write_str(&t!("action.cut", from, to)),
+            Intervention::Restore { from, to } => f.write_str(&t!("action.restored", from, to)),
+            Intervention::Partition(groups) => {
+                let groups = Vec::from_iter(groups.iter().map(|group| names(group))).join(" | ");
+                f.write_str(&t!("action.partition", groups))
+            }
+            Intervention::Heal => f.write_str(t!("action.every_link_restored")),
+            Intervention::Drop(id) => f.write_str(&t!("action.message_lost", id)),
+            Intervention::Deliver(id) => f.write_str(&t!("action.message_arrives_now", id)),
+            Intervention::Duplicate(id) => f.write_str(&t!("action.message_doubled", id)),
+            Intervention::Hold(id) => f.write_str(&t!("action.message_held", id)),
+            Intervention::Release(id) => f.write_str(&t!("action.message_goes", id)),
+            Intervention::Transfer { node, to: None } => f.write_str(&t!("action.transfer", node)),
             Intervention::Transfer { node, to: Some(to) } => {
-                write!(f, "S{node} is to hand over to S{to}")
+                f.write_str(&t!("action.transfer_to", node, to))
             }
             Intervention::Reconfigure {
                 node,
                 voters,
                 learners,
             } => {
-                write!(f, "S{node} is to change the voters to {}", names(voters))?;
+                f.write_str(&t!("action.reconfigure", node, voters = names(voters)))?;
                 if learners.is_empty() {
                     return Ok(());
                 }
-                write!(f, ", the learners to {}", names(learners))
+                write!(f, ", {}", t!("action.learners", learners = names(learners)))
             }
-            Intervention::Ask { client, node, op } => write!(f, "C{client} asks S{node}: {op}"),
+            Intervention::Ask { client, node, op } => {
+                f.write_str(&t!("action.asks", client, node, op))
+            }
             Intervention::Propose { node, .. } => {
-                write!(f, "S{node} proposes a change of the ranges")
+                f.write_str(&t!("action.proposes_change_ranges", node))
             }
-            Intervention::Confirm(node) => write!(f, "S{node} has its map confirmed"),
-            Intervention::CutOff(group) => write!(f, "{} are cut off", names(group)),
-            Intervention::Rejoin(group) => write!(f, "{} are reconnected", names(group)),
-            Intervention::FailDisk(node) => write!(f, "the disk of S{node} will fail a write"),
-            Intervention::MendDisk(node) => write!(f, "the disk of S{node} will not fail"),
-            Intervention::Calm => f.write_str("every fault ends"),
-            Intervention::CalmButGone => f.write_str("every fault ends but one that lasts"),
-            Intervention::Join(node) => write!(f, "S{node} starts with an empty disk"),
+            Intervention::Confirm(node) => f.write_str(&t!("action.map_confirmed", node)),
+            Intervention::CutOff(group) => f.write_str(&t!("action.cut_off", nodes = names(group))),
+            Intervention::Rejoin(group) => f.write_str(&t!("action.rejoin", nodes = names(group))),
+            Intervention::FailDisk(node) => f.write_str(&t!("action.disk_will_fail_write", node)),
+            Intervention::MendDisk(node) => f.write_str(&t!("action.repair_disk", node)),
+            Intervention::Calm => f.write_str(t!("action.every_fault_ends")),
+            Intervention::CalmButGone => f.write_str(t!("action.transient_faults_end")),
+            Intervention::Join(node) => f.write_str(&t!("action.starts_with_empty_disk", node)),
             Intervention::Link { ends, quality } => {
-                match ends {
-                    Some((one, other)) => write!(f, "the link between S{one} and S{other}")?,
-                    None => f.write_str("every link")?,
-                }
-                match (quality, ends) {
-                    (Some(quality), _) => write!(f, " is set to {quality}"),
-                    (None, Some(_)) => f.write_str(" is like the others again"),
-                    (None, None) => f.write_str(" is as it was at first"),
-                }
+                let link = match ends {
+                    Some((one, other)) => t!("action.one_link", one, other),
+                    None => t!("action.every_link").to_string(),
+                };
+                f.write_str(&match quality {
+                    Some(quality) => t!("action.link_set", link, quality),
+                    None => t!("action.link_reset", link),
+                })
             }
-            Intervention::Timeouts(Some(timeouts)) => {
-                write!(
-                    f,
-                    "running nodes restart with election timeouts of {timeouts}"
-                )
-            }
-            Intervention::Timeouts(None) => {
-                f.write_str("running nodes restart with the timeouts of the start")
-            }
+            Intervention::Timeouts(Some(timeouts)) => f.write_str(&t!("action.timeouts", timeouts)),
+            Intervention::Timeouts(None) => f.write_str(t!("action.timeouts_reset")),
             Intervention::RunClock { node, rate } => {
-                let (whole, part) = (rate / 1_000_000, rate % 1_000_000);
-                write!(
-                    f,
-                    "the clock of S{node} runs {whole}.{part:06} times as fast"
-                )
+                let rate = format!("{}.{:06}", rate / 1_000_000, rate % 1_000_000);
+                f.write_str(&t!("action.clock_rate", node, rate))
             }
             Intervention::FillDisk { node, left } => {
-                write!(f, "the disk of S{node} has {left} bytes left")
+                f.write_str(&t!("action.disk_bytes_left", node, left))
             }
-            Intervention::Rot { node, before: 0 } => {
-                write!(f, "the last record of the log of S{node} rots")
-            }
+            Intervention::Rot { node, before: 0 } => f.write_str(&t!("action.corrupt_last", node)),
             Intervention::Rot { node, before } => {
-                write!(
-                    f,
-                    "a record of the log of S{node} rots, {before} before the last"
-                )
+                f.write_str(&t!("action.corrupt_record", node, before))
             }
             Intervention::Misdirect { node, before } => {
-                write!(
-                    f,
-                    "the next write of S{node} lands {} places off",
-                    before + 1
-                )
+                f.write_str(&t!("action.misdirect", node, offset = before + 1))
             }
-            Intervention::LoseWrite(node) => write!(f, "the next write of S{node} is lost"),
-            Intervention::RotVote(node) => write!(f, "term and vote of S{node} rot"),
-            Intervention::RotSnapshot(node) => write!(f, "the snapshot of S{node} rots"),
-            Intervention::Clog { from, to } => write!(f, "S{from} to S{to} is clogged"),
+            Intervention::LoseWrite(node) => f.write_str(&t!("action.next_write_lost", node)),
+            Intervention::RotVote(node) => f.write_str(&t!("action.corrupt_vote", node)),
+            Intervention::RotSnapshot(node) => f.write_str(&t!("action.corrupt_snapshot", node)),
+            Intervention::Clog { from, to } => f.write_str(&t!("action.clogged", from, to)),
             Intervention::Unclog { from, to } => {
-                write!(f, "S{from} to S{to} releases its messages")
+                f.write_str(&t!("action.releases_messages", from, to))
             }
-            Intervention::Wipe(node) => {
-                write!(
-                    f,
-                    "the disk of S{node} is wiped; its machine comes back as a new node"
-                )
-            }
-            Intervention::FreeDisk(node) => write!(f, "the disk of S{node} has space again"),
+            Intervention::Wipe(node) => f.write_str(&t!("action.disk_wiped_machine_comes", node)),
+            Intervention::FreeDisk(node) => f.write_str(&t!("action.disk_space_again", node)),
             Intervention::JumpClock { node, by } => {
-                write!(f, "the clock of S{node} jumps {} ms ahead", by / 1_000)
+                f.write_str(&t!("action.clock_jump", node, ms = by / 1_000))
             }
         }
     }
@@ -156,23 +132,11 @@ impl Intervention {
     #[must_use]
     pub fn meaning(&self) -> Option<&'static str> {
         match self {
-            Intervention::Clog { .. } => Some(
-                "Arriving messages wait instead; only those that do not fit into the link's \
-                 buffer are lost. The receiver cannot distinguish this from a cut.",
-            ),
-            Intervention::Unclog { .. } => Some(
-                "All waiting messages arrive now, oldest first, perhaps from terms that are over. \
-                 The receiver decides by the term and the log position which still count.",
-            ),
-            Intervention::Heal => Some(
-                "Cut links carry messages again; clogged ones release all waiting messages, \
-                 oldest first.",
-            ),
-            Intervention::Timeouts(_) => Some("A node reads its timeouts when it starts."),
-            Intervention::Join(_) => Some(
-                "It is not a member yet: nobody sends it anything until the leader changes the \
-                 members.",
-            ),
+            Intervention::Clog { .. } => Some(t!("action.about_clog")),
+            Intervention::Unclog { .. } => Some(t!("action.about_unclog")),
+            Intervention::Heal => Some(t!("action.about_heal")),
+            Intervention::Timeouts(_) => Some(t!("action.about_timeouts")),
+            Intervention::Join(_) => Some(t!("action.about_join")),
             _ => None,
         }
     }

@@ -9,7 +9,8 @@
 //! `disk_term`, `disk_vote`, `writing`, `up`, `condition`, `yes` (votes), `revision`, `keys`,
 //! `voters`, `learners`, `snapshot`, `fenced`, `entry(3)` (its term), `key(x)`, `peer(2).next`,
 //! `.match`, `.pace`, `.in_flight`, `hears` and `heard` (how many others it can hear, and how many
-//! can hear it). Of a client: `waiting`, `done`, `outcome`, `answer`. `least.commit` and
+//! can hear it). Of a client: `waiting`, `done`, `outcome`, `read` (such as `x=1`), `answer`
+//! (a description, whose wording may change). `least.commit` and
 //! `most.commit` over the nodes that run; `nodes(S.up and S.last > 3)`: of how many nodes `S` this
 //! is true; `leader`, `committed`, `violation`; `count(Kind, 1, 'text')` of events so far;
 //! `flying('Append 1->2')`. What is not there is `none`.
@@ -103,7 +104,7 @@ const NODE: &str = "role, term, vote, leader, commit, applied, last, last_term, 
                     disk_term, disk_vote, writing, up, condition, yes, revision, keys, voters, \
                     learners, snapshot, fenced, entry(3), key(x), peer(2), hears, heard";
 const PEER: &str = "next, match, pace, in_flight";
-const CLIENT: &str = "waiting, done, outcome, answer";
+const CLIENT: &str = "waiting, done, outcome, read, answer";
 const ROOTS: &str = "S1, C1, least.commit, most.commit, leader, committed, violation, count(Kind, \
                      1, 'text'), flying('Append 1->2'), nodes(S.up), none, true, false";
 
@@ -424,6 +425,9 @@ fn client(view: &ClusterView, id: u64, rest: &[Part]) -> Result<Value, String> {
         "done" => count(client.done.len()),
         "outcome" => last
             .and_then(|last| last.outcome.as_deref())
+            .map_or(Value::None, text),
+        "read" => last
+            .and_then(|last| last.read.as_deref())
             .map_or(Value::None, text),
         "answer" => last
             .and_then(|last| last.answer.as_deref())

@@ -4,8 +4,10 @@
 //! running it; each error names the file, the step, and what to do.
 
 use super::broken::{Broken, break_rule};
+use super::challenge::{ALLOWED, Challenge};
 use super::command::Order;
 use super::expression::Expression;
+use super::show::Show;
 use super::words::live;
 use crate::setup::Setup;
 use raftwerk_core::Span;
@@ -103,6 +105,14 @@ pub struct File {
     /// comes to.
     #[serde(default)]
     pub broken: Option<Broken>,
+    /// Goals for the reader to reach after the steps.
+    pub challenge: Option<Challenge>,
+    /// Whether the lesson is about an implementation detail.
+    #[serde(default)]
+    pub advanced: bool,
+    /// What the web UI draws.
+    #[serde(default)]
+    pub show: Show,
 }
 
 fn one() -> u64 {
@@ -290,6 +300,9 @@ impl File {
                 check.note("broken", Err(format!("no step has the id {id:?}")));
             }
         }
+        if let Some(challenge) = &file.challenge {
+            check.challenge(challenge, &file.steps);
+        }
         let used = std::mem::take(&mut check.used);
         for key in english.keys().filter(|key| !used.contains(&key.as_str())) {
             wrong.push(format!(
@@ -338,6 +351,9 @@ impl File {
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
         if self.broken.is_some() {
             wrong.extend(break_rule(&mut setup, &self.id).err());
+        }
+        if let Some(bug) = self.challenge.as_ref().and_then(|it| it.bug.as_ref()) {
+            wrong.extend(break_rule(&mut setup, bug).err());
         }
         for (switch, on) in &self.switches {
             let place = match switch.as_str() {
@@ -405,6 +421,38 @@ struct Check<'a, 'w> {
 }
 
 impl<'a> Check<'a, '_> {
+    fn challenge(&mut self, challenge: &'a Challenge, setup: &[Step]) {
+        let place = "challenge";
+        let pauses = |step: &Step| step.say.is_some() || step.deed.is_some() || step.ask.is_some();
+        if challenge.goals.is_empty() || setup.iter().position(pauses) != setup.len().checked_sub(1)
+        {
+            self.note(
+                place,
+                Err("it needs a goal, and a caption on the last step only".into()),
+            );
+        }
+        self.say(place, "solved");
+        challenge
+            .hints
+            .iter()
+            .for_each(|hint| self.say(place, hint));
+        for condition in challenge.goals.iter().chain(&challenge.fail) {
+            self.say(place, &condition.text);
+            self.note(place, Expression::parse(&condition.when).map(drop));
+        }
+        for command in &challenge.forbid {
+            if !ALLOWED.contains(&command.as_str()) {
+                self.note(
+                    place,
+                    Err(format!(
+                        "cannot forbid {command:?}; choose from {ALLOWED:?}"
+                    )),
+                );
+            }
+        }
+        self.steps("solution step", &challenge.solution);
+    }
+
     fn steps(&mut self, place: &str, steps: &'a [Step]) {
         if steps.is_empty() {
             self.wrong

@@ -14,6 +14,7 @@ pub use view::{Deed, LessonView, Question};
 
 mod progress;
 
+use super::challenge::Attempt;
 use super::file::File;
 use super::player::{Directive, Note, Player};
 use super::tempo::Tempo;
@@ -83,6 +84,8 @@ pub struct Lesson {
     /// The alternative branches that were taken: branch and name.
     taken: Vec<(usize, String)>,
     standing: Standing,
+    /// Set once the reader has taken over a challenge.
+    attempt: Option<Attempt>,
 }
 
 impl Lesson {
@@ -105,15 +108,53 @@ impl Lesson {
             ways: Vec::new(),
             taken: Vec::new(),
             standing: Standing::Going,
+            attempt: None,
         };
         while lesson.advance(&mut history, u64::MAX) == Pace::Played {}
+        if lesson
+            .file
+            .challenge
+            .as_ref()
+            .is_some_and(|it| !it.goals.is_empty())
+        {
+            if let Standing::Stuck(why) = lesson.standing {
+                return Err(why);
+            }
+            lesson.attempt = Some(Attempt::new(&history));
+        }
         Ok((lesson, history))
+    }
+
+    /// Whether this is a challenge, in which the reader acts freely.
+    #[must_use]
+    pub fn is_challenge(&self) -> bool {
+        self.attempt.is_some()
+    }
+
+    /// Whether the reader may take this action. Only challenges forbid any.
+    #[must_use]
+    pub fn allows(&self, action: &Intervention) -> bool {
+        let challenge = self.file.challenge.as_ref().filter(|_| self.is_challenge());
+        challenge.is_none_or(|challenge| challenge.allows(action))
+    }
+
+    /// Updates a challenge's progress after an action or a seek. Returns whether the attempt ends here.
+    pub fn check_goals(&mut self, history: &History) -> bool {
+        let both = self.attempt.as_mut().zip(self.file.challenge.as_ref());
+        both.is_some_and(|(attempt, challenge)| attempt.update(challenge, history))
     }
 
     // ------------------------------------------------------------------ playing
 
     /// Plays one event, if it is due at or before `until` (microseconds).
     pub fn advance(&mut self, history: &mut History, until: u64) -> Pace {
+        if self.is_challenge() {
+            return match history.run_until(until, 1) {
+                0 => Pace::Later,
+                _ if self.check_goals(history) => Pace::Stop,
+                _ => Pace::Played,
+            };
+        }
         if history.branch() != self.branch {
             return Pace::Free;
         }

@@ -141,7 +141,8 @@ impl Player {
     /// answer; in one sentence with the number of the step.
     pub fn next(&mut self, world: &World) -> Result<Directive, String> {
         self.record_events(world);
-        let directive = self.directive(world);
+        // Expressions and traces must not depend on the reader's language.
+        let directive = raftwerk_wire::text::in_english(|| self.directive(world));
         directive.map_err(|why| format!("step {}: {why}", self.step()))
     }
 

@@ -8,25 +8,27 @@ impl Setup {
     #[must_use]
     pub fn switched_off(&self) -> Option<String> {
         #[cfg(feature = "sabotage")]
-        if let Some(off) = self.sabotage {
-            let breaks = |node: &u64| off.nodes & (1 << node) != 0;
-            let nodes: Vec<String> = (1..=self.nodes)
-                .filter(breaks)
-                .map(|node| format!("S{node}"))
-                .collect();
-            let on = if nodes.len() as u64 == self.nodes {
-                "all nodes".to_string()
-            } else {
-                nodes.join(", ")
+        {
+            use crate::text::{CATALOG, t};
+            let (name, effect) = match self.sabotage {
+                Some(off) => (off.rule.name(), off.rule.what()),
+                None => self.careless?.name_and_effect(),
             };
-            let what = off.rule.what();
-            return Some(format!("A rule is switched off on {on}. {what}"));
+            // Only the mutants of "Break a rule" are in the catalog.
+            let effect = CATALOG.find(&format!("mutant.{name}")).unwrap_or(effect);
+            let breaks = |node: &u64| self.sabotage.is_none_or(|off| off.nodes & (1 << node) != 0);
+            let nodes = Vec::from_iter(
+                (1..=self.nodes)
+                    .filter(breaks)
+                    .map(|node| format!("S{node}")),
+            );
+            Some(if nodes.len() as u64 == self.nodes {
+                t!("action.rule_off_everywhere", effect)
+            } else {
+                t!("action.rule_off", effect, nodes = nodes.join(", "))
+            })
         }
-        #[cfg(feature = "sabotage")]
-        if let Some(rule) = self.careless {
-            let (_, what) = rule.name_and_effect();
-            return Some(format!("A rule is switched off on all nodes. {what}"));
-        }
+        #[cfg(not(feature = "sabotage"))]
         None
     }
 }

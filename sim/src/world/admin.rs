@@ -7,6 +7,7 @@
 use super::World;
 use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Raft, Refusal, Ticket, Time};
 use raftwerk_node::{self as machine, Request};
@@ -71,8 +72,8 @@ impl World {
         let taken = raft.as_mut().map(|raft| order(raft, now, ticket));
         match taken {
             Some(Ok(())) => Ok(()),
-            Some(Err(why)) => Err(format!("S{node} refuses: {}.", explain::refusal(why))),
-            None => Err(format!("S{node} is not running.")),
+            Some(Err(why)) => Err(t!("error.rejected", node, why = explain::refusal(why))),
+            None => Err(t!("error.not_running", node)),
         }
     }
 

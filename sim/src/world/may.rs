@@ -6,6 +6,7 @@ use crate::intervention::{self, Intervention};
 use crate::network::{Flight, Place};
 use crate::node::Presence;
 use crate::setup::MILLION;
+use crate::text::t;
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
@@ -18,10 +19,10 @@ const FARTHEST: u64 = 3_600_000_000;
 impl World {
     pub(super) fn may(&self, what: &Intervention) -> Result<(), String> {
         match what {
-            Intervention::Crash(node) => self.must_not_be(*node, Crashed, "has crashed already"),
+            Intervention::Crash(node) => self.must_not_be(*node, Crashed, "error.already_crashed"),
             Intervention::Restart(node) => {
                 self.must_be_here(*node)?;
-                self.must_be(*node, Crashed, "has not crashed")
+                self.must_be(*node, Crashed, "error.not_crashed")
             }
             Intervention::Wipe(node) => self.may_wipe(*node),
             Intervention::Rot { node, .. }
@@ -30,27 +31,25 @@ impl World {
             Intervention::RotVote(node) => self.may_rot_vote(*node),
             Intervention::RotSnapshot(node) => self.may_rot_snapshot(*node),
             Intervention::Freeze(node) | Intervention::Confirm(node) => {
-                self.must_be(*node, Up, "is not running")
+                self.must_be(*node, Up, "error.not_running")
             }
             Intervention::Propose { node, entry } => {
-                self.must_be(*node, Up, "is not running")?;
+                self.must_be(*node, Up, "error.not_running")?;
                 let entry = self
                     .store(*node)
                     .and_then(|store| intervention::entry::of_word(entry, store));
-                entry.map(drop).ok_or_else(|| {
-                    format!("S{node} could not propose this with the map that it has.")
-                })
+                entry.map(drop).ok_or_else(|| t!("error.stale_map", node))
             }
-            Intervention::Thaw(node) => self.must_be(*node, Frozen, "is not frozen"),
+            Intervention::Thaw(node) => self.must_be(*node, Frozen, "error.not_frozen"),
             Intervention::TimeOut(node) => {
-                self.must_be(*node, Up, "is not running")?;
+                self.must_be(*node, Up, "error.not_running")?;
                 if self.nodes[*node as usize - 1].summary.role == Role::Leader {
-                    return Err(format!("S{node} is the leader; it has no election timer."));
+                    return Err(t!("error.leader_no_election_timer", node));
                 }
                 Ok(())
             }
             Intervention::Beat(node) => {
-                self.must_be(*node, Up, "is not running")?;
+                self.must_be(*node, Up, "error.not_running")?;
                 if self.nodes[*node as usize - 1].summary.role != Role::Leader {
                     return Err(format!(
                         "S{node} does not lead; only leaders have heartbeats."
@@ -59,7 +58,7 @@ impl World {
                 Ok(())
             }
             Intervention::CompleteWrite(node) => {
-                self.must_be(*node, Up, "is not running")?;
+                self.must_be(*node, Up, "error.not_running")?;
                 if !self.nodes[*node as usize - 1].is_syncing() {
                     return Err(format!("The disk of S{node} has nothing to write."));
                 }
@@ -79,7 +78,7 @@ impl World {
             Intervention::Unclog { from, to } => self.must_clog(*from, *to, true),
             Intervention::Hold(id) => {
                 if self.on_the_way(*id)?.is_held() {
-                    Err(format!("Message {id} is held already."))
+                    Err(t!("error.message_held_already", id))
                 } else {
                     Ok(())
                 }
@@ -88,11 +87,11 @@ impl World {
                 if self.on_the_way(*id)?.is_held() {
                     self.must_get_through(self.on_the_way(*id)?)
                 } else {
-                    Err(format!("Message {id} is not held."))
+                    Err(t!("error.message_not_held", id))
                 }
             }
             Intervention::Transfer { node, to } => {
-                self.must_be(*node, Up, "is not running")?;
+                self.must_be(*node, Up, "error.not_running")?;
                 to.map_or(Ok(()), |to| self.exists(to))?;
                 let to = to.map(NodeId);
                 self.would(*node, |raft, now, ticket| raft.transfer(now, ticket, to))
@@ -102,7 +101,7 @@ impl World {
                 voters,
                 learners,
             } => {
-                self.must_be(*node, Up, "is not running")?;
+                self.must_be(*node, Up, "error.not_running")?;
                 let mut named = voters.iter().chain(learners);
                 named.try_for_each(|node| self.exists(*node))?;
                 let target = members(voters, learners);
@@ -149,7 +148,7 @@ impl World {
 
     fn on_the_way(&self, id: u64) -> Result<&Flight, String> {
         let found = self.network.find(id);
-        found.ok_or_else(|| format!("Message {id} is not on the way any more."))
+        found.ok_or_else(|| t!("error.message_not_way_any", id))
     }
 
     fn must_get_through(&self, flight: &Flight) -> Result<(), String> {
@@ -171,8 +170,8 @@ impl World {
     fn must_clog(&self, from: u64, to: u64, clogged: bool) -> Result<(), String> {
         self.is_link(from, to)?;
         match (self.network.is_clogged(from, to), clogged) {
-            (true, false) => Err(format!("The link from S{from} to S{to} is clogged.")),
-            (false, true) => Err(format!("The link from S{from} to S{to} is not clogged.")),
+            (true, false) => Err(t!("error.link_clogged", from, to)),
+            (false, true) => Err(t!("error.link_not_clogged", from, to)),
             _ => Ok(()),
         }
     }
@@ -181,35 +180,37 @@ impl World {
         if (1..=self.setup.nodes).contains(&node) {
             return Ok(());
         }
-        Err(format!(
-            "There is no S{node}; the nodes are S1 to S{}.",
-            self.setup.nodes
-        ))
+        Err(t!("error.no_node", node, last = self.setup.nodes))
     }
 
     pub(super) fn must_be_here(&self, node: u64) -> Result<(), String> {
         self.exists(node)?;
         match self.nodes[node as usize - 1].presence {
             Presence::Here => Ok(()),
-            Presence::NotYet => Err(format!("S{node} is not there yet.")),
-            Presence::Wiped => Err(format!("The disk of S{node} was wiped.")),
+            Presence::NotYet => Err(t!("error.not_there_yet", node)),
+            Presence::Wiped => Err(t!("error.disk_was_wiped", node)),
         }
     }
 
-    fn must_be(&self, node: u64, wanted: NodeCondition, else_it: &str) -> Result<(), String> {
+    fn must_be(&self, node: u64, wanted: NodeCondition, error: &'static str) -> Result<(), String> {
         self.exists(node)?;
         if self.nodes[node as usize - 1].condition == wanted {
             return Ok(());
         }
-        Err(format!("S{node} {else_it}."))
+        Err(t!(error, node))
     }
 
-    fn must_not_be(&self, node: u64, other: NodeCondition, it: &str) -> Result<(), String> {
+    fn must_not_be(
+        &self,
+        node: u64,
+        other: NodeCondition,
+        error: &'static str,
+    ) -> Result<(), String> {
         self.exists(node)?;
         if self.nodes[node as usize - 1].condition != other {
             return Ok(());
         }
-        Err(format!("S{node} {it}."))
+        Err(t!(error, node))
     }
 
     fn must_stall(&self, node: u64, wanted: bool) -> Result<(), String> {
@@ -249,15 +250,10 @@ impl World {
         self.exists(node)?;
         let clients = self.setup.clients;
         if !(1..=clients).contains(&client) {
-            return Err(format!(
-                "There is no C{client}; there are {clients} clients."
-            ));
+            return Err(t!("error.no_client", client, clients));
         }
         if let Some(current) = &self.clients[client as usize - 1].current {
-            return Err(format!(
-                "C{client} still waits for the answer to {}.",
-                current.op
-            ));
+            return Err(t!("error.client_busy", client, op = current.op));
         }
         op.validate()
     }

@@ -6,6 +6,7 @@
 use super::World;
 use crate::node::{Node, Presence};
 use crate::setup::MILLION;
+use crate::text::t;
 use raftwerk_core::{Span, Timing};
 use raftwerk_wire::view::NodeCondition::Crashed;
 use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts, ms};
@@ -48,14 +49,10 @@ impl World {
             return Ok(());
         };
         if quality.delay_min > quality.delay_max || quality.delay_max > LONGEST {
-            return Err(
-                "A message takes one minute at most, and the shortest time is not above the \
-                 longest."
-                    .to_string(),
-            );
+            return Err(t!("error.delay").to_string());
         }
         if quality.loss_per_million.max(quality.duplicate_per_million) > MILLION {
-            return Err("No more than all messages can be lost or doubled.".to_string());
+            return Err(t!("error.loss_rate").to_string());
         }
         Ok(())
     }
@@ -78,22 +75,17 @@ impl World {
             timing.heartbeat.0,
         );
         let wrong = if timing == self.setup.timing {
-            "The nodes have these timeouts already.".to_string()
+            t!("error.nodes_have_these_timeouts").to_string()
         } else if beat == 0 || most.max(beat) > LONGEST {
-            "Choose times above zero and up to one minute.".to_string()
+            t!("error.choose_times_above_zero").to_string()
         } else if least < 2 * beat {
-            format!(
-                "With a heartbeat every {}, the shortest election timeout must be at least {}, or \
-                 nodes give up a healthy leader. Raise it, or shorten the heartbeat.",
-                ms(beat),
-                ms(2 * beat)
+            t!(
+                "error.short_timeout",
+                heartbeat = ms(beat),
+                least = ms(2 * beat)
             )
         } else if most <= least {
-            format!(
-                "The longest election timeout must be above the shortest, {}, or nodes campaign at \
-                 the same moment and split the votes. Raise the longest.",
-                ms(least)
-            )
+            t!("error.timeout_range", least = ms(least))
         } else {
             let mut setup = (*self.setup).clone();
             setup.timing = timing;
@@ -101,7 +93,7 @@ impl World {
             if wrong.is_empty() {
                 return Ok(());
             }
-            format!("These timeouts are not possible: {}.", wrong.join("; "))
+            t!("error.timeouts", why = wrong.join("; "))
         };
         Err(wrong)
     }
@@ -120,10 +112,7 @@ impl World {
     pub(super) fn may_join(&self, node: u64) -> Result<(), String> {
         let next = self.setup.nodes + 1;
         if next > self.most_nodes {
-            return Err(format!(
-                "There are {} nodes, and no more are possible. Make a removed one a member again.",
-                self.most_nodes
-            ));
+            return Err(t!("error.too_many_nodes", count = self.most_nodes));
         }
         if node != next {
             return Err(format!("The next new node is S{next}."));

@@ -172,6 +172,6 @@ async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Re
     browser.press("End").await?;
     cli(&url, &["bench", "--clients", "16", "--requests", "200"])?;
     let row = format!(".log-row[data-row='{first}']");
-    browser.wait_for_text(&row, "when it reported").await?;
+    browser.wait_for_text(&row, "in its last report").await?;
     browser.screenshot(&artifact("live-logs-behind.png")).await
 }

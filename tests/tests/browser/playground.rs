@@ -2,6 +2,7 @@
 
 mod address;
 mod autopilot;
+mod challenges;
 mod checks;
 mod clients;
 mod controls;

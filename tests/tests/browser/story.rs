@@ -16,9 +16,9 @@ const CHAPTERS: [&str; 5] = [
     "two-leaders",
 ];
 
-/// How many controls can be seen and used without scrolling.
+/// How many controls can be seen and used without scrolling, apart from nodes.
 const CONTROLS: &str = "return [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')]\
-    .filter(one => one.checkVisibility() && !one.closest('[inert]'))\
+    .filter(one => one.checkVisibility() && !one.closest('[inert], .node'))\
     .filter(one => one.getBoundingClientRect().top < innerHeight).length";
 
 /// Every page is in the top bar, whole.
@@ -101,6 +101,13 @@ async fn a_phone_plays_the_story_and_loses_data_at_its_end() -> Result<()> {
     play(&browser, "#break .lesson").await?;
     browser.wait_for_text("#break .said", "is gone").await?;
     browser.find("#break #verdict[data-holds='false']").await?;
+    browser
+        .wait_for_text("#break .lost-write[data-committed=true] s", "x=2")
+        .await?;
+    browser.click("#break .free-play").await?;
+    browser.click("#break [data-action=crash]").await?;
+    browser.find("#break .node.crashed").await?;
+    browser.find("#break .node.leader").await?;
     browser.click("#delete-line").await?;
     browser.find("#break .code:not(.deleted)").await?;
     play(&browser, "#break .lesson").await?;
@@ -320,4 +327,52 @@ async fn a_chapter_steps_back_and_ends_in_free_play() -> Result<()> {
     browser.tap(&part(".free button:last-of-type")).await?;
     browser.find(&part(".lesson[data-standing=going]")).await?;
     browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_cover_survives_a_tap_on_its_leader() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
+    browser.tap("#cover .node.leader .body").await?;
+    browser.find("#cover .node.crashed").await?;
+    browser
+        .wait_for_text("#cover figcaption", "Still working")
+        .await?;
+    browser.tap("#cover .node.crashed .body").await?;
+    browser
+        .wait_for_text("#cover figcaption", "Tap a computer")
+        .await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn every_stop_and_free_play_fit_a_low_screen() -> Result<()> {
+    for (width, height, mobile) in [(390, 664, true), (1366, 650, false)] {
+        let (browser, _server) = opened(
+            Viewport {
+                width,
+                height,
+                mobile,
+            },
+            "",
+        )
+        .await?;
+        browser.click("#delete-line").await?;
+        for id in CHAPTERS.into_iter().chain(["e5-no-check"]) {
+            browser.find(&chapter(id)).await?;
+            let tallest = format!(
+                "const figure = document.querySelector('[data-chapter={id}] .figure'); \
+                 window.tallest = Math.max(window.tallest ?? 0, figure.offsetHeight); \
+                 if (figure.querySelector('.free')) return tallest; \
+                 figure.scrollIntoView(false); \
+                 (figure.querySelector('.free-play, .ask:not(:has([aria-pressed=true])) button:enabled') \
+                     ?? figure.querySelector('.row button')).click()"
+            );
+            let tallest = browser.wait_for(&tallest).await?;
+            ensure!(
+                tallest.as_u64() <= Some(height.into()),
+                "{id} is {tallest} px high at {width}x{height}"
+            );
+        }
+    }
+    Ok(())
 }

@@ -3,7 +3,7 @@
 
 use super::Driver;
 use crate::action::Course;
-use crate::lessons::{self, words::words};
+use crate::{lessons, text};
 use raftwerk_sim::Setup;
 use raftwerk_sim::scenario::{File, Lesson, LessonView, Pace};
 use std::sync::Arc;
@@ -59,7 +59,7 @@ impl Driver {
     #[must_use]
     pub fn lesson(&self) -> Option<LessonView> {
         let lesson = self.lesson.as_ref()?;
-        Some(lesson.view(&self.history, words().code))
+        Some(lesson.view(&self.history, text::language()))
     }
 
     /// What a figure of the paper calls the nodes of this lesson.

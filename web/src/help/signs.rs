@@ -2,6 +2,7 @@
 
 use crate::stage::node::CROWN;
 use crate::stage::shapes;
+use crate::text::t;
 use raftwerk_wire::view::MessageView;
 use yew::prelude::*;
 
@@ -23,39 +24,39 @@ use Sign::{Cell, Link, Message, Node, Shapes};
 
 #[rustfmt::skip]
 const SIGNS: &[(Sign, &str)] = &[
-    (Node("t2", r#"<text class="term" y="4">2</text>"#), "a follower in term 2; each term has its colour"),
-    (Node("tone-value", r#"<text class="value" y="3" font-size="9">x=1</text>"#), "a node and its value; violet is a value"),
-    (Node("t1 leader", ""), "the leader"),
-    (Node("t3 candidate", ""), "a candidate; with a dotted edge, a pre-candidate"),
-    (Shapes(r#"<g class="votes"><circle class="dot yes" cx="-12" r="4"/><circle class="dot" r="4"/><path class="bar" d="M-2.4 0H2.4"/><circle class="dot" cx="12" r="4"/></g>"#), "its votes: yes, no, no answer yet"),
-    (Node("t2", r#"<circle class="track" r="14"/><path class="ring" d="M0-14A14 14 0 1 1-10 10"/>"#), "the time until its election timeout, or until a leader's heartbeat"),
-    (Node("tone-dead crashed", r#"<path class="x" d="M-4-4 4 4M4-4-4 4"/>"#), "a crashed node"),
-    (Shapes(r#"<g class="node t2"><rect class="body" x="-11" y="-11" width="22" height="22" rx="4"/></g>"#), "a learner: it has the log, but no vote"),
-    (Node("outside", ""), "not a member"),
-    (Shapes(r#"<g class="confirms"><circle r="9"/><path d="M-4 .4-1.2 3.4 4.2-3"/></g>"#), "this node has the new members on disk"),
-    (Shapes(r#"<g class="hull quorum"><path d="M-9-10H9a10 10 0 0 1 0 20H-9a10 10 0 0 1 0-20Z"/></g>"#), "nodes that hear each other, or voters that must agree to new members; dashed without a majority"),
-    (Message("Vote", 0, false), "a request for a vote; with a second edge, for a pre-vote"),
-    (Message("Append", 2, false), "two entries on their way; a dot is a heartbeat"),
-    (Message("Put", 0, false), "a request of a client"),
-    (Message("AppendReply", 0, true), "a reply: a tick for yes, a bar for no"),
-    (Link("", ""), "a link in use; idle ones are pale"),
-    (Link("slow", ""), "a slow link"),
-    (Link("lossy", ""), "a link that loses messages"),
-    (Link("cut", r#"<path class="scissors" d="M-3.5-6 1.5 6M-1.5-6 3.5 6"/>"#), "this direction is cut"),
-    (Link("clogged", r#"<rect class="plug" x="-2.5" y="-9" width="5" height="18"/>"#), "this direction is clogged"),
-    (Cell("cell t2", "2"), "an entry of term 2 that the node knows to be committed"),
-    (Cell("cell t2 open", "2"), "not known to be committed"),
-    (Cell("cell t2 faint", "2"), "housekeeping: a no-op, a session, the first members"),
-    (Cell("cell t2 members", "2"), "a change of members"),
-    (Cell("snapshot t2", ""), "a snapshot in place of the first entries"),
+    (Node("t2", r#"<text class="term" y="4">2</text>"#), "sign.follower"),
+    (Node("tone-value", r#"<text class="value" y="3" font-size="9">x=1</text>"#), "sign.value"),
+    (Node("t1 leader", ""), "sign.leader"),
+    (Node("t3 candidate", ""), "sign.candidate"),
+    (Shapes(r#"<g class="votes"><circle class="dot yes" cx="-12" r="4"/><circle class="dot" r="4"/><path class="bar" d="M-2.4 0H2.4"/><circle class="dot" cx="12" r="4"/></g>"#), "sign.votes"),
+    (Node("t2", r#"<circle class="track" r="14"/><path class="ring" d="M0-14A14 14 0 1 1-10 10"/>"#), "sign.timer"),
+    (Node("tone-dead crashed", r#"<path class="x" d="M-4-4 4 4M4-4-4 4"/>"#), "sign.crashed_node"),
+    (Shapes(r#"<g class="node t2"><rect class="body" x="-11" y="-11" width="22" height="22" rx="4"/></g>"#), "sign.learner"),
+    (Node("outside", ""), "node.not_member"),
+    (Shapes(r#"<g class="confirms"><circle r="9"/><path d="M-4 .4-1.2 3.4 4.2-3"/></g>"#), "sign.configured"),
+    (Shapes(r#"<g class="hull quorum"><path d="M-9-10H9a10 10 0 0 1 0 20H-9a10 10 0 0 1 0-20Z"/></g>"#), "sign.group"),
+    (Message("Vote", 0, false), "sign.vote"),
+    (Message("Append", 2, false), "sign.append"),
+    (Message("Put", 0, false), "sign.client_request"),
+    (Message("AppendReply", 0, true), "sign.response"),
+    (Link("", ""), "sign.link"),
+    (Link("slow", ""), "sign.slow_link"),
+    (Link("lossy", ""), "sign.lossy_link"),
+    (Link("cut", r#"<path class="scissors" d="M-3.5-6 1.5 6M-1.5-6 3.5 6"/>"#), "sign.direction_cut"),
+    (Link("clogged", r#"<rect class="plug" x="-2.5" y="-9" width="5" height="18"/>"#), "sign.direction_clogged"),
+    (Cell("cell t2", "2"), "sign.committed"),
+    (Cell("cell t2 open", "2"), "sign.not_known_be_committed"),
+    (Cell("cell t2 faint", "2"), "sign.housekeeping"),
+    (Cell("cell t2 members", "2"), "sign.membership_change"),
+    (Cell("snapshot t2", ""), "sign.snapshot"),
 ];
 
 /// Every sign with its meaning, for a list of definitions.
 pub fn all() -> Html {
-    let one = |(sign, meaning): &(Sign, &str)| {
+    let one = |(sign, meaning): &(Sign, &'static str)| {
         // The markup is ours alone.
         let drawn = Html::from_html_unchecked(markup(sign).into());
-        html! { <><dt><span class="sign" role="img" aria-label="sign">{ drawn }</span></dt><dd>{ *meaning }</dd></> }
+        html! { <><dt><span class="sign" role="img" aria-label={t!("help.symbol")}>{ drawn }</span></dt><dd>{ t!(meaning) }</dd></> }
     };
     SIGNS.iter().map(one).collect()
 }

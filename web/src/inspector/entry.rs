@@ -4,6 +4,7 @@
 use super::fact;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, node_link, source};
+use crate::text::t;
 use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition};
 use yew::prelude::*;
 
@@ -22,32 +23,32 @@ pub fn pane(props: &PanelProps, node: u64, index: u64) -> Html {
     let found = props.card(node).and_then(|card| held(card, index));
     let Some(entry) = found else {
         return html! { <>
-            <div class="head"><h2>{ format!("Entry {index} of S{node}") }</h2></div>
+            <div class="head"><h2>{ t!("inspector.entry_on_node", index, node) }</h2></div>
             <p class="empty">
-                { format!("S{node} has no entry {index}, or it is too old to show.") }
+                { t!("inspector.no_entry_or_too", node, index) }
             </p>
         </> };
     };
     html! { <>
         <div class="head">
             <span class={classes!("badge", "small", term_class(entry.term))}>{ entry.term }</span>
-            <h2>{ format!("Entry {index}") }</h2>
-            <span class="soft">{ format!("on S{node}") }</span>
+            <h2>{ t!("inspector.entry", index) }</h2>
+            <span class="soft">{ t!("inspector.on_s_node", node) }</span>
         </div>
         <dl class="facts wide">
-            { fact("content", entry.text.clone()) }
-            { fact("kind", kind(entry)) }
-            { fact("term", entry.term.to_string()) }
-            { fact("committed", committed(props, entry)) }
+            { fact(t!("inspector.content"), entry.text.clone()) }
+            { fact(t!("inspector.kind"), kind(entry)) }
+            { fact(t!("common.term"), entry.term.to_string()) }
+            { fact(t!("inspector.committed"), committed(props, entry)) }
         </dl>
         <div class="scroll">
             <table class="who">
                 <thead><tr>
-                    <th scope="col">{ "node" }</th>
-                    <th scope="col">{ "has it" }</th>
-                    <th scope="col">{ "on disk" }</th>
-                    <th scope="col" title="Knows that it is committed">{ "committed" }</th>
-                    <th scope="col">{ "applied" }</th>
+                    <th scope="col">{ t!("common.node") }</th>
+                    <th scope="col">{ t!("inspector.has_it") }</th>
+                    <th scope="col">{ t!("inspector.disk") }</th>
+                    <th scope="col" title={t!("inspector.knows_committed")}>{ t!("inspector.committed") }</th>
+                    <th scope="col">{ t!("inspector.applied") }</th>
                 </tr></thead>
                 <tbody>{ for props.view.nodes.iter().map(|card| row(props, card, entry)) }</tbody>
             </table>
@@ -57,9 +58,9 @@ pub fn pane(props: &PanelProps, node: u64, index: u64) -> Html {
 
 fn kind(entry: &EntryView) -> &'static str {
     match entry.kind.as_str() {
-        "noop" => "first entry of a term",
-        "members" => "membership",
-        _ => "client command",
+        "noop" => t!("inspector.noop"),
+        "members" => t!("inspector.membership"),
+        _ => t!("inspector.client_command"),
     }
 }
 
@@ -81,32 +82,39 @@ fn committed(props: &PanelProps, entry: &EntryView) -> String {
         .collect();
     let same = found.iter().find(|(_, other)| other.term == entry.term);
     match (same, found.first()) {
-        (Some((card, _)), _) => format!("yes, says S{}", card.id),
+        (Some((card, _)), _) => t!("inspector.committed_by", node = card.id),
         (None, Some((card, other))) => {
-            format!("no: S{} has term {} committed here", card.id, other.term)
+            t!("inspector.superseded", node = card.id, term = other.term)
         }
-        (None, None) => "not known".to_string(),
+        (None, None) => t!("inspector.not_known").to_string(),
     }
 }
 
 fn row(props: &PanelProps, card: &NodeCard, entry: &EntryView) -> Html {
     let index = entry.index;
-    let yes = |holds: bool| if holds { "yes" } else { "no" };
+    let yes = |holds: bool| {
+        if holds {
+            t!("common.yes")
+        } else {
+            t!("common.no")
+        }
+    };
     let cells = match &card.view {
         None => ["?".to_string(), "?".into(), "?".into(), "?".into()],
         Some(view) => {
             let has = if index > view.log.last {
-                "no".to_string()
+                t!("common.no").to_string()
             } else if index < view.log.first_shown {
-                "not shown".to_string()
+                t!("inspector.not_shown").to_string()
             } else {
                 match held(card, index) {
-                    Some(other) if other.term == entry.term => "yes".to_string(),
-                    Some(other) => format!("other, term {}", other.term),
-                    None => "no".to_string(),
+                    Some(other) if other.term == entry.term => t!("common.yes").to_string(),
+                    Some(other) => t!("inspector.other_term", term = other.term),
+                    None => t!("common.no").to_string(),
                 }
             };
-            let same = has == "yes" || has == "not shown";
+            let same = index < view.log.first_shown
+                || held(card, index).is_some_and(|other| other.term == entry.term);
             let runs = card.condition != NodeCondition::Crashed;
             let memory = |holds: bool| {
                 if runs {

@@ -1,6 +1,7 @@
 //! The facts about a node, as (name, value) in two columns, and which of them changed.
 
 use crate::panel::{node_or_dash, span};
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCondition, NodeView, TimerView};
@@ -37,9 +38,9 @@ pub(super) fn moving(name: &'static str, value: String) -> Field {
 pub fn condition_name(condition: NodeCondition) -> Option<&'static str> {
     match condition {
         NodeCondition::Up => None,
-        NodeCondition::Crashed => Some("crashed"),
-        NodeCondition::Frozen => Some("frozen"),
-        NodeCondition::Unknown => Some("no contact"),
+        NodeCondition::Crashed => Some(t!("node.crashed")),
+        NodeCondition::Frozen => Some(t!("node.frozen")),
+        NodeCondition::Unknown => Some(t!("node.no_contact")),
     }
 }
 
@@ -48,23 +49,32 @@ pub fn condition_name(condition: NodeCondition) -> Option<&'static str> {
 pub fn durable(view: &NodeView) -> Vec<Field> {
     let disk = &view.disk;
     let log = if disk.durable == 0 {
-        "empty".to_string()
+        t!("inspector.empty").to_string()
     } else {
         format!("{}\u{2013}{}", view.first.max(1), disk.durable)
     };
     let snapshot = match view.snapshot {
-        Some(snapshot) if snapshot.installing => format!("up to {}, not saved yet", snapshot.last),
-        Some(snapshot) => format!("up to {} (term {})", snapshot.last, snapshot.last_term),
-        None => "none".to_string(),
+        Some(snapshot) if snapshot.installing => {
+            t!("inspector.snapshot_pending", index = snapshot.last)
+        }
+        Some(snapshot) => t!(
+            "inspector.snapshot_end",
+            index = snapshot.last,
+            term = snapshot.last_term
+        ),
+        None => t!("common.none").to_string(),
     };
     let mut fields = vec![
-        field("term", disk.term.to_string()),
-        field("vote", node_or_dash(disk.vote)),
-        field("log", log),
-        field("snapshot", snapshot),
+        field("currentTerm", disk.term.to_string()),
+        field("votedFor", node_or_dash(disk.vote)),
+        field("log[]", log),
+        field(t!("inspector.snapshot"), snapshot),
     ];
     if disk.writing > 0 {
-        fields.push(moving("writing", count(disk.writing, "write")));
+        fields.push(moving(
+            t!("inspector.writing"),
+            t!("inspector.writes", count = disk.writing),
+        ));
     }
     fields
 }
@@ -74,52 +84,62 @@ pub fn durable(view: &NodeView) -> Vec<Field> {
 pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
     let mut fields = Vec::new();
     if view.term != view.disk.term || view.vote != view.disk.vote {
-        fields.push(field("term", format!("{}, not saved yet", view.term)));
         fields.push(field(
-            "vote",
-            format!("{}, not saved yet", node_or_dash(view.vote)),
+            "currentTerm",
+            t!("inspector.not_saved_yet", value = view.term),
+        ));
+        fields.push(field(
+            "votedFor",
+            t!("inspector.not_saved_yet", value = node_or_dash(view.vote)),
         ));
     }
     fields.push(field(
-        "last",
-        format!("{}, term {}", view.log.last, view.log.last_term),
+        t!("inspector.last_entry"),
+        t!(
+            "inspector.index_and_term",
+            index = view.log.last,
+            term = view.log.last_term
+        ),
     ));
-    fields.push(field("commit", view.commit.to_string()));
-    fields.push(field("applied", view.applied.to_string()));
-    for (name, timer) in [("election", &view.election), ("heartbeat", &view.heartbeat)] {
+    fields.push(field("commitIndex", view.commit.to_string()));
+    fields.push(field("lastApplied", view.applied.to_string()));
+    for (name, timer) in [
+        (t!("inspector.election"), &view.election),
+        (t!("inspector.heartbeat"), &view.heartbeat),
+    ] {
         if let Some(timer) = timer {
             fields.push(moving(name, remaining(*timer, now)));
         }
     }
     if let Some(timer) = view.check_quorum {
-        fields.push(moving("majority check", remaining(timer, now)));
+        fields.push(moving(t!("inspector.check_quorum"), remaining(timer, now)));
     }
     if !view.votes.is_empty() && view.role != Role::Leader {
-        fields.push(field("votes", votes(view)));
+        fields.push(field(t!("inspector.votes"), votes(view)));
     }
     for read in &view.reads {
         let waits = match read.waits_for.as_str() {
-            "round" => "a majority",
-            "marks" => "the log ends of a majority",
-            "leader" => "a read index from the leader",
-            _ => "its read index to be applied",
+            "round" => t!("inspector.wait_majority"),
+            "marks" => t!("inspector.wait_last_indexes"),
+            "leader" => t!("inspector.wait_leader"),
+            _ => t!("inspector.wait_apply"),
         };
         fields.push(moving(
-            "reads",
-            format!("{}, waiting for {waits}", count(read.count, "read")),
+            t!("inspector.reads"),
+            t!("inspector.reads_waiting", waits, count = read.count),
         ));
     }
     for held in &view.held {
-        fields.push(moving("held back", held.clone()));
+        fields.push(moving(t!("inspector.held_back"), held.clone()));
     }
     if let Some(lost) = &view.suspect {
         fields.push(field(
-            "suspect",
-            format!("{lost}; no votes until they are back"),
+            t!("inspector.corrupt"),
+            t!("inspector.recovering", lost),
         ));
     }
     if let Some(why) = &view.fenced {
-        fields.push(field("stopped", why.clone()));
+        fields.push(field(t!("inspector.stopped"), why.clone()));
     }
     fields
 }
@@ -129,8 +149,8 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
 pub fn standing(view: &NodeView, outside: bool) -> &'static str {
     match view.role {
         Role::Leader => role_name(view.role),
-        _ if outside => "not a member",
-        Role::Follower if view.learners.contains(&view.id) => "learner",
+        _ if outside => t!("node.not_member"),
+        Role::Follower if view.learners.contains(&view.id) => t!("node.learner"),
         role => role_name(role),
     }
 }
@@ -140,17 +160,22 @@ pub fn standing(view: &NodeView, outside: bool) -> &'static str {
 pub fn headline(view: &NodeView, outside: bool) -> String {
     let leader = match (view.role, view.leader) {
         (Role::Leader, _) => String::new(),
-        (_, Some(leader)) => format!(", leader S{leader}"),
-        (_, None) => ", knows no leader".to_string(),
+        (_, Some(leader)) => format!(", {}", t!("node.leader", leader)),
+        (_, None) => format!(", {}", t!("node.knows_no_leader")),
     };
-    format!("{}, term {}{leader}", standing(view, outside), view.term)
+    t!(
+        "inspector.headline",
+        role = standing(view, outside),
+        term = view.term,
+        leader
+    )
 }
 
 pub(super) fn remaining(timer: TimerView, now: u64) -> String {
     match timer.due {
-        u64::MAX => "off".to_string(),
-        due if due > now => format!("in {}", span(due - now)),
-        _ => "due".to_string(),
+        u64::MAX => t!("node.off").to_string(),
+        due if due > now => t!("inspector.remaining", time = span(due - now)),
+        _ => t!("inspector.due").to_string(),
     }
 }
 
@@ -159,8 +184,8 @@ fn votes(view: &NodeView) -> String {
         .votes
         .iter()
         .map(|vote| match vote.granted {
-            Some(true) => format!("S{} yes", vote.node),
-            Some(false) => format!("S{} no", vote.node),
+            Some(true) => t!("inspector.vote_granted", node = vote.node),
+            Some(false) => t!("inspector.vote_denied", node = vote.node),
             None => format!("S{} ?", vote.node),
         })
         .collect();
@@ -169,15 +194,12 @@ fn votes(view: &NodeView) -> String {
         .iter()
         .filter(|vote| vote.granted == Some(true))
         .count();
-    format!("{yes} of {} needed: {}", view.votes_needed, list.join(", "))
-}
-
-fn count(number: usize, noun: &str) -> String {
-    if number == 1 {
-        format!("1 {noun}")
-    } else {
-        format!("{number} {noun}s")
-    }
+    t!(
+        "inspector.tally",
+        yes,
+        needed = view.votes_needed,
+        list = list.join(", ")
+    )
 }
 
 /// The group and name of a field, and its value.
@@ -227,7 +249,7 @@ mod tests {
 
     #[test]
     fn only_the_last_event_marks_and_only_forwards() {
-        let at = |commit: u64| [field("commit", commit.to_string())];
+        let at = |commit: u64| [field("commitIndex", commit.to_string())];
         let mut memory = Memory::default();
         let take =
             |memory: &mut Memory, step, commit| memory.take(1, step, [&[], &at(commit), &[]]);

@@ -4,9 +4,9 @@ use super::{action, actions, fact, lock_hint};
 use crate::action::Action;
 use crate::keys::Does;
 use crate::knobs;
-use crate::lessons::words::words;
 use crate::panel::{PanelProps, node_link};
 use crate::stage::offers;
+use crate::text::t;
 use raftwerk_sim::Intervention as I;
 use yew::prelude::*;
 
@@ -16,13 +16,13 @@ pub fn pane(props: &PanelProps, from: u64, to: u64) -> Html {
     let clogged = offers::is_clogged(view, from, to) || offers::is_clogged(view, to, from);
     html! { <>
         <div class="head">
-            <h2>{ words().pick(["Link ", "Verbindung "]) }{ node_link(props, from) }{ " \u{2013} " }{ node_link(props, to) }</h2>
+            <h2>{ t!("inspector.link") }{ " " }{ node_link(props, from) }{ " \u{2013} " }{ node_link(props, to) }</h2>
         </div>
         <dl class="facts wide">
             { direction(props, from, to) }
             { direction(props, to, from) }
         </dl>
-        <div class="actions" role="group" aria-label="Actions for this link">
+        <div class="actions" role="group" aria-label={t!("inspector.actions_link")}>
             { cut(props, from, to, Some(Does::CutOne)) }
             { cut(props, to, from, None) }
             { both(props, from, to) }
@@ -48,13 +48,13 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let view = &*props.view;
     let cut = offers::is_cut(view, from, to);
     let state = match (cut, offers::is_clogged(view, from, to)) {
-        (true, true) => "cut and clogged",
-        (true, false) => "cut",
-        (false, true) => "clogged",
-        (false, false) => "open",
+        (true, true) => t!("inspector.cut_clogged"),
+        (true, false) => t!("inspector.cut"),
+        (false, true) => t!("inspector.clogged"),
+        (false, false) => t!("inspector.open"),
     };
     let who = match props.caps.reported {
-        true if cut => format!(", says S{from}"),
+        true if cut => format!(", {}", t!("inspector.according", from)),
         _ => String::new(),
     };
     let flights = || {
@@ -64,25 +64,18 @@ fn direction(props: &PanelProps, from: u64, to: u64) -> Html {
     let held = flights().filter(|flight| flight.held).count();
     let moving = match flights().count() - held {
         0 => String::new(),
-        1 => ", one message on the way".to_string(),
-        many => format!(", {many} messages on the way"),
+        many => format!(", {}", t!("inspector.messages_in_flight", many)),
     };
     let waiting = match held {
         0 => String::new(),
-        1 => ", one held back".to_string(),
-        many => format!(", {many} held back"),
+        many => format!(", {}", t!("inspector.messages_held", many)),
     };
     fact(&arrow(from, to), format!("{state}{who}{moving}{waiting}"))
 }
 
 fn cut(props: &PanelProps, from: u64, to: u64, key: Option<Does>) -> Html {
-    let word = if offers::is_cut(&props.view, from, to) {
-        "Restore"
-    } else {
-        "Cut"
-    };
     let what = offers::cut_or_restore(&props.view, from, to);
-    action(props, &format!("{word} {}", arrow(from, to)), key, what)
+    action(props, &offers::cut_label(&props.view, from, to), key, what)
 }
 
 fn both(props: &PanelProps, from: u64, to: u64) -> Html {
@@ -94,12 +87,15 @@ fn both(props: &PanelProps, from: u64, to: u64) -> Html {
         })
         .collect();
     let restores = what.iter().any(|what| matches!(what, I::Restore { .. }));
-    let word = if restores { "Restore both" } else { "Cut both" };
+    let word = if restores {
+        t!("inspector.restore_both")
+    } else {
+        t!("inspector.cut_both")
+    };
     actions(props, word, Does::CutBoth, what)
 }
 
 fn clog(props: &PanelProps, from: u64, to: u64, key: Option<Does>) -> Html {
-    let word = offers::clog_word(&props.view, from, to);
     let what = offers::clog_or_unclog(&props.view, from, to);
-    action(props, &format!("{word} {}", arrow(from, to)), key, what)
+    action(props, &offers::clog_label(&props.view, from, to), key, what)
 }

@@ -1,59 +1,75 @@
 //! Facts about members and leadership that are on the move: only what the core says of them.
 
 use super::fields::{Field, field, moving, remaining};
+use crate::text::t;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
 /// The members in this node's log, and the change that its leader is making.
 pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
-    let mut fields = vec![field("voters", names(&view.voters))];
+    let mut fields = vec![field(t!("inspector.voters"), names(&view.voters))];
     if !view.outgoing.is_empty() {
-        fields.push(field("old voters", names(&view.outgoing)));
+        fields.push(field(t!("inspector.old_voters"), names(&view.outgoing)));
     }
     if !view.learners.is_empty() {
-        fields.push(field("learners", names(&view.learners)));
+        fields.push(field(t!("inspector.learners"), names(&view.learners)));
     }
     if !view.demote_later.is_empty() {
-        fields.push(field("learners later", names(&view.demote_later)));
+        fields.push(field(t!("inspector.be_demoted"), names(&view.demote_later)));
     }
     if let Some(change) = &view.change {
-        fields.push(field("change", changing(change)));
+        fields.push(field(t!("inspector.change"), changing(change)));
     }
     if let Some(transfer) = &view.transfer {
         let sent = if transfer.sent {
-            ", asked to campaign"
+            format!(", {}", t!("inspector.timeoutnow_sent"))
         } else {
-            ""
+            String::new()
         };
-        let value = format!(
-            "to S{}{sent}, timeout {}",
-            transfer.to,
-            remaining(transfer.limit, now)
+        let value = t!(
+            "inspector.transfer_status",
+            node = transfer.to,
+            sent,
+            timeout = remaining(transfer.limit, now)
         );
-        fields.push(moving("transfer", value));
+        fields.push(moving(t!("inspector.transfer"), value));
     }
     if let Some(pilot) = &view.autopilot {
         let last = pilot
             .last
             .as_ref()
-            .map(|(_, what)| format!("; last: {what}"));
-        let value = format!("keeps {} voters{}", pilot.wanted, last.unwrap_or_default());
-        fields.push(field("autopilot", value));
+            .map(|(_, what)| format!("; {}", t!("inspector.last_decision", what)));
+        let value = t!(
+            "inspector.keeps_voters",
+            count = pilot.wanted,
+            last = last.unwrap_or_default()
+        );
+        fields.push(field(t!("inspector.autopilot"), value));
     }
     fields
 }
 
 fn changing(change: &ChangeView) -> String {
     let who = if change.by_autopilot {
-        "autopilot"
+        t!("inspector.autopilot")
     } else {
-        "asked"
+        t!("inspector.requested")
     };
-    let mut text = format!("{who}: voters {}", names(&change.voters));
+    let mut text = t!(
+        "inspector.target_voters",
+        who,
+        nodes = names(&change.voters)
+    );
     if !change.learners.is_empty() {
-        text.push_str(&format!(", learners {}", names(&change.learners)));
+        text.push_str(&format!(
+            ", {}",
+            t!("inspector.target_learners", nodes = names(&change.learners))
+        ));
     }
     for (node, round, goal) in &change.rounds {
-        text.push_str(&format!("; S{node} in round {round}, up to {goal}"));
+        text.push_str(&format!(
+            "; {}",
+            t!("inspector.catch_up", node, round, goal)
+        ));
     }
     text
 }
@@ -61,7 +77,7 @@ fn changing(change: &ChangeView) -> String {
 fn names(nodes: &[u64]) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("S{node}")).collect();
     if names.is_empty() {
-        "none".to_string()
+        t!("common.none").to_string()
     } else {
         names.join(" ")
     }
@@ -114,9 +130,9 @@ mod tests {
                 "voters: S1 S2 S4",
                 "old voters: S1 S2 S3",
                 "learners: S5",
-                "learners later: S3",
+                "to be demoted: S3",
                 "change: autopilot: voters S1 S2 S4, learners S3 S5; S4 in round 2, up to 70",
-                "transfer: to S2, asked to campaign, timeout off",
+                "transfer: to S2, TimeoutNow sent, timeout off",
                 "autopilot: keeps 3 voters; last: S4 takes the place of S3",
             ]
         );

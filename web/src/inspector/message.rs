@@ -7,7 +7,8 @@ use crate::message::{self, Message};
 use crate::palette::term_class;
 use crate::panel::{PanelProps, client_link, coarse, moment, node_link, span};
 use crate::stage::geometry::Way;
-use crate::stage::offers;
+use crate::stage::{offers, shapes};
+use crate::text::t;
 use raftwerk_sim::Intervention as I;
 use yew::prelude::*;
 
@@ -15,10 +16,10 @@ use yew::prelude::*;
 pub fn pane(props: &PanelProps, id: u64) -> Html {
     let Some(flight) = message::find(&props.view, id) else {
         return html! { <>
-            <div class="head"><h2>{ "Message" }</h2></div>
+            <div class="head"><h2>{ t!("inspector.message") }</h2></div>
             <p class="empty">
-                { "This message is no longer in flight: it arrived or was lost." }</p>
-            <button onclick={props.does(Action::Select(Selection::Nothing))}>{ "Close" }</button>
+                { t!("inspector.message_no_longer_flight") }</p>
+            <button onclick={props.does(Action::Select(Selection::Nothing))}>{ t!("common.close") }</button>
         </> };
     };
     let content = flight.content;
@@ -32,11 +33,11 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
                 <span class={classes!("badge", "small", term_class(content.term))}>
                     { content.term }</span>
             }
-            <h2>{ spaced(&content.kind) }</h2>
+            <h2>{ shapes::title(content) }</h2>
             <span>{ ends(props, flight.way) }</span>
         </div>
         <dl class="facts wide">
-            if flight.has_term() { { fact("term", content.term.to_string()) } }
+            if flight.has_term() { { fact(t!("common.term"), content.term.to_string()) } }
             { for fields }
             { times(props, &flight) }
         </dl>
@@ -58,23 +59,23 @@ fn times(props: &PanelProps, flight: &Message) -> Html {
     let now = props.view.now;
     match (props.caps.reported, flight.due) {
         (false, due) => html! { <>
-            { fact("sent", moment(flight.sent)) }
-            { fact(if flight.lost { "lost before" } else { "arrives" },
-                due.map_or_else(|| "when it is released".to_string(), |due| {
-                    format!("{}, in {}", moment(due), span(due.saturating_sub(now)))
+            { fact(t!("inspector.sent"), moment(flight.sent)) }
+            { fact(if flight.lost { t!("inspector.dropped_by") } else { t!("inspector.arrives") },
+                due.map_or_else(|| t!("inspector.when_released").to_string(), |due| {
+                    t!("inspector.arrival", time = moment(due), delay = span(due.saturating_sub(now)))
                 })) }
         </> },
         (true, due) => {
             let ago = coarse(now.saturating_sub(flight.sent));
             let (from, to) = flight.ends();
             let state = match (flight.lost, due) {
-                (true, _) => format!("{from} did not send it"),
-                (false, Some(_)) => format!("{to} received it"),
-                (false, None) => "sent, not confirmed".to_string(),
+                (true, _) => t!("inspector.did_not_send", from),
+                (false, Some(_)) => t!("inspector.was_received", to),
+                (false, None) => t!("inspector.sent_not_confirmed").to_string(),
             };
             html! { <>
-                { fact("sent", format!("{ago} ago, says {from}")) }
-                { fact("state", state) }
+                { fact(t!("inspector.sent"), t!("inspector.sent_ago", ago, from)) }
+                { fact(t!("inspector.state"), state) }
             </> }
         }
     }
@@ -84,39 +85,20 @@ fn buttons(props: &PanelProps, flight: &Message) -> Html {
     if !props.caps.message_faults {
         return html! {
             <p class="soft hint">
-                { "Real messages cannot be held. Cut the link to drop later ones." }</p>
+                { t!("inspector.real_messages_cannot_be") }</p>
         };
     }
-    let hold = if flight.held { "Release" } else { "Hold" };
+    let hold = if flight.held {
+        t!("stage.release")
+    } else {
+        t!("stage.hold")
+    };
     html! {
-        <div class="actions" role="group" aria-label="Actions for this message">
-            { action(props, "Drop", Does::Drop, I::Drop(flight.id)) }
-            { action(props, "Deliver now", Does::Deliver, I::Deliver(flight.id)) }
-            { action(props, "Duplicate", Does::Duplicate, I::Duplicate(flight.id)) }
+        <div class="actions" role="group" aria-label={t!("inspector.actions_message")}>
+            { action(props, t!("stage.drop"), Does::Drop, I::Drop(flight.id)) }
+            { action(props, t!("stage.deliver_now"), Does::Deliver, I::Deliver(flight.id)) }
+            { action(props, t!("stage.duplicate"), Does::Duplicate, I::Duplicate(flight.id)) }
             { action(props, hold, Does::Hold, offers::hold_or_release(flight)) }
         </div>
-    }
-}
-
-/// "AppendReply" as "Append reply".
-fn spaced(kind: &str) -> String {
-    let mut out = String::new();
-    for (at, letter) in kind.chars().enumerate() {
-        if at > 0 && letter.is_ascii_uppercase() {
-            out.push(' ');
-            out.push(letter.to_ascii_lowercase());
-        } else {
-            out.push(letter);
-        }
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn kinds_are_read_as_words() {
-        assert_eq!(super::spaced("AppendReply"), "Append reply");
-        assert_eq!(super::spaced("Vote"), "Vote");
     }
 }

@@ -7,11 +7,11 @@ use super::store::StorePane;
 use super::{action, lock_hint};
 use crate::action::{Action, Selection};
 use crate::keys::Does;
-use crate::lessons::words::translated;
 use crate::membership;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, source};
 use crate::stage::offers;
+use crate::text::t;
 use crate::why::Why;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Intervention as I;
@@ -19,7 +19,7 @@ use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
 /// With a longer name or value, a fact takes two lines of its column.
-const SHORT: (usize, usize) = (9, 14);
+const SHORT: (usize, usize) = (11, 14);
 
 /// The pane for a selected node.
 #[function_component]
@@ -29,7 +29,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
         return html! {};
     };
     let Some(card) = props.card(id) else {
-        return translated! { <p class="empty">{ format!("There is no S{id} here.") }</p> };
+        return html! { <p class="empty">{ t!("inspector.there_no_here", id) }</p> };
     };
     let Some(view) = &card.view else {
         return unknown(props, card);
@@ -46,25 +46,25 @@ pub fn NodePane(props: &PanelProps) -> Html {
     let step = card.last_event.as_ref().map_or(0, |event| event.step);
     let mut memory = memory.borrow_mut();
     memory.take(id, step, [&disk, &memory_only, &belong]);
-    translated! { <>
+    html! { <>
         { header(props, card, view) }
-        if let Some(why) = &view.outside { <p class="empty"><b>{ "Out: " }</b>{ why }</p> }
+        if let Some(why) = &view.outside { <p class="empty"><b>{ t!("inspector.excluded") }{ " " }</b>{ why }</p> }
         <div class="two-columns">
             <div class="durable">
-                <h3>{ "Durable" }</h3>
+                <h3>{ t!("inspector.persistent") }</h3>
                 { list(&memory, 0, &disk) }
             </div>
             <div class="volatile">
-                <h3>{ "Volatile" }</h3>
+                <h3>{ t!("inspector.volatile") }</h3>
                 if runs {
                     { list(&memory, 1, &memory_only) }
                 } else {
-                    <p class="soft">{ "Not running: its memory is gone." }</p>
+                    <p class="soft">{ t!("inspector.no_volatile_state") }</p>
                 }
             </div>
             if runs {
                 <div class="across">
-                    <h3>{ "Members in its log" }</h3>
+                    <h3>{ t!("inspector.configuration") }</h3>
                     { list(&memory, 2, &belong) }
                 </div>
             }
@@ -84,7 +84,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
 
 fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
     let line = match card.condition {
-        NodeCondition::Crashed => format!("crashed, term {} on disk", view.disk.term),
+        NodeCondition::Crashed => t!("inspector.crashed_term_disk", term = view.disk.term),
         _ => headline(view, membership::outside(&props.view).contains(&card.id)),
     };
     html! {
@@ -94,11 +94,11 @@ fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
             <div>
                 <h2 class="headline">{ line }</h2>
                 if card.condition == NodeCondition::Frozen {
-                    <p class="soft">{ "frozen: neither sends nor receives" }</p>
+                    <p class="soft">{ t!("inspector.frozen") }</p>
                 }
                 if props.caps.reported {
                     <p class="source" data-age={card.age.to_string()}>
-                        if props.past { { "as it was then" } } else { { source_line(card) } }</p>
+                        if props.past { { t!("inspector.as_was_then") } } else { { source_line(card) } }</p>
                 }
             </div>
         </div>
@@ -107,7 +107,7 @@ fn header(props: &PanelProps, card: &NodeCard, view: &NodeView) -> Html {
 
 fn source_line(card: &NodeCard) -> String {
     match card.condition {
-        NodeCondition::Unknown => format!("no contact; {}", source(card)),
+        NodeCondition::Unknown => t!("inspector.no_contact", report = source(card)),
         _ => source(card),
     }
 }
@@ -120,7 +120,7 @@ fn list(memory: &Memory, group: u8, fields: &[Field]) -> Html {
             <dt class={long}>{ field.name }</dt>
             <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"), long)}>
                 if let Some(was) = was {
-                    <s>{ was }</s><span aria-label="is now">{ " \u{2192} " }</span>
+                    <s>{ was }</s><span aria-label={t!("inspector.now")}>{ " \u{2192} " }</span>
                 }
                 { &field.value }
             </dd>
@@ -135,32 +135,32 @@ fn buttons(props: &PanelProps, card: &NodeCard) -> Html {
     let freeze = offers::freeze_or_thaw(view, id);
     let isolate = offers::isolate_or_reconnect(view, id);
     let crash_label = if matches!(crash, I::Restart(_)) {
-        "Restart"
+        t!("stage.restart")
     } else {
-        "Crash"
+        t!("stage.crash")
     };
     let freeze_label = if matches!(freeze, I::Thaw(_)) {
-        "Thaw"
+        t!("stage.thaw")
     } else {
-        "Freeze"
+        t!("stage.freeze")
     };
     let isolate_label = if matches!(isolate, I::Reconnect(_)) {
-        "Reconnect"
+        t!("stage.reconnect")
     } else {
-        "Isolate"
+        t!("stage.isolate")
     };
     let runs = card.condition != NodeCondition::Crashed;
     let transfer = offers::transfer_to(view, id).filter(|_| props.caps.reconfigure);
     html! { <>
-        <div class="actions" role="group" aria-label={format!("Actions for S{id}")}>
+        <div class="actions" role="group" aria-label={t!("inspector.actions", id)}>
             { action(props, crash_label, Does::Crash, crash) }
             if runs {
                 { action(props, freeze_label, Does::Freeze, freeze) }
-                { action(props, "Time out", Does::TimeOut, I::TimeOut(id)) }
+                { action(props, t!("inspector.time_out"), Does::TimeOut, I::TimeOut(id)) }
             }
             { action(props, isolate_label, Does::Isolate, isolate) }
             if let Some(transfer) = transfer {
-                { action(props, "Make leader", Does::Transfer, transfer) }
+                { action(props, t!("inspector.make_leader"), Does::Transfer, transfer) }
             }
         </div>
         { membership_buttons(props, id) }
@@ -181,7 +181,7 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
         html! { <button {onclick}>{ label }</button> }
     };
     html! {
-        <div class="actions belongs" role="group" aria-label={format!("Membership of S{id}")}>
+        <div class="actions belongs" role="group" aria-label={t!("inspector.membership_actions", id)}>
             { for membership::offers(&props.view, id).into_iter().map(button) }
         </div>
     }
@@ -189,16 +189,16 @@ fn membership_buttons(props: &PanelProps, id: u64) -> Html {
 
 fn rules(view: &NodeView) -> Html {
     if view.switches.is_empty() {
-        return html! { <p class="soft hint">{ "No optional rule is on." }</p> };
+        return html! { <p class="soft hint">{ t!("inspector.no_extensions_enabled") }</p> };
     }
-    let text = format!("Optional rules on: {}.", view.switches.join(", "));
+    let text = t!("inspector.extensions", list = view.switches.join(", "));
     html! { <p class="soft hint">{ text }</p> }
 }
 
 /// The node itself has said nothing.
 fn unknown(props: &PanelProps, card: &NodeCard) -> Html {
-    let line = condition_name(card.condition).unwrap_or("unknown");
-    translated! { <>
+    let line = condition_name(card.condition).unwrap_or(t!("common.unknown"));
+    html! { <>
         <div class="head node-head">
             <span class="badge unknown">{ format!("S{}", card.id) }</span>
             <div>

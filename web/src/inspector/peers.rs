@@ -1,6 +1,7 @@
 //! What a leader knows of its peers, and in live mode what others say about a node.
 
 use crate::panel::{PanelProps, coarse, node_link, span};
+use crate::text::t;
 use raftwerk_core::trace::{Pace, Role};
 use raftwerk_wire::view::{NodeCondition, NodeView, PeerView};
 use yew::prelude::*;
@@ -8,9 +9,9 @@ use yew::prelude::*;
 /// Name of a pace.
 fn pace_name(pace: Pace) -> &'static str {
     match pace {
-        Pace::Probe => "probe",
-        Pace::Replicate => "replicate",
-        Pace::Snapshot => "snapshot",
+        Pace::Probe => t!("inspector.probe"),
+        Pace::Replicate => t!("inspector.replicate"),
+        Pace::Snapshot => t!("inspector.snapshot"),
     }
 }
 
@@ -18,15 +19,16 @@ fn pace_name(pace: Pace) -> &'static str {
 pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
         let heard = match peer.heard {
-            None => "not yet".to_string(),
+            None => t!("inspector.not_yet").to_string(),
             Some(at) if props.caps.reported => span(view.clock.saturating_sub(at)),
             Some(at) => span(props.view.now.saturating_sub(at)),
         };
-        let flight = format!(
-            "{}{}",
-            peer.in_flight,
-            if peer.full { ", full" } else { "" }
-        );
+        let count = peer.in_flight;
+        let flight = if peer.full {
+            t!("inspector.window_full", count)
+        } else {
+            count.to_string()
+        };
         html! {
             <tr key={peer.id}>
                 <th scope="row">{ node_link(props, peer.id) }</th>
@@ -37,16 +39,16 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     };
     html! {
         <div class="peers">
-            <h3>{ format!("Peers as S{} sees them", view.id) }</h3>
+            <h3>{ t!("inspector.replication", node = view.id) }</h3>
             <div class="scroll">
                 <table>
                     <thead><tr>
-                        <th scope="col">{ "peer" }</th>
-                        <th scope="col" title="Next index to send">{ "next" }</th>
-                        <th scope="col" title="Known to be on its disk">{ "match" }</th>
-                        <th scope="col">{ "pace" }</th>
-                        <th scope="col" title="Appends in flight">{ "in flight" }</th>
-                        <th scope="col" title="Time since its last reply">{ "heard" }</th>
+                        <th scope="col">{ t!("inspector.peer") }</th>
+                        <th scope="col" title={t!("inspector.next_index_send")}>{ "nextIndex" }</th>
+                        <th scope="col" title={t!("inspector.match_index")}>{ "matchIndex" }</th>
+                        <th scope="col">{ t!("inspector.mode") }</th>
+                        <th scope="col" title={t!("inspector.appendentries_flight")}>{ t!("inspector.flight") }</th>
+                        <th scope="col" title={t!("inspector.time_since_last_response")}>{ t!("inspector.seen") }</th>
                     </tr></thead>
                     <tbody>{ for view.peers.iter().map(row) }</tbody>
                 </table>
@@ -65,19 +67,18 @@ pub fn hearsay(props: &PanelProps, id: u64) -> Html {
     });
     let line = |(card, term, peer): (&raftwerk_wire::view::NodeCard, u64, &PeerView)| {
         let heard = peer.heard.map_or_else(
-            || "has not heard from it in this term".to_string(),
+            || t!("inspector.never_seen").to_string(),
             |at| {
-                format!(
-                    "heard from it {} ago",
-                    coarse(props.view.now.saturating_sub(at))
+                t!(
+                    "inspector.last_contact_ago",
+                    time = coarse(props.view.now.saturating_sub(at))
                 )
             },
         );
         html! {
             <li key={card.id}>
-                { format!("S{}, leader of term {term}, says: match {}, next {}; {heard} ",
-                    card.id, peer.matched, peer.next) }
-                <span class="source">{ format!("({} ago)", coarse(card.age)) }</span>
+                { t!("inspector.leader_report", node = card.id, term, matched = peer.matched, next = peer.next, heard) }{ " " }
+                <span class="source">{ t!("inspector.ago", time = coarse(card.age)) }</span>
             </li>
         }
     };
@@ -87,7 +88,7 @@ pub fn hearsay(props: &PanelProps, id: u64) -> Html {
     }
     html! {
         <div class="hearsay">
-            <h3>{ format!("What others say about S{id}") }</h3>
+            <h3>{ t!("inspector.leader_reports_about", id) }</h3>
             <ul>{ lines }</ul>
         </div>
     }

@@ -1,8 +1,8 @@
 //! The keys of a node's state machine, with a filter.
 
-use crate::lessons::words::translated;
 use crate::live::http;
 use crate::long::Long;
+use crate::text::t;
 use raftwerk_wire::view::{ItemView, StoreView};
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
@@ -35,21 +35,25 @@ pub fn StorePane(props: &StoreProps) -> Html {
         .filter(|item| item.key.contains(filter.as_str()) || item.value.contains(filter.as_str()))
         .collect();
     let note = if store.keys == 0 {
-        "No keys yet.".to_string()
+        t!("inspector.no_keys_yet").to_string()
     } else if store.keys > store.items.len() {
-        format!("The first {} of {} keys.", store.items.len(), store.keys)
+        t!(
+            "inspector.first_keys",
+            shown = store.items.len(),
+            count = store.keys
+        )
     } else {
         String::new()
     };
-    translated! {
+    html! {
         <div class="store">
             <div class="head">
-                <h3>{ format!("Store of S{}", props.node) }</h3>
-                <span class="when" title="Revision: grows by one with every change">
-                    { format!("revision {}", store.revision) }</span>
+                <h3>{ t!("inspector.keys", node = props.node) }</h3>
+                <span class="when" title={t!("inspector.about_revision")}>
+                    { t!("inspector.revision", revision = store.revision) }</span>
             </div>
             if store.items.len() > 3 {
-                <input class="filter" type="search" placeholder="Filter" aria-label="Filter keys"
+                <input class="filter" type="search" placeholder={t!("inspector.filter")} aria-label={t!("inspector.filter_keys")}
                     value={(*filter).clone()} {oninput} />
             }
             if !note.is_empty() { <p class="soft">{ note }</p> }
@@ -65,8 +69,7 @@ fn fetch(props: &StoreProps, item: &ItemView) -> Option<Callback<Callback<AttrVa
     cut.then(|| {
         Callback::from(move |answer: Callback<AttrValue>| {
             if key.ends_with('\u{2026}') {
-                let why =
-                    "Only the beginning of this key is known here; `raftwerk get` reads its value.";
+                let why = t!("inspector.key_truncated");
                 return answer.emit(why.into());
             }
             let key = key.clone();
@@ -92,9 +95,9 @@ fn table(props: &StoreProps, items: &[&ItemView]) -> Html {
         <div class="scroll">
             <table>
                 <thead><tr>
-                    <th scope="col">{ "key" }</th><th scope="col">{ "value" }</th>
-                    <th scope="col" title="Revision that last changed it">{ "rev" }</th>
-                    <th scope="col" title="Changes since it was created">{ "ver" }</th>
+                    <th scope="col">{ t!("inspector.key") }</th><th scope="col">{ t!("inspector.value") }</th>
+                    <th scope="col" title={t!("inspector.mod_revision")}>{ t!("inspector.rev") }</th>
+                    <th scope="col" title={t!("inspector.version")}>{ t!("inspector.ver") }</th>
                 </tr></thead>
                 <tbody>{ for items.iter().map(row) }</tbody>
             </table>

@@ -1,12 +1,14 @@
 //! The lesson under way: its text, its question, what it asks the reader to do, and what comes next.
 
-use super::words::{Words, words};
 use super::{after, finish};
 use crate::action::{Action, Course};
+use crate::challenges::{self, ChallengeStrip};
 use crate::look::Look;
 use crate::picture::Picture;
 use crate::rules;
-use raftwerk_sim::scenario::{LessonView, Question, Standing};
+use crate::text::t;
+use raftwerk_sim::Intervention;
+use raftwerk_sim::scenario::{LessonView, Question, Standing, Verdict};
 use raftwerk_wire::explain::section;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -44,25 +46,34 @@ impl StripProps {
 /// The words and buttons of the lesson under way.
 #[function_component]
 pub fn LessonStrip(props: &StripProps) -> Html {
-    let (lesson, words) = (&props.lesson, words());
-    let over = lesson.standing == Standing::Over;
+    let lesson = &props.lesson;
+    let over = match lesson.challenge {
+        Some(progress) => progress.verdict == Some(Verdict::Solved),
+        None => lesson.standing == Standing::Over,
+    };
     use_effect_with((lesson.id.clone(), over), |(id, over)| {
         if *over {
             finish(id);
         }
     });
+    if let Some(progress) = lesson.challenge {
+        return html! {
+            <ChallengeStrip key={lesson.id.clone()} lesson={lesson.clone()} {progress}
+                head={head(props)} act={props.act.clone()} />
+        };
+    }
     // A sentence is about one moment, and may be false in the next.
     let faded = lesson.here && (props.playing || !lesson.fresh);
     let text = if lesson.here {
         &lesson.text
     } else {
-        words.aside
+        t!("lesson.aside")
     };
     let (read, all) = lesson.place;
     html! {
-        <section id={props.id("lesson")} class="lesson" lang={words.code}
+        <section id={props.id("lesson")} class="lesson" lang={props.look.lang}
             aria-label={lesson.title.clone()} data-standing={standing(lesson)}>
-            if !props.chapter { { head(props, words) } }
+            if !props.chapter { { head(props) } }
             <div class="steps" aria-hidden="true">
                 { for (0..all).map(|at| html! { <i class={(at < read).then_some("read")} /> }) }
             </div>
@@ -71,26 +82,33 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                     { props.look.sentence(text, &props.view) }</p>
                 { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
                 if let (true, Some(question)) = (lesson.here, &lesson.question) {
-                    { ask(props, words, question) }
+                    { ask(props, question) }
                 }
                 if let (true, Standing::Stuck(why)) = (lesson.here, &lesson.standing) {
-                    <p class="soft">{ (words.stuck)(why) }</p>
+                    <p class="soft">{ t!("lesson.stuck", why) }</p>
                 }
             </div>
-            <div class="row">{ first_button(props, words) }{ others(props, words) }</div>
+            <div class="row">{ first_button(props) }{ others(props) }</div>
         </section>
     }
 }
 
-fn head(props: &StripProps, words: &Words) -> Html {
+fn head(props: &StripProps) -> Html {
     let lesson = &props.lesson;
-    let place = (words.place)(lesson.place);
-    let sections = (words.sections)(section(&lesson.sections.join(", ")));
+    let place = match lesson.challenge {
+        Some(_) => t!("challenge.label").to_string(),
+        None => t!(
+            "lesson.place",
+            step = lesson.place.0,
+            steps = lesson.place.1
+        ),
+    };
+    let sections = section(&lesson.sections.join(", "));
     html! {
         <div class="head">
             <h2 tabindex="-1">{ &lesson.title }</h2>
             <span class="soft">{ if lesson.sections.is_empty() { place } else { format!("{place} \u{b7} {sections}") } }</span>
-            <button id="lesson-leave" class="quiet" aria-label={words.leave} title={words.leave}
+            <button id="lesson-leave" class="quiet" aria-label={t!("lesson.leave")} title={t!("lesson.leave")}
                 onclick={props.course(Course::Leave)}>{ "\u{00d7}" }</button>
         </div>
     }
@@ -106,13 +124,13 @@ fn standing(lesson: &LessonView) -> &'static str {
 }
 
 /// A question: choices, and which one is right once the run has shown it.
-fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
+fn ask(props: &StripProps, question: &Question) -> Html {
     let choice = |(at, text): (usize, &String)| {
         let right = question.right.map(|right| right == at);
         let chosen = question.chosen == Some(at);
         let word = match right {
-            Some(true) => format!(" \u{2713}\u{a0}{}", words.right),
-            Some(false) if chosen => format!(" \u{2717}\u{a0}{}", words.wrong),
+            Some(true) => format!(" \u{2713}\u{a0}{}", t!("lesson.right")),
+            Some(false) if chosen => format!(" \u{2717}\u{a0}{}", t!("lesson.wrong")),
             _ => String::new(),
         };
         html! {
@@ -127,7 +145,7 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
             <b>{ props.look.sentence(&question.text, &props.view) }</b>
             { for question.choices.iter().enumerate().map(choice) }
             if question.chosen.is_some() && question.right.is_none() {
-                <span class="soft">{ words.pending }</span>
+                <span class="soft">{ t!("lesson.pending") }</span>
             }
             if let Some(why) = &question.why {
                 <p class="why">{ props.look.sentence(why, &props.view) }</p>
@@ -138,7 +156,7 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
 
 /// The one thing to do next. It is the same element at every stop, so that it keeps the focus. What
 /// the reader is asked to do stands on it, and nowhere else.
-fn first_button(props: &StripProps, words: &Words) -> Html {
+fn first_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let going = lesson.standing == Standing::Going;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
@@ -146,54 +164,86 @@ fn first_button(props: &StripProps, words: &Words) -> Html {
     let stays = |(.., course): &(_, _, Course)| matches!(course, Course::Begin(id) if id.starts_with(&lesson.id));
     let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || stays(next));
     let (id, class, label, course) = if !lesson.here {
-        ("lesson-back", "primary", words.back.into(), Course::Return)
+        (
+            "lesson-back",
+            "primary",
+            t!("lesson.back").into(),
+            Course::Return,
+        )
     } else if let Some(deed) = &lesson.deed {
         let label = deed.text.trim_end_matches('.');
         ("lesson-do", "primary deed", label.into(), Course::On)
     } else if going && props.playing {
-        ("lesson-skip", "skip-ahead", words.skip.into(), Course::Skip)
+        (
+            "lesson-skip",
+            "skip-ahead",
+            t!("lesson.skip").into(),
+            Course::Skip,
+        )
     } else if going {
-        ("lesson-on", "primary", words.on.into(), Course::On)
+        ("lesson-on", "primary", t!("lesson.on").into(), Course::On)
     } else if let Some((id, label, course)) = rule_next {
         (id, "primary", label, course)
+    } else if let Some(id) = challenges::solved_by(&lesson.id) {
+        (
+            "lesson-try",
+            "primary",
+            t!("story.free_play").into(),
+            Course::Begin(id.to_string()),
+        )
     } else if let Some(next) = next() {
-        let label: String = (words.next)(&next.title);
+        let label: String = t!("lesson.next", title = next.title);
         ("lesson-next", "primary", label, Course::Begin(next.id))
     } else {
         let again = Course::Begin(lesson.id.clone());
-        ("lesson-replay", "", words.again.into(), again)
+        ("lesson-replay", "", t!("lesson.again").into(), again)
     };
-    let title = (course == Course::Skip).then_some(words.skip_title);
+    let title = (course == Course::Skip).then_some(t!("lesson.skip_title"));
     html! { <button id={props.id(id)} {class} {title} onclick={props.course(course)}>{ label }</button> }
 }
 
 /// What else can be done here.
-fn others(props: &StripProps, words: &Words) -> Html {
+fn others(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let way = |(name, label): &(String, String)| {
         html! { <button class="way" onclick={props.course(Course::Way(name.clone()))}>{ label }</button> }
     };
     let over = lesson.here && lesson.standing == Standing::Over;
     let rule = rules::of_lesson(&lesson.id).filter(|_| over && !props.chapter);
+    let has_sequel = rules::about(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
     let has_replay = over && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
     html! { <>
         if lesson.here { { for lesson.ways.iter().map(way) } }
-        if props.chapter && over && rules::about(&lesson.id).is_none() {
-            <button class="primary free-play" onclick={props.course(Course::Leave)}>{ words.bar.yourself }</button>
+        if props.chapter && over {
+            <button class={classes!("free-play", (!has_sequel).then_some("primary"))}
+                onclick={props.course(Course::Leave)}>{ t!("story.free_play") }</button>
         }
         if props.chapter && lesson.place.0 > 1 {
-            <button class="quiet previous" aria-label={words.say("Previous step")} title={words.say("Previous step")}
+            <button class="quiet previous" aria-label={t!("lesson.previous")} title={t!("lesson.previous")}
                 onclick={props.course(Course::Previous)}>{ "\u{2190}" }</button>
         }
         if let Some(rule) = rule {
             <button id="lesson-break" class="way" onclick={props.course(Course::Begin(rule.to_string()))}>
-                { words.break_rule }</button>
+                { t!("lesson.break_rule") }</button>
         }
         if let Some(deed) = &lesson.deed {
-            <span class="soft how">{ (words.how)(&deed.what) }</span>
+            <span class="soft how">{ shortcut(&deed.what) }</span>
         } else if !props.chapter && !has_replay && lesson.place.0 > 1 {
             <button id="lesson-again" class="quiet" onclick={props.course(Course::Begin(lesson.id.clone()))}>
-                { words.again }</button>
+                { t!("lesson.again") }</button>
         }
     </> }
+}
+
+/// Another way to take the action that the lesson asks for.
+fn shortcut(action: &Intervention) -> &'static str {
+    match action {
+        Intervention::Crash(_) | Intervention::Restart(_) => t!("lesson.how_crash"),
+        Intervention::Isolate(_) => t!("lesson.how_isolate"),
+        Intervention::Partition(_) => t!("lesson.how_partition"),
+        Intervention::Reconnect(_) | Intervention::Heal => t!("lesson.how_heal"),
+        Intervention::TimeOut(_) => t!("lesson.how_time_out"),
+        Intervention::Transfer { to: Some(_), .. } => t!("lesson.how_transfer"),
+        _ => "",
+    }
 }

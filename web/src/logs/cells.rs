@@ -4,11 +4,12 @@ use super::extent::{COMMAND, Extent};
 use super::ghosts::Ghost;
 use super::leader;
 use crate::action::{Action, Selection};
-use crate::look::{Look, Name, command, cut, is_housekeeping};
+use crate::look::{Look, Name, command, cut, is_housekeeping, value_tone};
 use crate::membership;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, coarse, source};
 use crate::stage::node::CROWN;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
@@ -30,7 +31,7 @@ pub fn in_snapshot(view: &NodeView) -> Option<u64> {
 }
 
 /// A capsule in place of the entries that are in a snapshot.
-fn snapshot(view: &NodeView, extent: Extent, look: &Look) -> Html {
+fn snapshot(view: &NodeView, extent: Extent) -> Html {
     let (Some(last), Some(snapshot)) = (in_snapshot(view), view.snapshot) else {
         return html! {};
     };
@@ -38,16 +39,19 @@ fn snapshot(view: &NodeView, extent: Extent, look: &Look) -> Html {
         return html! {};
     }
     let (left, right) = (extent.x(extent.first), extent.end(last));
-    let title = format!(
-        "Entries 1\u{2013}{last} of S{} are in a snapshot up to {}, term {}",
-        view.id, snapshot.last, snapshot.last_term
+    let title = t!(
+        "logs.snapshot_range",
+        last,
+        node = view.id,
+        index = snapshot.last,
+        term = snapshot.last_term
     );
-    let title = look.say(&title);
+
     let wide = right - left > extent.unit * SNAPSHOT;
     html! {
         <span key="snapshot" class={classes!("snapshot", term_class(snapshot.last_term))} {title}
             style={format!("left:{left:.0}px;width:{:.0}px", right - left)}>
-            if wide { { look.say("snapshot") } }
+            if wide { { t!("inspector.snapshot") } }
         </span>
     }
 }
@@ -113,7 +117,7 @@ fn ruler(extent: Extent, sight: (f64, f64), committed: Option<u64>, look: &Look)
     let (from, to) = extent.window(sight);
     let (left, right) = (sight.0 + extent.names(), sight.0 + sight.1);
     let label = committed.map(|index| {
-        let text = look.say(&format!("committed {index}"));
+        let text = t!("logs.commit_line", index);
         let line = extent.end(index);
         let wide = extent.unit * (LETTER * text.len() as f64 + 12.0);
         // At the right edge the label stands before its line.
@@ -142,7 +146,7 @@ fn ruler(extent: Extent, sight: (f64, f64), committed: Option<u64>, look: &Look)
     let ticks = (from..=to).filter(|index| labelled(*index) && is_whole(*index));
     html! {
         <div class="log-ruler">
-            <span class="log-name">{ look.say("index") }</span>
+            <span class="log-name">{ t!("logs.index") }</span>
             <span>{ for ticks.map(tick) }</span>
             if let Some((text, line, before, _)) = &label {
                 <span class={classes!("committed", before.then_some("before"))}
@@ -177,20 +181,20 @@ fn row(
                 if props.caps.reported && extent.end(view.log.last) < sight.0 + extent.names() + 8.0 {
                     { earlier(card, view) }
                 }
-                { snapshot(view, extent, look) }
+                { snapshot(view, extent) }
                 { for view.log.entries.iter()
                     .filter(|entry| entry.index >= window.0 && entry.index <= window.1)
                     .map(|entry| cell(props, card, view, entry, extent)) }
                 if look.details { { marks(props, card, view, extent) } }
                 if !look.values { { values(view, extent) } }
             } else {
-                <span class="nothing">{ look.say("unknown") }</span>
+                <span class="nothing">{ t!("common.unknown") }</span>
             }
             { for ghosts.map(|ghost| html! {
                 <span key={format!("g{}-{}", ghost.index, ghost.term)}
                     class={classes!("cell", "ghost",
-                        if look.values { "tone-value" } else { term_class(ghost.term) })}
-                    title={look.say(&format!("removed: {} of term {}", ghost.index, ghost.term))}
+                        if look.values { "tone-empty" } else { term_class(ghost.term) })}
+                    title={t!("logs.removed", index = ghost.index, term = ghost.term)}
                     style={extent.place(ghost.index)}>
                     if !look.values { { ghost.term } }</span>
             }) }
@@ -202,7 +206,7 @@ fn row(
 /// would look like lost entries.
 fn earlier(card: &NodeCard, view: &NodeView) -> Html {
     let (last, age) = (view.log.last, coarse(card.age));
-    html! { <span class="earlier">{ format!("At index {last} when it reported, {age} before") }</span> }
+    html! { <span class="earlier">{ t!("logs.last_report", last, age) }</span> }
 }
 
 /// What the applied entries have led to, while that is little: cells show only terms.
@@ -229,26 +233,35 @@ fn values(view: &NodeView, extent: Extent) -> Html {
 
 fn name(props: &PanelProps, card: &NodeCard) -> Html {
     let (note, title) = match (&card.view, card.condition) {
-        (_, NodeCondition::Crashed) if membership::outside(&props.view).contains(&card.id) => {
-            ("off".to_string(), "not running, and not a member")
+        (_, NodeCondition::Crashed) if membership::outside(&props.view).contains(&card.id) => (
+            t!("node.off").to_string(),
+            t!("logs.not_running_not_member"),
+        ),
+        (_, NodeCondition::Crashed) => (t!("node.crashed").to_string(), t!("logs.not_running")),
+        (_, NodeCondition::Frozen) => (t!("node.frozen").to_string(), t!("node.frozen")),
+        (_, NodeCondition::Unknown) | (None, _) => {
+            (t!("common.unknown").to_string(), t!("node.no_contact"))
         }
-        (_, NodeCondition::Crashed) => ("crashed".to_string(), "not running"),
-        (_, NodeCondition::Frozen) => ("frozen".to_string(), "frozen"),
-        (_, NodeCondition::Unknown) | (None, _) => ("unknown".to_string(), "no contact"),
-        (Some(view), _) if view.role == Role::Leader => ("leader".to_string(), "leader"),
+        (Some(view), _) if view.role == Role::Leader => {
+            (t!("role.leader").to_string(), t!("role.leader"))
+        }
         (Some(view), _) if view.role == Role::PreCandidate => {
-            ("pre-vote".to_string(), "asks for pre-votes")
+            (t!("logs.pre_vote").to_string(), t!("logs.asks_pre_votes"))
         }
         (Some(view), _) if view.role != Role::Follower => {
-            ("candidate".to_string(), "asks for votes")
+            (t!("role.candidate").to_string(), t!("logs.asks_votes"))
         }
-        (Some(_), _) => (String::new(), "follower"),
+        (Some(_), _) => (String::new(), t!("role.follower")),
     };
     let title = match props.caps.reported {
         true => source(card),
-        false => props.look.say(title),
+        false => title.to_string(),
     };
-    let leads = note == "leader";
+    let leads = card.condition == NodeCondition::Up
+        && card
+            .view
+            .as_ref()
+            .is_some_and(|view| view.role == Role::Leader);
     let look = &props.look;
     let named = look.names(&Name::Node(card.id)) || leads && look.names(&Name::Leader);
     let figure = usize::try_from(card.id - 1).ok();
@@ -262,7 +275,7 @@ fn name(props: &PanelProps, card: &NodeCard) -> Html {
             if leads {
                 <svg viewBox="-14 -11 28 18" aria-hidden="true"><path class="crown" d={CROWN} /></svg>
             }
-            <small>{ look.say(&note) }</small>
+            <small>{ note }</small>
         </button>
     }
 }
@@ -297,13 +310,16 @@ fn cell(
     };
     let look = &props.look;
     let text = command(entry).filter(|_| look.values);
+    let replaces_lost = props.view.lost.as_ref().is_some_and(|lost| {
+        lost.committed && lost.entry.index == index && lost.entry.term != entry.term
+    });
     let is_value = text.is_some_and(|text| look.names_value(text));
     let terms = !look.values || look.terms && (text.is_some() || look.details || !look.faint);
     let named = is_value || !look.values && look.names(&Name::Term(entry.term));
     let class = classes!(
         "cell",
         match text {
-            Some(text) => look.value_tone(text),
+            Some(text) => value_tone(text),
             None if terms => term_class(entry.term),
             None => "t0",
         },
@@ -312,23 +328,27 @@ fn cell(
         (look.faint && is_housekeeping(entry)).then_some("faint"),
         (entry.kind == "members" && look.details).then_some("members"),
         text.map(|_| "command"),
+        (look.values && terms && text.is_none()).then_some("term-only"),
+        replaces_lost.then_some("replaces-lost"),
         named.then_some("named"),
         (props.selection == here).then_some("selected"),
     );
     let state = match (known, unsynced) {
-        (_, true) => "not on disk yet",
-        (true, _) if look.details => "known committed here",
-        (false, _) if look.details => "not known committed here",
-        (true, _) => "committed",
-        (false, _) => "not committed yet",
+        (_, true) => t!("logs.not_disk_yet"),
+        (true, _) if look.details => t!("logs.known_committed_here"),
+        (false, _) if look.details => t!("logs.not_known_committed_here"),
+        (true, _) => t!("inspector.committed"),
+        (false, _) => t!("logs.not_committed_yet"),
     };
-    let what = match command(entry) {
-        Some(_) => entry.text.clone(),
-        None if is_housekeeping(entry) => look.say(&format!("housekeeping: {}", entry.text)),
-        None => look.say(&entry.text),
+    let what = if is_housekeeping(entry) && entry.kind == "command" {
+        t!("logs.session").to_string()
+    } else if is_housekeeping(entry) {
+        t!("logs.housekeeping_entry", entry = entry.text)
+    } else {
+        entry.text.clone()
     };
-    let place = look.say(&format!("index {index}, term {}", entry.term));
-    let title = format!("{place}: {what}, {}", look.say(state));
+    let place = t!("logs.index_term", index, term = entry.term);
+    let title = format!("{place}: {what}, {state}");
     html! {
         <span key={index} {class} {title} data-entry={index.to_string()}
             data-log={card.id.to_string()} data-term={entry.term.to_string()}
@@ -346,7 +366,7 @@ fn cell(
 /// Below the cells: what is applied, and where the leader believes this node to be.
 fn marks(props: &PanelProps, card: &NodeCard, view: &NodeView, extent: Extent) -> Html {
     let at = |index: u64| format!("left:{:.0}px", extent.x(index));
-    let say = |english: String| props.look.say(&english);
+
     let shown = |index: u64| index >= extent.first;
     let runs = card.condition != NodeCondition::Crashed;
     let leader = leader(props).filter(|leader| leader.id != card.id);
@@ -354,16 +374,16 @@ fn marks(props: &PanelProps, card: &NodeCard, view: &NodeView, extent: Extent) -
     html! { <>
         if runs && view.applied > 0 && shown(view.applied) {
             <i key="applied" class="applied" style={at(view.applied)}
-                title={say(format!("S{} has applied up to {}", card.id, view.applied))} />
+                title={t!("logs.last_applied", node = card.id, index = view.applied)} />
         }
         if let Some(peer) = peer {
             if peer.matched > 0 && shown(peer.matched) {
                 <i key="match" class="match" style={at(peer.matched)}
-                    title={say(format!("match: on the disk of S{} up to {}", card.id, peer.matched))} />
+                    title={t!("logs.match_index", node = card.id, index = peer.matched)} />
             }
             if shown(peer.next) {
                 <i key="next" class="next" style={at(peer.next)}
-                    title={say(format!("next: S{} gets {} next", card.id, peer.next))} />
+                    title={t!("logs.next_index", node = card.id, index = peer.next)} />
             }
         }
     </> }

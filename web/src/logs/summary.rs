@@ -1,40 +1,40 @@
 //! The logs in words, for screen readers: one row per node.
 
-use crate::look::Look;
+use crate::text::t;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use yew::prelude::*;
 
 /// The table.
-pub fn table(view: &ClusterView, look: &Look) -> Html {
+pub fn table(view: &ClusterView) -> Html {
     let columns = [
-        "node",
-        "last entry",
-        "its term",
-        "known committed",
-        "applied",
-        "on disk",
+        t!("common.node"),
+        t!("logs.last_entry"),
+        t!("logs.term"),
+        t!("logs.known_committed"),
+        t!("inspector.applied"),
+        t!("inspector.disk"),
     ];
-    let caption = format!("Logs. Highest known commit index: {}.", view.committed);
+    let caption = t!("logs.summary", index = view.committed);
     html! {
         <div class="visually-hidden"><table>
-            <caption>{ look.say(&caption) }</caption>
+            <caption>{ caption }</caption>
             <thead><tr>
-                { for columns.iter().map(|name| html! { <th scope="col">{ look.say(name) }</th> }) }
+                { for columns.iter().map(|name| html! { <th scope="col">{ *name }</th> }) }
             </tr></thead>
-            <tbody>{ for view.nodes.iter().map(|card| row(card, look)) }</tbody>
+            <tbody>{ for view.nodes.iter().map(row) }</tbody>
         </table></div>
     }
 }
 
-fn row(card: &NodeCard, look: &Look) -> Html {
+fn row(card: &NodeCard) -> Html {
     let Some(view) = &card.view else {
         return html! {
             <tr key={card.id}><th scope="row">{ format!("S{}", card.id) }</th>
-                <td colspan="5">{ look.say("unknown") }</td></tr>
+                <td colspan="5">{ t!("common.unknown") }</td></tr>
         };
     };
     let memory = |index: u64| match card.condition {
-        NodeCondition::Crashed => look.say("crashed"),
+        NodeCondition::Crashed => t!("node.crashed").to_string(),
         _ => index.to_string(),
     };
     html! {

@@ -1,5 +1,6 @@
-//! What a sentence names, found in its plain English or German text, so that lessons need no markup.
+//! Finds what a caption highlights: notation such as `S3` or `x = 2`, and the catalog's glossary terms.
 
+use crate::text::t;
 use std::ops::Range;
 
 /// Something in the picture that a sentence can name.
@@ -60,52 +61,32 @@ impl<'a> Words<'a> {
         word.parse().ok().filter(|_| gap.is_empty())
     }
 
-    /// The name that begins with this word, and its last word. `before` ends at the previous word.
-    fn name(&self, at: usize, before: Option<&Name>) -> Option<(Name, usize)> {
-        let (gap, word) = self.at(at);
+    /// The name that begins with this word, and its last word.
+    fn name(&self, at: usize) -> Option<(Name, usize)> {
+        let (_, word) = self.at(at);
         let after = |letter| word.strip_prefix(letter)?.parse().ok();
         let numbered = |name: fn(u64) -> Name| Some((name(self.number(at + 1)?), at + 1));
         let one = |name| Some((name, at));
-        match word.to_ascii_lowercase().as_str() {
-            "leader" | "leaders" => one(Name::Leader),
-            // Others may lead, too, or keep (führen) a log.
-            "leads" | "führt" if gap.is_empty() && matches!(before, Some(Name::Node(_))) => {
-                one(Name::Leader)
-            }
-            "majority" | "majorities" | "mehrheit" | "mehrheiten" => one(Name::Majority),
-            "timer" | "timers" | "ring" => one(Name::Timer),
-            "term" | "terms" => numbered(Name::Term),
-            "index" | "entry" | "eintrag" => numbered(Name::Index),
+        let is_in = |terms: &str| terms.split(' ').any(|term| term.eq_ignore_ascii_case(word));
+        match word {
+            _ if is_in(t!("look.leader")) => one(Name::Leader),
+            _ if is_in(t!("look.majority")) => one(Name::Majority),
+            _ if is_in(t!("look.timer")) => one(Name::Timer),
+            _ if is_in(t!("look.term")) => numbered(Name::Term),
+            _ if is_in(t!("look.index")) => numbered(Name::Index),
             _ => match (after('S'), after('C')) {
                 (Some(id), _) => one(Name::Node(id)),
                 (_, Some(id)) => one(Name::Client(id)),
-                _ => self.second_term(at).or_else(|| self.value(at)),
+                _ => self.value(at),
             },
         }
     }
 
-    /// The 3 of `terms 2 and 3`.
-    fn second_term(&self, at: usize) -> Option<(Name, usize)> {
-        let first = at.checked_sub(3)?;
-        self.number(first + 1)?;
-        let listed = self.at(first).1.eq_ignore_ascii_case("terms")
-            && matches!(self.at(first + 2), ("", "and" | "und"));
-        Some((Name::Term(self.number(at).filter(|_| listed)?), at))
-    }
-
-    /// `x = 2` with any key; `x is 2` and `x is now 'old'` only with a key of one letter.
+    /// `x = 2`.
     fn value(&self, at: usize) -> Option<(Name, usize)> {
-        let key = self.at(at).1;
-        let last = match self.at(at + 1) {
-            (gap, _) if gap.starts_with('=') => at + 1,
-            ("", "is" | "ist") if key.len() == 1 && key.parse::<u64>().is_err() => {
-                let filler = matches!(self.at(at + 2).1, "now" | "still" | "jetzt" | "noch");
-                let last = at + 2 + usize::from(filler);
-                (self.number(last).is_some() || self.at(last).0 == "'").then_some(last)?
-            }
-            _ => return None,
-        };
-        Some((Name::Value(format!("{key}={}", self.at(last).1)), last))
+        let ((_, key), (gap, value)) = (self.at(at), self.at(at + 1));
+        gap.starts_with('=')
+            .then(|| (Name::Value(format!("{key}={value}")), at + 1))
     }
 }
 
@@ -114,12 +95,9 @@ impl<'a> Words<'a> {
 pub fn find(text: &str) -> Vec<(Range<usize>, Name)> {
     let words = Words::of(text);
     let mut found: Vec<(Range<usize>, Name)> = Vec::new();
-    let (mut at, mut adjoins) = (0, false);
+    let mut at = 0;
     while at < words.places.len() {
-        let before = found.last().filter(|_| adjoins).map(|(_, name)| name);
-        let name = words.name(at, before);
-        adjoins = name.is_some();
-        if let Some((name, last)) = name {
+        if let Some((name, last)) = words.name(at) {
             let end = words.places[last].end;
             let quoted = words.at(last).0.ends_with('\'') && text[end..].starts_with('\'');
             found.push((words.places[at].start..end + usize::from(quoted), name));
@@ -143,21 +121,15 @@ mod tests {
     fn names_are_found_in_english_and_german() {
         assert_eq!(
             spelled("S1 leads term 3, and C2 has put x = left at index 5."),
-            ["S1", "leads", "term 3", "C2", "x = left", "index 5"]
+            ["S1", "term 3", "C2", "x = left", "index 5"]
         );
+        raftwerk_wire::text::set_language("de");
         assert_eq!(
-            spelled("Für S12 führt die Mehrheit den Leader über Eintrag 4; x ist 'old'."),
-            [
-                "S12",
-                "führt",
-                "Mehrheit",
-                "Leader",
-                "Eintrag 4",
-                "x ist 'old'"
-            ]
+            spelled("Für S12 führt die Mehrheit den Leader über Eintrag 4; x = 'old'."),
+            ["S12", "Mehrheit", "Leader", "Eintrag 4", "x = 'old'"]
         );
-        assert_eq!(spelled("It led terms 2 and 3."), ["terms 2", "3"]);
-        assert_eq!(find("x is now 2")[0].1, Name::Value("x=2".to_string()));
+
+        assert_eq!(find("x = 2")[0].1, Name::Value("x=2".to_string()));
     }
 
     #[test]

@@ -10,7 +10,13 @@ impl Look {
     /// The text, to be put into a paragraph; `view` is the picture that stands beside it.
     pub fn sentence(&self, text: &str, view: &ClusterView) -> Html {
         let (mut parts, mut done) = (Vec::new(), 0);
+        let mut seen = Vec::new();
         for (place, name) in find(text) {
+            // Coloring every repetition would make the caption hard to read.
+            if seen.contains(&name) {
+                continue;
+            }
+            seen.push(name.clone());
             let (kind, tone) = self.colour(&name, view);
             parts.push(Html::from(&text[done..place.start]));
             done = place.end;
@@ -30,7 +36,7 @@ impl Look {
                 ("node", card.map_or("tone-empty", |card| self.tone(card)))
             }
             Name::Client(_) => ("client", "tone-empty"),
-            Name::Value(pair) => ("value", self.value_tone(pair)),
+            Name::Value(pair) => ("value", super::value_tone(pair)),
             Name::Leader => ("leader", "tone-leader"),
             Name::Term(term) => ("term", term_class(*term)),
             Name::Index(_) => ("index", "tone-index"),

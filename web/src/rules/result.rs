@@ -2,40 +2,12 @@
 //! what the checks have found. Every other lesson gets nothing from here.
 
 use super::source::source;
-use super::{ALL, about, say, text};
+use super::{ALL, about, text};
 use crate::action::Course;
+use crate::text::t;
 use raftwerk_sim::scenario::{KEPT, LessonView, Standing};
 use raftwerk_wire::view::ClusterView;
 use yew::prelude::*;
-
-/// What each check of harm promises, in English and in German.
-const PROMISES: [(&str, &str, &str); 5] = [
-    (
-        "Election safety",
-        "A term has at most one leader.",
-        "Ein Term hat höchstens einen Leader.",
-    ),
-    (
-        "Leader completeness",
-        "A new leader has every committed entry.",
-        "Ein neuer Leader hat jeden festgeschriebenen Eintrag.",
-    ),
-    (
-        "State machine safety",
-        "Nodes with the same log have the same data.",
-        "Knoten mit demselben Log haben dieselben Daten.",
-    ),
-    (
-        "Session answers identical",
-        "A repeated request gets the same answer.",
-        "Eine wiederholte Anfrage bekommt dieselbe Antwort.",
-    ),
-    (
-        "Read freshness",
-        "A read sees every write that was confirmed before it.",
-        "Wer liest, sieht jede zuvor bestätigte Änderung.",
-    ),
-];
 
 /// The changed lines, at the first text of a run without a rule.
 pub fn opening(lesson: &LessonView) -> Html {
@@ -50,15 +22,24 @@ pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
     if !over || about(&lesson.id).is_none() {
         return html! {};
     }
+    verdict(view)
+}
+
+/// The guarantee that was violated, if any.
+pub fn verdict(view: &ClusterView) -> Html {
     let Some(violation) = &view.violation else {
-        let holds = say("All checks hold.", "Alle Prüfungen sind bestanden.");
+        let holds = t!("rules.checks_hold");
         return html! { <p id="verdict" data-holds="true"><b>{ holds }</b></p> };
     };
-    let known = PROMISES.iter().find(|known| known.0 == violation.check);
-    let promise = known.map_or(&*violation.check, |known| say(known.1, known.2));
+    // Beginners get a simpler statement than the list of checks has.
+    let promise = match violation.check.as_str() {
+        "Leader completeness" => t!("rules.leader_completeness"),
+        "Read freshness" => t!("rules.read_freshness"),
+        other => raftwerk_sim::describe_check(other).map_or(other, |(_, statement)| statement),
+    };
     html! {
         <p id="verdict" data-holds="false" data-check={violation.check.clone()}>
-            <b>{ say("This promise is broken: ", "Dieses Versprechen ist gebrochen: ") }</b>
+            <b>{ t!("rules.violated") }</b>{ " " }
             <q>{ promise }</q>
         </p>
     }
@@ -69,7 +50,7 @@ pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
 pub fn next(id: &str) -> Option<(&'static str, String, Course)> {
     let file = about(id)?;
     if file.id == id {
-        let label = say("The same with the rule", "Dasselbe mit der Regel");
+        let label = t!("rules.keep");
         return Some((
             "rule-keep",
             label.into(),
@@ -80,6 +61,6 @@ pub fn next(id: &str) -> Option<(&'static str, String, Course)> {
         let at = all.iter().position(|other| other.id == file.id)?;
         all.get((at + 1) % all.len()).cloned()
     })?;
-    let label = [say("Next: ", "Weiter: "), text(&next, "title")].concat();
+    let label = t!("rules.next", title = text(&next, "title"));
     Some(("rule-next", label, Course::Begin(next.id.clone())))
 }

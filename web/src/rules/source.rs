@@ -1,6 +1,6 @@
 //! The lines of the source that change when a rule is broken, among their neighbours.
 
-use super::say;
+use crate::text::t;
 use raftwerk_sim::scenario::File;
 use yew::prelude::*;
 
@@ -15,7 +15,7 @@ pub fn source(file: &File) -> Html {
             <pre lang="en">{ for place.lines.iter().map(|text| line(text)) }</pre>
             <figcaption>
                 { &place.file }
-                if !others.is_empty() { { say(", and one more place", ", und eine weitere Stelle") } }
+                if !others.is_empty() { { t!("rules.more_places") } }
             </figcaption>
         </figure>
     }

@@ -1,11 +1,13 @@
 //! The buttons below the cluster (Write, Read, Crash, Partition, Heal), the latest result and a hint.
 
-use crate::cluster::Capabilities;
-use super::{clients, offers, partition};
+use super::offers::Target;
+use super::{offers, partition};
 use crate::action::{Action, Faults, Selection};
-use crate::lessons::words::{translated, words};
-use crate::look::cut;
+use crate::cluster::Capabilities;
+use crate::look::{Look, cut};
 use crate::picture::Picture;
+use crate::text::t;
+use raftwerk_core::trace::Role;
 use raftwerk_sim::{Intervention, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClusterView, NodeCondition, OperationView};
@@ -27,6 +29,10 @@ pub struct ActionBarProps {
     pub picked: Option<Vec<u64>>,
     /// Whether a button also resumes a paused simulation.
     pub resume: bool,
+    /// The thing whose card is open.
+    pub tapped: Option<Target>,
+    /// The language, and whether to offer suggestions and crashes.
+    pub look: Look,
     pub act: Callback<Action>,
 }
 
@@ -69,10 +75,10 @@ impl Component for ActionBar {
             Button::Write => {
                 self.last_value = self.last_value.max(stored(view, &key)).saturating_add(1);
                 let value = self.last_value.to_string();
-                vec![request(view, Op::Put { key, value })]
+                vec![request(props, Op::Put { key, value })]
             }
             Button::Read => vec![request(
-                view,
+                props,
                 Op::Get {
                     key,
                     mode: ReadMode::default(),
@@ -104,35 +110,36 @@ impl Component for ActionBar {
                     onclick={ctx.link().callback(move |_| button)}>{ label }</button>
             }
         };
-        let can_crash = props.faults == Faults::All;
+        let can_crash =
+            props.faults == Faults::All && props.look.allows(&Action::Do(Intervention::Crash(1)));
         let buttons = match &props.picked {
             Some(picked) => {
                 let names: String = picked.iter().map(|id| format!(" S{id}")).collect();
                 let separates = partition::cut_off(view, picked).is_some();
                 html! { <>
-                    { button("cut-off", &format!("Cut off{names}"), Button::CutOffPicked, separates) }
+                    { button("cut-off", t!("stage.cut_off", names).trim(), Button::CutOffPicked, separates) }
                     if can_crash && picked.len() > 1 {
-                        { button("crash-picked", &format!("Crash these {}", picked.len()), Button::CrashPicked, true) }
+                        { button("crash-picked", &t!("stage.crash_these", count = picked.len()), Button::CrashPicked, true) }
                     }
-                    { button("cancel", "Cancel", Button::Cancel, true) }
+                    { button("cancel", t!("common.cancel"), Button::Cancel, true) }
                 </> }
             }
             None => html! { <>
                 if !view.clients.is_empty() {
-                    { button("write", "Write", Button::Write, true) }
-                    { button("read", "Read", Button::Read, true) }
+                    { button("write", t!("stage.write"), Button::Write, true) }
+                    { button("read", t!("stage.read"), Button::Read, true) }
                 }
-                if can_crash { { button("crash", "Crash", Button::Crash, crash_target(props).is_some()) } }
-                { button("partition", "Partition", Button::Partition, view.nodes.len() > 1) }
-                { button("heal", "Heal", Button::Heal, !view.cuts.is_empty() || !view.clogs.is_empty()) }
+                if can_crash { { button("crash", t!("stage.crash"), Button::Crash, crash_target(props).is_some()) } }
+                { button("partition", t!("stage.partition"), Button::Partition, view.nodes.len() > 1) }
+                { button("heal", t!("stage.heal"), Button::Heal, !view.cuts.is_empty() || !view.clogs.is_empty()) }
             </> },
         };
         let latest = latest_operation(view);
-        translated! {
+        html! {
             <div ref={&self.root} class={classes!("action-bar", props.picked.is_some().then_some("picking"))}>
                 <p class="result" role="status" translate="no" data-outcome={latest.and_then(|op| op.outcome.clone())}>
                     { latest.map(result).unwrap_or_default() }</p>
-                <div role="group" aria-label="Actions">{ buttons }</div>
+                <div role="group" aria-label={t!("stage.actions")}>{ buttons }</div>
                 <p class="suggestion">{ hint }</p>
             </div>
         }
@@ -165,27 +172,29 @@ impl ActionBar {
         let view = &*props.view;
         let (down, latest) = (crashed(view), latest_operation(view));
         if props.picked.is_some() {
-            ("Tap nodes to choose which ones to cut off.", "cut-off")
+            (t!("stage.hint_pick"), "cut-off")
+        } else if !props.look.suggestions {
+            ("", "")
         } else if !view.cuts.is_empty() {
-            ("Try a write. Then press Heal, or tap the cut.", "heal")
+            (t!("stage.hint_heal"), "heal")
         } else if 2 * down >= view.nodes.len() {
-            ("Tap a crashed node to restart it.", "")
+            (t!("stage.hint_restart"), "")
         } else if offers::newest_leader(view).is_none() {
-            ("No leader. Watch the nodes elect one.", "")
+            (t!("stage.hint_election"), "")
         } else if latest.is_none() && !view.clients.is_empty() {
-            ("Write a value and watch it replicate.", "write")
+            (t!("stage.hint_write"), "write")
         } else if latest.is_some_and(|op| op.ended.is_none()) {
-            ("The leader needs a response from a majority.", "")
+            (t!("stage.hint_waiting"), "")
         } else if !self.saw_crash && props.faults == Faults::All {
-            ("Now crash the leader, or tap any node.", "crash")
+            (t!("stage.hint_crash"), "crash")
         } else if !self.saw_partition {
-            ("Partition the network, or swipe through it.", "partition")
+            (t!("stage.hint_partition"), "partition")
         } else if latest.is_some_and(|op| op.mode.is_none()) {
-            ("Read the value back. Did it survive?", "read")
+            (t!("stage.hint_read"), "read")
         } else if down > 0 {
-            ("Tap a crashed node to restart it.", "")
+            (t!("stage.hint_restart"), "")
         } else {
-            ("Tap a node, link or message for more actions.", "")
+            (t!("stage.hint_more"), "")
         }
     }
 }
@@ -219,14 +228,21 @@ fn stored(view: &ClusterView, key: &str) -> u64 {
 }
 
 /// Sends `op` to the leader from an idle client.
-fn request(view: &ClusterView, op: Op) -> Action {
+fn request(props: &ActionBarProps, op: Op) -> Action {
+    let view = &*props.view;
+    // During a partition, tapping the old leader sends the request there.
+    let running = view
+        .nodes
+        .iter()
+        .filter(|card| card.condition == NodeCondition::Up);
+    let mut nodes = running.filter_map(|card| card.view.as_ref());
+    let selected =
+        nodes.find(|node| node.role == Role::Leader && props.tapped == Some(Target::Node(node.id)));
+    let target = selected.map(|node| node.id).or(offers::likely_leader(view));
     let idle = view.clients.iter().find(|client| client.current.is_none());
-    match idle
-        .map(|client| client.id)
-        .zip(offers::likely_leader(view))
-    {
+    match idle.map(|client| client.id).zip(target) {
         Some((client, node)) => Action::Do(Intervention::Ask { client, node, op }),
-        None => Action::Toast("All clients are still waiting for a response.".to_string()),
+        None => Action::Toast(t!("stage.clients_busy").to_string()),
     }
 }
 
@@ -238,10 +254,10 @@ fn latest_operation(view: &ClusterView) -> Option<&OperationView> {
 
 /// For example "put x=1 → committed".
 fn result(op: &OperationView) -> String {
-    let response = match (&op.answer, op.outcome.as_deref(), &op.caps.reported) {
-        (None, ..) => words().say(&format!("waiting for S{}", op.node)),
-        (_, Some("ok"), None) => words().say("committed"),
-        (Some(answer), ..) => clients::answer(answer, words()),
+    let response = match (&op.answer, op.outcome.as_deref(), &op.mode) {
+        (None, ..) => t!("stage.waiting", node = op.node),
+        (_, Some("ok"), None) => t!("inspector.committed").to_string(),
+        (Some(answer), ..) => answer.clone(),
     };
     cut(&format!("{} \u{2192} {response}", op.text), MAX_RESULT)
 }

@@ -2,7 +2,6 @@
 
 use crate::action::Action;
 use crate::keys::{self, Does};
-use crate::lessons::words::Words;
 use yew::prelude::*;
 
 /// Maximum width of a card in CSS pixels.
@@ -44,19 +43,6 @@ pub struct Content {
     pub items: Vec<Item>,
     /// Why nothing can be done at the moment.
     pub locked: Option<String>,
-}
-
-impl Content {
-    /// The same in a language. The values of fields may be a user's text, and stay.
-    #[must_use]
-    pub fn said(mut self, words: &Words) -> Content {
-        let labels = self.items.iter_mut().map(|item| &mut item.label);
-        let names = self.rows.iter_mut().map(|(name, _)| name);
-        for text in labels.chain(names).chain([&mut self.title, &mut self.note]) {
-            *text = words.say(text);
-        }
-        self
-    }
 }
 
 /// Props of [`Card`].

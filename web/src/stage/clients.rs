@@ -1,9 +1,9 @@
 //! The clients below the ring: which node each one asks, what it waits for, how the last one ended.
 
 use crate::action::{Action, Selection};
-use crate::lessons::words::Words;
 use crate::long::shortened;
 use crate::look::{Look, Name};
+use crate::text::t;
 use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;
 
@@ -38,9 +38,13 @@ pub fn faces(view: &ClusterView, look: &Look) -> Vec<Face> {
             ),
             (None, Some(last)) => {
                 let outcome = last.outcome.as_deref().unwrap_or("ok");
-                (outcome, ended(last, outcome, look), whole(last, look))
+                (outcome, ended(last, outcome, look), whole(last))
             }
-            (None, None) => ("idle", look.say("idle"), look.say("idle")),
+            (None, None) => (
+                "idle",
+                t!("stage.idle").to_string(),
+                t!("stage.idle").to_string(),
+            ),
         };
         Face {
             id: client.id,
@@ -63,8 +67,8 @@ pub struct ClientsProps {
     pub width: f64,
     /// What is selected.
     pub selection: Selection,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
     /// What to do with a click.
     pub act: Callback<Action>,
 }
@@ -73,7 +77,7 @@ pub struct ClientsProps {
 #[function_component]
 pub fn Clients(props: &ClientsProps) -> Html {
     html! {
-        <div class="clients" role="group" aria-label="Clients"
+        <div class="clients" role="group" aria-label={t!("stage.clients")}
             style={format!("--room:{:.1}px", props.width)}>
             { for props.clients.iter().map(|client| one(props, client)) }
         </div>
@@ -85,10 +89,10 @@ fn one(props: &ClientsProps, client: &Face) -> Html {
     let (act, id) = (props.act.clone(), client.id);
     let onclick = Callback::from(move |_| act.emit(Action::Select(Selection::Client(id))));
     let belief = match client.leader {
-        Some(leader) => format!("C{id} believes S{leader} leads"),
-        None => format!("C{id} knows no leader"),
+        Some(leader) => t!("stage.believes_leads", id, leader),
+        None => t!("stage.knows_no_leader", id),
     };
-    let belief = props.words.say(&belief);
+
     let named = client.named.then_some("named");
     html! {
         <button key={id} class={classes!("client", selected.then_some("selected"), named)}
@@ -104,18 +108,14 @@ fn one(props: &ClientsProps, client: &Face) -> Html {
 /// What was asked; beside values, a write is spelled as in the logs.
 fn asked(operation: &OperationView, look: &Look) -> String {
     let short = operation.text.strip_prefix("put ").filter(|_| look.values);
-    let text = short.unwrap_or(&operation.text);
-    match text.rsplit_once(" if =") {
-        Some((write, before)) => format!("{write} {} ={before}", look.say("if")),
-        None => text.to_string(),
-    }
+    short.unwrap_or(&operation.text).to_string()
 }
 
 /// What it waits for; in steps of 10 ms, because faster changes cannot be read.
 fn waits(operation: &OperationView, now: u64, look: &Look) -> String {
     let (asked, node) = (asked(operation, look), operation.node);
     if !look.details {
-        return format!("{asked}: {}", look.say(&format!("waits for S{node}")));
+        return t!("stage.client_waits", asked, node);
     }
     let ms = now.saturating_sub(operation.started) / 10_000 * 10;
     format!("{asked} \u{2192} S{node}, {ms} ms")
@@ -126,32 +126,22 @@ fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
     match (outcome, &operation.mode, &operation.answer) {
         ("ok", Some(_), Some(found)) => {
             // A plain picture has not explained revisions.
-            let plain = found.rsplit_once(" at revision ").filter(|_| !look.details);
-            let found =
-                plain.map_or_else(|| answer(found, look.words), |(pair, _)| pair.to_string());
+            let plain = operation.read.as_ref().filter(|_| !look.details);
+            let found = plain.unwrap_or(found).clone();
             shortened(&found).unwrap_or(found)
         }
         ("ok", ..) => format!("{} \u{2713}", asked(operation, look)),
         ("unknown", ..) if !look.details => {
-            format!("{}: {}", asked(operation, look), look.say("no answer"))
+            format!("{}: {}", asked(operation, look), t!("node.no_answer"))
         }
-        _ => format!("{}: {}", look.say(outcome), asked(operation, look)),
+        ("unknown", ..) => format!("{}: {}", t!("common.unknown"), asked(operation, look)),
+        _ => format!("{}: {}", t!("stage.failed"), asked(operation, look)),
     }
 }
 
-fn whole(operation: &OperationView, look: &Look) -> String {
+fn whole(operation: &OperationView) -> String {
     match &operation.answer {
-        Some(text) => format!("{}: {}", operation.text, answer(text, look.words)),
+        Some(text) => format!("{}: {text}", operation.text),
         None => operation.text.clone(),
     }
-}
-
-/// An answer in the reader's language. That of a read begins with a user's text, which stays.
-pub fn answer(text: &str, words: &Words) -> String {
-    if let Some(found) = text.strip_prefix("not as expected: ") {
-        return format!("{}: {}", words.say("not as expected"), answer(found, words));
-    }
-    let ours = text.rfind("at revision ").or(text.rfind("is not set"));
-    let (theirs, ours) = text.split_at(ours.unwrap_or(0));
-    theirs.to_string() + &words.say(ours)
 }

@@ -2,7 +2,7 @@
 
 use super::geometry::Geometry;
 use super::lane::{Lane, PLUG};
-use crate::lessons::words::Words;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{Clog, ClusterView, LinkQuality, NodeCondition, RunSettings};
 use yew::prelude::*;
@@ -24,8 +24,8 @@ pub struct LinksProps {
     pub outside: Vec<u64>,
     /// Pairs of nodes that have something to say to each other.
     pub used: Vec<(u64, u64)>,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
 }
 
 /// Each leader or candidate with every other node that runs: followers do not talk to each other.
@@ -98,7 +98,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Html {
             <path class="line" d={d.clone()} pathLength="100" />
             if let Some(quality) = quality.filter(|_| props.selected == Some((from, to))) {
                 <text class="quality" x={format!("{:.1}", middle.x)} y={format!("{:.1}", middle.y - 8.0)}>
-                    { props.words.say(&quality.to_string()) }</text>
+                    { quality.to_string() }</text>
             }
             if cut {
                 <path class="scissors" d="M-3.5-6 1.5 6M-1.5-6 3.5 6" transform={format!(
@@ -106,7 +106,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Html {
             }
             if let Some(clog) = clog { { plug(&lane, clog.held) } }
             <path class="grip" {d}>
-                <title>{ props.words.say(&title(from, to, cut, clog, quality)) }</title>
+                <title>{ title(from, to, cut, clog, quality) }</title>
             </path>
         </g>
     }
@@ -136,11 +136,15 @@ fn title(
     clog: Option<&Clog>,
     quality: Option<LinkQuality>,
 ) -> String {
-    let cut = if cut { ", cut" } else { "" };
+    let link = if cut {
+        t!("stage.link_is_cut", from, to)
+    } else {
+        t!("stage.link", from, to)
+    };
     match (clog, quality) {
-        (Some(clog), _) => format!("S{from} to S{to}{cut}: clogged, holds back {}", clog.held),
-        (None, Some(quality)) => format!("S{from} to S{to}{cut}: {quality}"),
-        (None, None) => format!("S{from} to S{to}{cut}"),
+        (Some(clog), _) => t!("stage.link_clogged", link, count = clog.held),
+        (None, Some(quality)) => format!("{link}: {quality}"),
+        (None, None) => link,
     }
 }
 

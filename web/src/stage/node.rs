@@ -4,10 +4,10 @@
 //! of moving things fills it from the timer the core reports.
 
 use super::geometry::Point;
-use crate::lessons::words::Words;
 use crate::live::OLD_NEWS;
 use crate::look::{Look, Name, cut};
 use crate::palette;
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView, VoteView};
@@ -84,6 +84,8 @@ impl Face {
         let campaign = matches!(role, Some(Role::Candidate | Role::PreCandidate));
         let up = matches!(card.condition, NodeCondition::Up | NodeCondition::Frozen);
         let term = view.map_or(0, |view| view.term);
+        let vote = view.and_then(|view| view.disk.vote).filter(|_| look.votes);
+        let vote = vote.map(|node| t!("node.voted", node));
         let leads = up && role == Some(Role::Leader);
         Face {
             id: card.id,
@@ -116,8 +118,12 @@ impl Face {
             badges: view
                 .filter(|_| up && look.details)
                 .map(|view| badges(view, live))
-                .unwrap_or_default(),
-            age: live.then(|| view.map_or("no report".to_string(), |_| age_text(card.age))),
+                .unwrap_or_default()
+                .into_iter()
+                .chain(vote)
+                .collect(),
+            age: live
+                .then(|| view.map_or(t!("node.no_report").to_string(), |_| age_text(card.age))),
             old: live && (view.is_none() || card.age > OLD_NEWS),
         }
     }
@@ -129,12 +135,16 @@ impl Face {
 
     /// What a node is that does not run: a machine that is not a member may never have been started.
     fn down(&self) -> &'static str {
-        if self.outside { "off" } else { "crashed" }
+        if self.outside {
+            t!("node.off")
+        } else {
+            t!("node.crashed")
+        }
     }
 
     /// The name a screen reader says.
-    fn label(&self, words: &Words) -> String {
-        let label = words.say(&self.state());
+    fn label(&self) -> String {
+        let label = self.state();
         match &self.middle {
             Middle::Value(value) => format!("{label}, {value}"),
             _ => label,
@@ -145,26 +155,32 @@ impl Face {
         let (id, (commit, last)) = (self.id, self.progress);
         let frozen = match self.condition {
             NodeCondition::Crashed => return format!("S{id}, {}", self.down()),
-            NodeCondition::Unknown => return format!("S{id}, no contact"),
-            NodeCondition::Frozen => ", frozen",
-            NodeCondition::Up => "",
+            NodeCondition::Unknown => return format!("S{id}, {}", t!("node.no_contact")),
+            NodeCondition::Frozen => format!(", {}", t!("node.frozen")),
+            NodeCondition::Up => String::new(),
         };
         let only = |shown: bool, text: String| if shown { text } else { String::new() };
-        let term = only(self.terms, format!(", term {}", self.term));
+        let term = only(
+            self.terms,
+            format!(", {}", t!("node.term", term = self.term)),
+        );
         if self.outside && self.role != Some(Role::Leader) {
-            return format!("S{id}, not a member{frozen}{term}");
+            return format!("S{id}, {}{frozen}{term}", t!("node.not_member"));
         }
         let role = match self.role {
-            Some(Role::Follower) if self.learner => "learner",
-            role => role.map_or("unknown role", role_name),
+            Some(Role::Follower) if self.learner => t!("node.learner"),
+            role => role.map_or(t!("node.unknown_role"), role_name),
         };
         let leader = match self.leader {
             Some(leader) if leader == id => String::new(),
-            Some(leader) => format!(", leader S{leader}"),
-            None => ", knows no leader".to_string(),
+            Some(leader) => format!(", {}", t!("node.leader", leader)),
+            None => format!(", {}", t!("node.knows_no_leader")),
         };
         let votes = only(!self.votes.is_empty(), format!(", {}", self.tally()));
-        let log = only(self.details, format!(", {commit} of {last} committed"));
+        let log = only(
+            self.details,
+            format!(", {}", t!("node.committed", commit, last)),
+        );
         format!("S{id}, {role}{frozen}{votes}{term}{log}{leader}")
     }
 
@@ -176,14 +192,11 @@ impl Face {
     /// How many have voted for it.
     fn tally(&self) -> String {
         let yes = self.votes.iter().filter(|vote| vote.granted == Some(true));
-        let kind = if self.role == Some(Role::PreCandidate) {
-            "pre-vote"
+        let count = yes.count();
+        if self.role == Some(Role::PreCandidate) {
+            t!("node.pre_votes", count)
         } else {
-            "vote"
-        };
-        match yes.count() {
-            1 => format!("1 {kind}"),
-            count => format!("{count} {kind}s"),
+            t!("node.votes", count)
         }
     }
 }
@@ -191,7 +204,9 @@ impl Face {
 fn role_attribute(face: &Face) -> &'static str {
     match face.role {
         Some(Role::PreCandidate) => "pre_candidate",
-        Some(role) => role_name(role),
+        Some(Role::Candidate) => "candidate",
+        Some(Role::Follower) => "follower",
+        Some(Role::Leader) => "leader",
         None => "none",
     }
 }
@@ -208,34 +223,41 @@ fn condition_name(condition: NodeCondition) -> &'static str {
 fn badges(view: &NodeView, live: bool) -> Vec<String> {
     let mut badges = Vec::new();
     if view.fenced.is_some() {
-        badges.push("fenced".to_string());
+        badges.push(t!("node.fenced").to_string());
     }
     if view.outside.is_some() {
-        badges.push("out".to_string());
+        badges.push(t!("node.out").to_string());
     }
     if view.suspect.is_some() {
-        badges.push("suspect".to_string());
+        badges.push(t!("inspector.corrupt").to_string());
     }
     // On a real node the rest lasts a millisecond, and would only flicker.
     if live {
         return badges;
     }
+    if view.lease.is_some_and(|end| end > view.clock) {
+        badges.push(t!("node.lease").to_string());
+    }
     if view.disk.writing > 0 {
-        badges.push("writing".to_string());
+        badges.push(t!("inspector.writing").to_string());
     }
     match view.reads.iter().map(|read| read.count).sum::<usize>() {
         0 => {}
-        1 => badges.push("1 read".to_string()),
-        count => badges.push(format!("{count} reads")),
+
+        count => badges.push(t!("node.reads", count)),
     }
     badges
 }
 
 fn age_text(age: u64) -> String {
     match age / 1_000 {
-        _ if age <= OLD_NEWS => "now".to_string(),
-        ms if ms < 10_000 => format!("{}.{} s ago", ms / 1_000, ms % 1_000 / 100),
-        ms => format!("{} s ago", ms / 1_000),
+        _ if age <= OLD_NEWS => t!("node.now").to_string(),
+        ms if ms < 10_000 => t!(
+            "node.age_precise",
+            seconds = ms / 1_000,
+            tenths = ms % 1_000 / 100
+        ),
+        ms => t!("node.age", seconds = ms / 1_000),
     }
 }
 
@@ -254,8 +276,8 @@ pub struct NodeProps {
     pub selected: bool,
     /// Whether it is chosen for one side of a partition.
     pub caught: bool,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
 }
 
 /// A node on the stage.
@@ -268,7 +290,7 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
         side,
         selected,
         caught,
-        words,
+        ..
     } = props;
     let leads = face.leads();
     let outside = face.outside && !leads;
@@ -300,7 +322,7 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
             data-commit={face.progress.0.to_string()}
             data-term={face.term.to_string()} data-condition={condition_name(face.condition)}>
             // Its accessible name and its tooltip: everything that is drawn, in words.
-            <title>{ face.label(words) }</title>
+            <title>{ face.label() }</title>
             <g aria-hidden="true">
                 if face.named { <circle class="glow" r={px(r + 16.0)} /> }
                 <circle class="halo" r={px(r + 15.0)} />
@@ -312,9 +334,9 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
                 }
                 <circle key={pulse} class="pulse" r={px(r + 2.0)} />
                 { body(face, r) }
-                { inside(face, r, *radius, words) }
-                { marks(face, r, *radius, words) }
-                { caption(face, r, *side, words) }
+                { inside(face, r, *radius) }
+                { marks(face, r, *radius) }
+                { caption(face, r, *side) }
             </g>
         </g>
     }
@@ -352,7 +374,7 @@ fn body(face: &Face, r: f64) -> Html {
 }
 
 /// Its name, and its term or value.
-fn inside(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
+fn inside(face: &Face, r: f64, radius: f64) -> Html {
     let text = |class: &'static str, y: f64, size: f64, text: String| {
         html! { <text {class} y={px(y)} style={format!("font-size:{size:.1}px")}>{ text }</text> }
     };
@@ -379,8 +401,7 @@ fn inside(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
             let unit = (0.33 * radius).max(8.5);
             // Word and number meet here, so that together they stand in the middle.
             let joint = 1.2 * unit - 0.34 * size * (digits + 1.0);
-            let term = words.say(&format!("term {}", face.term));
-            let (word, number) = term.split_once(' ').unwrap_or_default();
+            let (word, number) = (t!("common.term"), face.term);
             html! { <>
                 { above }
                 <g class="level" transform={format!("translate({joint:.1} 0)")}>
@@ -404,20 +425,20 @@ fn tag(class: Classes, y: f64, round: &'static str, word: String) -> Html {
 }
 
 /// Marks of role and condition, on its edge.
-fn marks(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
+fn marks(face: &Face, r: f64, radius: f64) -> Html {
     let below = r + 4.0;
     let has_role = face.leads() || !face.votes.is_empty();
     html! { <>
         if face.leads() {
             <path class="crown" d={CROWN} transform={format!("translate(0 {:.1}) scale({:.2})",
                 -r - 7.0, (radius / 26.0).clamp(0.9, 1.35))} />
-            { tag(classes!("tone-leader"), below, "8", words.say("leader")) }
+            { tag(classes!("tone-leader"), below, "8", role_name(Role::Leader).to_string()) }
         } else if !face.votes.is_empty() {
-            { tag(classes!("tone-empty"), below, "8", words.say(&face.tally())) }
+            { tag(classes!("tone-empty"), below, "8", face.tally()) }
         }
         if face.has_term_below() {
             { tag(classes!("of-term", palette::term_class(face.term)),
-                below + if has_role { 18.0 } else { 0.0 }, "3", words.say(&format!("term {}", face.term))) }
+                below + if has_role { 18.0 } else { 0.0 }, "3", t!("node.term", term = face.term)) }
         }
         if face.condition == NodeCondition::Frozen {
             <g class="bars" transform={format!("translate({0:.1} {1:.1})", 0.74 * r, -0.74 * r)}>
@@ -428,7 +449,7 @@ fn marks(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
 }
 
 /// Its condition, else its commit index; then votes or badges, and age.
-fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
+fn caption(face: &Face, r: f64, side: i8) -> Html {
     let (class, x) = match side {
         0 => ("words", 0.0),
         left if left < 0 => ("words end", -r - 18.0),
@@ -436,16 +457,16 @@ fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
     };
     let line = |row: f64| if side == 0 { r + 29.0 } else { 4.0 } + 15.0 * row;
     let text = |class: &'static str, row: f64, text: &str| {
-        html! { <text {class} x={px(x)} y={px(line(row))}>{ words.say(text) }</text> }
+        html! { <text {class} x={px(x)} y={px(line(row))}>{ text }</text> }
     };
     let first = match face.condition {
         NodeCondition::Crashed => text("progress", 0.0, face.down()),
-        NodeCondition::Unknown => text("progress", 0.0, "no contact"),
+        NodeCondition::Unknown => text("progress", 0.0, t!("node.no_contact")),
         _ if face.outside && face.role != Some(Role::Leader) => {
-            text("progress", 0.0, "not a member")
+            text("progress", 0.0, t!("node.not_member"))
         }
         _ if face.details && face.middle == Middle::Term => {
-            text("progress", 0.0, &format!("commit {}", face.progress.0))
+            text("progress", 0.0, &t!("node.commit", index = face.progress.0))
         }
         _ => html! {},
     };
@@ -461,7 +482,7 @@ fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
         <g {class}>
             { first }
             if !face.votes.is_empty() {
-                { dots(face, r, side, words) }
+                { dots(face, r, side) }
             } else if !notes.is_empty() {
                 { text(kind, 1.0, &notes.join(" \u{b7} ")) }
             }
@@ -471,7 +492,7 @@ fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
 
 /// One dot per voter: filled yes, barred no, hollow not heard. They are the last line of the
 /// caption, and keep to its room.
-fn dots(face: &Face, r: f64, side: i8, words: &Words) -> Html {
+fn dots(face: &Face, r: f64, side: i8) -> Html {
     let count = face.votes.len() as f64;
     let step = (super::captions::SIZE.0 / count).min(12.0);
     let half = count * step / 2.0;
@@ -481,13 +502,13 @@ fn dots(face: &Face, r: f64, side: i8, words: &Words) -> Html {
     let dot = |(i, vote): (usize, &VoteView)| {
         let x = px(left + i as f64 * step);
         let (class, word) = match vote.granted {
-            Some(true) => ("dot yes", "yes"),
-            Some(false) => ("dot no", "no"),
-            None => ("dot", "no answer"),
+            Some(true) => ("dot yes", t!("common.yes")),
+            Some(false) => ("dot no", t!("common.no")),
+            None => ("dot", t!("node.no_answer")),
         };
         html! {
             <g key={vote.node} transform={format!("translate({x} {y:.1})")}>
-                <title>{ words.say(&format!("S{}: {word}", vote.node)) }</title>
+                <title>{ format!("S{}: {word}", vote.node) }</title>
                 <circle {class} r={px(0.36 * step)} />
                 if vote.granted == Some(false) { <path class="bar" d="M-2.4 0H2.4" /> }
             </g>

@@ -1,12 +1,13 @@
 //! What the card of a node, a link, a message or the empty stage offers.
 
-use crate::cluster::Capabilities;
 use super::card::{Content, Item};
 use super::{partition, shapes};
 use crate::action::{Action, Selection};
+use crate::cluster::Capabilities;
 use crate::keys::Does;
 use crate::membership::{self, Part};
 use crate::message::{self, Message};
+use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Intervention as I;
 use raftwerk_wire::explain::role_name;
@@ -43,7 +44,12 @@ impl Target {
 /// The card for a target; `None` when there is nothing to say any more. `lock` says why nothing can be
 /// done.
 #[must_use]
-pub fn card(view: &ClusterView, target: Target, caps: Capabilities, lock: Option<&str>) -> Option<Content> {
+pub fn card(
+    view: &ClusterView,
+    target: Target,
+    caps: Capabilities,
+    lock: Option<&str>,
+) -> Option<Content> {
     let mut content = match target {
         Target::Node(id) => node(view, id, caps)?,
         Target::Link(from, to) => link(view, from, to, caps),
@@ -199,41 +205,49 @@ fn isolated(view: &ClusterView, id: u64) -> bool {
 fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let card = view.nodes.iter().find(|card| card.id == id)?;
     let role = match (&card.view, membership::part(view, id)) {
-        (None, _) => "unknown",
+        (None, _) => t!("common.unknown"),
         (Some(node), _) if node.role == Role::Leader => role_name(node.role),
-        (_, Some(Part::Outside)) => "not a member",
-        (_, Some(Part::Learner)) => "learner",
+        (_, Some(Part::Outside)) => t!("node.not_member"),
+        (_, Some(Part::Learner)) => t!("node.learner"),
         (Some(node), _) => role_name(node.role),
     };
     let term = card.view.as_ref().map_or(0, |view| view.term);
     let crashed = card.condition == NodeCondition::Crashed;
     let note = if crashed {
-        "crashed; only its disk remains".to_string()
+        t!("stage.crashed_only_disk_remains").to_string()
     } else {
-        format!("{role}, term {term}")
+        t!("stage.role_and_term", role, term)
     };
     let act = |label: &str, key, what: I| Item::new(label, Some(key), vec![Action::Do(what)]);
     let mut items = vec![act(
-        if crashed { "Restart" } else { "Crash" },
+        if crashed {
+            t!("stage.restart")
+        } else {
+            t!("stage.crash")
+        },
         Does::Crash,
         crash_or_restart(view, id),
     )];
     if !crashed {
         let frozen = card.condition == NodeCondition::Frozen;
         items.push(act(
-            if frozen { "Thaw" } else { "Freeze" },
+            if frozen {
+                t!("stage.thaw")
+            } else {
+                t!("stage.freeze")
+            },
             Does::Freeze,
             freeze_or_thaw(view, id),
         ));
         if !frozen {
-            items.push(act("Time out now", Does::TimeOut, I::TimeOut(id)));
+            items.push(act(t!("stage.time_out_now"), Does::TimeOut, I::TimeOut(id)));
         }
     }
     if view.nodes.len() > 1 {
         let label = if isolated(view, id) {
-            "Reconnect"
+            t!("stage.reconnect")
         } else {
-            "Isolate"
+            t!("stage.isolate")
         };
         items.push(act(label, Does::Isolate, isolate_or_reconnect(view, id)));
     }
@@ -252,57 +266,57 @@ fn node(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
 fn link(view: &ClusterView, from: u64, to: u64, caps: Capabilities) -> Content {
     let (there, back) = (is_cut(view, from, to), is_cut(view, to, from));
     let note = match (there, back) {
-        (false, false) => "open both ways".to_string(),
-        (true, true) => "cut both ways".to_string(),
-        (true, false) => format!("S{from} to S{to} is cut"),
-        (false, true) => format!("S{to} to S{from} is cut"),
+        (false, false) => t!("stage.open_both_ways").to_string(),
+        (true, true) => t!("stage.cut_both_ways").to_string(),
+        (true, false) => t!("stage.link_is_cut", from, to),
+        (false, true) => t!("stage.link_is_cut", from = to, to = from),
     };
     let clogs = [(from, to), (to, from)].map(|(from, to)| clog_note(view, from, to));
     let note = [Some(note)].into_iter().chain(clogs).flatten();
     let both = there && back;
     let mut items = Vec::new();
     for (from, to, key) in [(from, to, Some(Does::CutOne)), (to, from, None)] {
-        let word = if is_cut(view, from, to) {
-            "Restore"
-        } else {
-            "Cut"
-        };
         let does = Action::Do(cut_or_restore(view, from, to));
-        items.push(Item::new(
-            format!("{word} S{from} to S{to}"),
-            key,
-            vec![does],
-        ));
+        items.push(Item::new(cut_label(view, from, to), key, vec![does]));
     }
     let label = if both {
-        "Restore both ways"
+        t!("stage.restore_both_ways")
     } else {
-        "Cut both ways"
+        t!("stage.cut_both")
     };
     let toggle = toggle_link(view, from, to);
     items.push(Item::new(label, Some(Does::CutBoth), toggle));
     // A real network cannot be asked to hold back what it has.
     if caps.message_faults {
-        let word = clog_word(view, from, to);
         let does = Action::Do(clog_or_unclog(view, from, to));
-        let label = format!("{word} S{from} to S{to}");
+        let label = clog_label(view, from, to);
         items.push(Item::new(label, Some(Does::Hold), vec![does]));
     }
     Content {
-        title: format!("S{from} to S{to}"),
+        title: t!("stage.link", from, to),
         note: note.collect::<Vec<String>>().join("; "),
         items,
         ..Content::default()
     }
 }
 
-/// What a button says that clogs a direction, or ends it.
+/// The label for [`clog_or_unclog`].
 #[must_use]
-pub fn clog_word(view: &ClusterView, from: u64, to: u64) -> &'static str {
+pub fn clog_label(view: &ClusterView, from: u64, to: u64) -> String {
     if is_clogged(view, from, to) {
-        "Unclog"
+        t!("stage.unclog", from, to)
     } else {
-        "Clog"
+        t!("stage.clog", from, to)
+    }
+}
+
+/// The label for [`cut_or_restore`].
+#[must_use]
+pub fn cut_label(view: &ClusterView, from: u64, to: u64) -> String {
+    if is_cut(view, from, to) {
+        t!("stage.restore", from, to)
+    } else {
+        t!("stage.cut", from, to)
     }
 }
 
@@ -310,42 +324,39 @@ pub fn clog_word(view: &ClusterView, from: u64, to: u64) -> &'static str {
 fn clog_note(view: &ClusterView, from: u64, to: u64) -> Option<String> {
     let mut clogs = view.clogs.iter();
     let clog = clogs.find(|clog| (clog.from, clog.to) == (from, to))?;
-    Some(format!("S{from} to S{to} is clogged, {} wait", clog.held))
+    Some(t!("stage.link_queue", from, to, count = clog.held))
 }
 
 fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let flight = message::find(view, id)?;
     let content = flight.content;
-    let answer = match (content.reply, content.accepted) {
-        (true, Some(true)) => ", yes",
-        (true, Some(false)) => ", no",
-        _ => "",
+    let (name, route) = (shapes::title(content), flight.route());
+    let title = match (content.reply, content.accepted) {
+        (true, Some(true)) => format!("{name}, {}", t!("common.yes")),
+        (true, Some(false)) => format!("{name}, {}", t!("common.no")),
+        _ => name,
     };
-    let title = format!("{}{answer}", shapes::title(content));
-    let fate = match (flight.lost, flight.held, flight.due) {
-        (_, true, _) => ". It is held",
-        (true, false, _) => ". It will be lost",
-        (false, false, None) => ". Sent, not confirmed",
-        (false, false, Some(_)) => "",
+    let note = match (flight.lost, flight.held, flight.due) {
+        (_, true, _) => t!("message.held", route),
+        (true, false, _) => t!("message.lost", route),
+        (false, false, None) => t!("message.unconfirmed", route),
+        (false, false, Some(_)) => route,
     };
-    let (from, to) = flight.ends();
-    let term = if flight.has_term() {
-        format!(", term {}", content.term)
-    } else {
-        String::new()
-    };
-    let note = format!("{from} to {to}{term}{fate}");
     let rows = content.fields.clone();
     let act = |label: &str, key, what| Item::new(label, Some(key), vec![Action::Do(what)]);
     // A real network cannot be asked to lose one chosen message.
     let items = match caps.message_faults {
         false => Vec::new(),
         true => vec![
-            act("Deliver now", Does::Deliver, I::Deliver(id)),
-            act("Drop", Does::Drop, I::Drop(id)),
-            act("Duplicate", Does::Duplicate, I::Duplicate(id)),
+            act(t!("stage.deliver_now"), Does::Deliver, I::Deliver(id)),
+            act(t!("stage.drop"), Does::Drop, I::Drop(id)),
+            act(t!("stage.duplicate"), Does::Duplicate, I::Duplicate(id)),
             act(
-                if flight.held { "Release" } else { "Hold" },
+                if flight.held {
+                    t!("stage.release")
+                } else {
+                    t!("stage.hold")
+                },
                 Does::Hold,
                 hold_or_release(&flight),
             ),
@@ -362,19 +373,23 @@ fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content
 
 fn stage(view: &ClusterView, caps: Capabilities) -> Content {
     let mut items = vec![Item::new(
-        "Partition\u{2026}",
+        t!("stage.choose_partition"),
         Some(Does::Partition),
         vec![partition::begin(view)],
     )];
     if !view.cuts.is_empty() || !view.clogs.is_empty() {
         items.push(Item::new(
-            "Heal all links",
+            t!("stage.heal_all_links"),
             Some(Does::Heal),
             vec![Action::Do(I::Heal)],
         ));
     }
     if caps.reconfigure {
-        items.push(Item::new("Add a node", None, membership::add_node(view)));
+        items.push(Item::new(
+            t!("stage.add_node"),
+            None,
+            membership::add_node(view),
+        ));
     }
     let nodes = |down: bool| {
         let wanted = move |card: &&NodeCard| (card.condition == NodeCondition::Crashed) == down;
@@ -383,13 +398,13 @@ fn stage(view: &ClusterView, caps: Capabilities) -> Content {
     let up: Vec<Action> = nodes(false).map(|id| Action::Do(I::Crash(id))).collect();
     let down: Vec<Action> = nodes(true).map(|id| Action::Do(I::Restart(id))).collect();
     if !up.is_empty() {
-        items.push(Item::new("Crash all nodes", None, up));
+        items.push(Item::new(t!("stage.crash_all_nodes"), None, up));
     }
     if !down.is_empty() {
-        items.push(Item::new("Restart all crashed nodes", None, down));
+        items.push(Item::new(t!("stage.restart_all_crashed_nodes"), None, down));
     }
     Content {
-        title: "Cluster".to_string(),
+        title: t!("stage.cluster").to_string(),
         items,
         ..Content::default()
     }

@@ -4,8 +4,8 @@
 use super::captions::Area;
 use super::geometry::{Geometry, Point};
 use super::hull;
-use crate::lessons::words::Words;
 use crate::membership::Half;
+use crate::text::t;
 use raftwerk_wire::view::Group;
 use yew::prelude::*;
 
@@ -39,8 +39,8 @@ pub struct OutlinesProps {
     pub above: bool,
     /// Whether buttons lie on the stage.
     pub tools: bool,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
 }
 
 /// One of them.
@@ -64,13 +64,18 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
     let groups = props.groups.iter().filter(|_| props.groups.len() > 1);
     let groups = groups.map(|group| {
         let word = if group.quorum {
-            "majority"
+            t!("stage.majority")
         } else {
-            "no majority"
+            t!("stage.no_majority")
         };
         Outline {
             nodes: group.nodes.clone(),
-            sum: format!("{} of {} \u{2013} {word}", group.voters, group.of),
+            sum: t!(
+                "stage.group_size",
+                count = group.voters,
+                all = group.of,
+                word
+            ),
             quorum: group.quorum,
             margin,
             half: None,
@@ -130,9 +135,9 @@ fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
     let others: Vec<Vec<Point>> = others
         .map(|other| corners(geometry, &other.nodes))
         .collect();
-    let sum = props.words.say(&outline.sum);
+    let sum = &outline.sum;
     let bold = if outline.quorum { BOLD } else { 0.0 };
-    let (width, height) = (pill_width(&sum) + bold, PILL);
+    let (width, height) = (pill_width(sum) + bold, PILL);
     let at = label_place(geometry, (&points, &others), outline.margin, width, sums);
     sums.push(sum_area(at, width));
     let class = classes!(
@@ -287,8 +292,8 @@ pub struct TicksProps {
     pub geometry: Geometry,
     /// The nodes that have the newest change of members on disk.
     pub confirmed: Vec<u64>,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
 }
 
 /// A tick at every node that has confirmed a change of members.
@@ -302,7 +307,7 @@ pub fn Ticks(props: &TicksProps) -> Html {
         html! {
             <g key={*id} class="confirms" data-confirms={id.to_string()}
                 transform={format!("translate({:.1} {:.1})", at.x - side, at.y - side)}>
-                <title>{ props.words.say(&format!("S{id} has the change of members on its disk")) }</title>
+                <title>{ t!("stage.has_configuration", id) }</title>
                 <circle r="9" /><path d="M-4 .4-1.2 3.4 4.2-3" />
             </g>
         }

@@ -3,7 +3,7 @@
 use super::geometry::{Geometry, Point};
 use super::offers;
 use crate::action::Action;
-use crate::lessons::words::Words;
+use crate::text::t;
 use raftwerk_sim::Intervention;
 use raftwerk_wire::view::{ClusterView, Group};
 use yew::prelude::*;
@@ -46,7 +46,7 @@ pub fn cut_off(view: &ClusterView, side: &[u64]) -> Option<Intervention> {
 pub struct CutsProps {
     pub geometry: Geometry,
     pub groups: Vec<Group>,
-    pub words: &'static Words,
+    pub lang: &'static str,
 }
 
 /// The lines between groups. Tapping one heals the network.
@@ -58,7 +58,7 @@ pub fn Cuts(props: &CutsProps) -> Html {
         let d = format!("M{:.0} {:.0} {:.0} {:.0}", from.x, from.y, to.x, to.y);
         html! {
             <g class="divide" data-cut="">
-                <title>{ props.words.say("Heal all links") }</title>
+                <title>{ t!("stage.heal_all_links") }</title>
                 <path class="line" d={d.clone()} /><path class="grip" {d} />
             </g>
         }

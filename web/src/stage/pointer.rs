@@ -113,6 +113,11 @@ impl Stage {
     /// Opens a node's actions, or toggles it while the user is choosing one side of a partition.
     fn activate(&mut self, ctx: &Context<Self>, id: u64, focus: bool) {
         let props = ctx.props();
+        if props.tap_crashes {
+            return props
+                .act
+                .emit(Action::Do(offers::crash_or_restart(&props.view, id)));
+        }
         if let Some(picked) = &props.picked {
             return props.act.emit(partition::toggle(picked, id));
         }
@@ -139,7 +144,7 @@ impl Stage {
     pub(super) fn double(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {
-            _ if props.picked.is_some() => return false,
+            _ if props.picked.is_some() || props.tap_crashes => return false,
             Target::Node(id) => vec![Action::Do(offers::crash_or_restart(&props.view, id))],
             Target::Link(from, to) => offers::toggle_link(&props.view, from, to),
             Target::Message(id) if props.caps.message_faults => {

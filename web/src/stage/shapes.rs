@@ -3,6 +3,7 @@
 //! Markup is built as text once per message and then only moved. Nothing in it comes from
 //! users: names of kinds and numbers only. The middle of a shape is its origin.
 
+use crate::text::t;
 use raftwerk_wire::view::MessageView;
 use std::fmt::Write;
 
@@ -97,27 +98,24 @@ pub fn markup(content: &MessageView, hatched: bool, lost: bool, scale: f64) -> S
     out
 }
 
-/// What a message is called in sentences.
+/// A message's title, with the RPC names of the paper.
 #[must_use]
 pub fn title(content: &MessageView) -> String {
+    let name = match content.kind.trim_end_matches("Reply") {
+        "Append" => "AppendEntries",
+        "Vote" => "RequestVote",
+        "Snapshot" | "SnapshotOffer" => "InstallSnapshot",
+        "SnapshotChunk" => t!("message.chunk"),
+        other => other,
+    };
     match (content.kind.as_str(), content.entries) {
-        ("Append", 0) => "Heartbeat".to_string(),
-        ("Append", 1) => "Append, 1 entry".to_string(),
-        ("Append", count) => format!("Append, {count} entries"),
-        ("Vote", _) => "Vote request".to_string(),
-        ("PreVote", _) => "Pre-vote request".to_string(),
-        ("VoteReply", _) => "Vote reply".to_string(),
-        ("PreVoteReply", _) => "Pre-vote reply".to_string(),
-        ("AppendReply", _) => "Append reply".to_string(),
-        ("ReadIndex", _) => "Read index request".to_string(),
-        ("ReadIndexReply", _) => "Read index reply".to_string(),
-        ("SnapshotChunk", _) => "Snapshot chunk".to_string(),
-        ("SnapshotChunkReply", _) => "Snapshot chunk reply".to_string(),
-        ("TimeoutNow", _) => "Timeout now".to_string(),
-        ("Answer", _) => "Reply to a client".to_string(),
-        ("CompareAndSet", _) => "Request: compare and set".to_string(),
-        ("OpenSession", _) => "Request: open a session".to_string(),
-        ("Put" | "Get" | "Delete", _) => format!("Request: {}", content.kind.to_ascii_lowercase()),
-        (other, _) => other.to_string(),
+        ("Append", 0) => t!("message.heartbeat", name),
+        ("Append", count) => t!("message.entries", name, count),
+        ("Answer", _) => t!("message.client_response").to_string(),
+        ("Put" | "Get" | "Delete" | "CompareAndSet" | "OpenSession", _) => {
+            t!("message.request", name)
+        }
+        _ if content.reply => t!("message.response", name),
+        _ => name.to_string(),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::action::Action;
 use crate::keys::{self, Does};
-use crate::lessons::words::Words;
+use crate::text::t;
 use yew::prelude::*;
 
 /// Props of [`Tools`].
@@ -12,8 +12,8 @@ pub struct ToolsProps {
     pub move_tool: bool,
     /// Whether any node stands elsewhere than on the ring.
     pub moved: bool,
-    /// The language.
-    pub words: &'static Words,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
     /// What to do.
     pub act: Callback<Action>,
 }
@@ -30,15 +30,15 @@ pub fn Tools(props: &ToolsProps) -> Html {
     let ring = props.act.reform(|_: MouseEvent| Action::Ring);
     let picture =
         |d: &'static str| html! { <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg> };
-    let say = |english: &str| props.words.say(english);
+
     html! {
-        <div class="tools" role="group" aria-label={say("Tools")}>
+        <div class="tools" role="group" aria-label={t!("stage.tools")}>
             <button id="move-tool" class="icon" aria-pressed={on.to_string()} onclick={toggle}
-                title={keys::tip(&say("Move nodes; or drag them with Alt"), Does::Arrange)}
-                aria-label={say("Move nodes")} aria-keyshortcuts={keys::name(Does::Arrange)}>{ picture(MOVE) }</button>
+                title={keys::tip(t!("stage.move_nodes_or_drag"), Does::Arrange)}
+                aria-label={t!("stage.move_nodes")} aria-keyshortcuts={keys::name(Does::Arrange)}>{ picture(MOVE) }</button>
             if props.moved {
-                <button id="ring" class="icon" onclick={ring} title={keys::tip(&say("Nodes back on the ring"), Does::Ring)}
-                    aria-label={say("Nodes back on the ring")} aria-keyshortcuts={keys::name(Does::Ring)}>
+                <button id="ring" class="icon" onclick={ring} title={keys::tip(t!("stage.nodes_back_ring"), Does::Ring)}
+                    aria-label={t!("stage.nodes_back_ring")} aria-keyshortcuts={keys::name(Does::Ring)}>
                     { picture(RING) }</button>
             }
         </div>

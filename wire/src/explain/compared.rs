@@ -1,6 +1,7 @@
 //! The comparison that decided an event: the values on both sides, as the event carries them.
 
-use super::{span, suspect, vote_word};
+use super::{span, suspect};
+use crate::text::t;
 use raftwerk_core::trace::{
     CommitReason, Event, FollowerReason, Held, IgnoreReason, InstallReason, Kind, SnapshotUseless,
     VoteRefusal,
@@ -14,26 +15,26 @@ pub(super) fn compared(event: &Event) -> Option<String> {
         Kind::BecameFollower { reason, .. } => return became_follower(*reason),
         Kind::GrantedVote {
             to, theirs, mine, ..
-        } => logs(*to, *theirs, node, *mine, "at least as complete"),
+        } => logs(*to, *theirs, node, *mine),
         Kind::RefusedVote { to, reason, .. } => return refused_vote(node, *to, *reason),
-        Kind::CountedVote { pre, yes, need, .. } => {
-            let met = if yes >= need { "enough" } else { "not enough" };
-            format!("{yes} {}s counted, {need} needed: {met}", vote_word(*pre))
-        }
+        Kind::CountedVote { yes, need, .. } => t!("compared.votes", yes, need),
         Kind::RefusedAppend {
             leader,
             prev,
             mine,
             hint,
         } => refused_append(node, *leader, *prev, *mine, *hint),
-        Kind::AcceptedAppend { leader, prev, .. } => {
-            format!("Entry before: {prev} at {leader}, {prev} at {node}: equal")
-        }
+        Kind::AcceptedAppend { prev, .. } => t!(
+            "compared.prev_matches",
+            node,
+            index = prev.index,
+            term = prev.term
+        ),
         Kind::CutLog {
             at, mine, theirs, ..
-        } => format!("At index {at}: term {mine} here, term {theirs} at the leader: different"),
+        } => t!("compared.conflict", at, mine, theirs),
         Kind::Backtracked { probe, hint, .. } => {
-            format!("Refused at {probe}, suggested {hint}")
+            t!("compared.hint", probe = probe.index, hint = hint.index)
         }
         Kind::Committed {
             to,
@@ -41,45 +42,48 @@ pub(super) fn compared(event: &Event) -> Option<String> {
             ..
         } => on_disk(*to, matched),
         Kind::CommitWithheld { at, .. } => {
-            format!(
-                "Term of the entry {}, own term {}: older",
-                at.term, event.term
-            )
+            t!("compared.entry_term", entry = at.term, current = event.term)
         }
         Kind::HeldForDisk {
             what: Held::Acknowledgement {
                 received, durable, ..
             },
-        } => format!("In memory up to {received}, on disk up to {durable}"),
+        } => t!("compared.durable", received, durable),
         Kind::ReadFailed {
             why: Refusal::NotLeader { term, .. },
             ..
-        } => format!("What it knows of the leader is of term {term}"),
+        } => t!("compared.leader_hint", term),
         Kind::TransferStarted { matched, last, .. } => {
-            format!("On the target's disk up to {matched}, here up to {last}")
+            t!("compared.transfer", matched, last)
         }
         Kind::Decided { decision } => super::members::compared(decision.reason),
-        Kind::LearnerCaughtUp { took, .. } => format!(
-            "The last round took {}: less than an election timeout",
-            span(took.0)
-        ),
+        Kind::LearnerCaughtUp { took, .. } => t!("compared.catch_up", time = span(took.0)),
         Kind::Ignored { reason, .. } => return ignored(*reason),
         Kind::ReadConfirmed { .. } => return super::reads::compared(&event.kind),
         Kind::SnapshotIgnored { last, why } => return useless(*last, *why),
         Kind::SnapshotDue { entries, bytes, .. } => {
-            format!("Applied since the last snapshot: {entries} entries, {bytes} bytes")
+            t!("compared.since_snapshot", entries, bytes)
         }
-        Kind::SnapshotSent { peer, first, .. } => format!(
-            "{node}'s log starts at {first}; {peer} lacks entry {}",
-            first.prev()
+        Kind::SnapshotSent { peer, first, .. } => t!(
+            "compared.compacted",
+            node,
+            first,
+            peer,
+            index = first.prev()
         ),
         Kind::InstallingSnapshot { last, reason, .. } => match reason {
             InstallReason::Ahead { end } => {
-                format!("The snapshot ends at {last}, the log at {end}: behind")
+                t!(
+                    "compared.snapshot_ahead",
+                    last = last.index,
+                    end = end.index
+                )
             }
-            InstallReason::Conflict { mine } => format!(
-                "At index {}: term {} in the snapshot, term {mine} in the log: different",
-                last.index, last.term
+            InstallReason::Conflict { mine } => t!(
+                "compared.snapshot_conflict",
+                index = last.index,
+                term = last.term,
+                mine
             ),
         },
         Kind::Booted { .. }
@@ -131,27 +135,23 @@ pub(super) fn compared(event: &Event) -> Option<String> {
 
 fn useless(last: LogId, why: SnapshotUseless) -> Option<String> {
     match why {
-        SnapshotUseless::Older { newest } => Some(format!(
-            "It ends at {last}, the newest one at {newest}: not newer"
-        )),
-        SnapshotUseless::Committed { commit } => Some(format!(
-            "It ends at {last}, the commit index is {commit}: not beyond"
-        )),
-        SnapshotUseless::InLog => Some(format!("Entry {last} in the log: the same")),
+        SnapshotUseless::Older { newest } => Some(t!("compared.snapshot_older", last, newest)),
+        SnapshotUseless::Committed { commit } => {
+            Some(t!("compared.snapshot_committed", last = last.index, commit))
+        }
+        SnapshotUseless::InLog => Some(t!("compared.snapshot_in_log", last = last.index)),
         SnapshotUseless::Leading => None,
     }
 }
 
 fn became_follower(reason: FollowerReason) -> Option<String> {
     match reason {
-        FollowerReason::HigherTerm { from, mine, theirs } => Some(format!(
-            "Term {theirs} from {from}, own term {mine}: higher"
-        )),
-        FollowerReason::QuorumSilent { heard, need } => Some(format!(
-            "Heard {heard} voters (itself included), {need} needed: not enough"
-        )),
+        FollowerReason::HigherTerm { from, mine, theirs } => {
+            Some(t!("compared.higher_term", theirs, from, mine))
+        }
+        FollowerReason::QuorumSilent { heard, need } => Some(t!("compared.quorum", heard, need)),
         FollowerReason::DiskStalled { waited } => {
-            Some(format!("Waited {} ms for its own disk", waited.0 / 1_000))
+            Some(t!("compared.disk_wait", ms = waited.0 / 1_000))
         }
         FollowerReason::Started
         | FollowerReason::LeaderSpoke { .. }
@@ -164,15 +164,12 @@ fn became_follower(reason: FollowerReason) -> Option<String> {
 
 fn refused_vote(node: NodeId, to: NodeId, reason: VoteRefusal) -> Option<String> {
     match reason {
-        VoteRefusal::LogBehind { theirs, mine } => Some(logs(to, theirs, node, mine, "behind")),
-        VoteRefusal::OlderTerm { theirs, mine } => Some(format!(
-            "Term asked about {theirs}, own term {mine}: not newer"
-        )),
-        VoteRefusal::LeaderAlive { heard, .. } => Some(format!(
-            "Leader heard {} ago: less than an election timeout",
-            span(heard.0)
-        )),
-        VoteRefusal::VotedFor(other) => Some(format!("Vote given to {other}, asked by {to}")),
+        VoteRefusal::LogBehind { theirs, mine } => Some(logs(to, theirs, node, mine)),
+        VoteRefusal::OlderTerm { theirs, mine } => Some(t!("compared.request_term", theirs, mine)),
+        VoteRefusal::LeaderAlive { heard, .. } => {
+            Some(t!("compared.leader_contact", time = span(heard.0)))
+        }
+        VoteRefusal::VotedFor(other) => Some(t!("compared.voted_for", other, to)),
         VoteRefusal::Leading
         | VoteRefusal::NoMembership
         | VoteRefusal::Silent { .. }
@@ -180,14 +177,28 @@ fn refused_vote(node: NodeId, to: NodeId, reason: VoteRefusal) -> Option<String>
     }
 }
 
-/// The comparison of paper 5.4.1: term first, then length.
-fn logs(asker: NodeId, theirs: LogId, node: NodeId, mine: LogId, verdict: &str) -> String {
-    let by = if theirs.term == mine.term {
-        "same term, so the index decides"
+/// The up-to-date comparison of section 5.4.1.
+fn logs(candidate: NodeId, theirs: LogId, node: NodeId, mine: LogId) -> String {
+    let sign = if theirs < mine { '<' } else { '≥' };
+    if theirs.term == mine.term {
+        t!(
+            "compared.last_index",
+            candidate,
+            sign,
+            node,
+            theirs = theirs.index,
+            mine = mine.index
+        )
     } else {
-        "the term decides"
-    };
-    format!("{asker}'s log ends at {theirs}, {node}'s at {mine}: {verdict} ({by})")
+        t!(
+            "compared.last_term",
+            candidate,
+            sign,
+            node,
+            theirs = theirs.term,
+            mine = mine.term
+        )
+    }
 }
 
 fn refused_append(
@@ -197,10 +208,17 @@ fn refused_append(
     mine: Option<Term>,
     hint: LogId,
 ) -> String {
-    let mine = mine.map_or("no entry".to_string(), |term| format!("term {term}"));
-    format!(
-        "At index {}: term {} at {leader}, {mine} at {node}. {node} suggests {hint}",
-        prev.index, prev.term
+    let mine = mine.map_or(t!("compared.no_entry").to_string(), |term| {
+        t!("compared.term", term)
+    });
+    t!(
+        "compared.prev_mismatch",
+        leader,
+        index = prev.index,
+        term = prev.term,
+        node,
+        mine,
+        hint = hint.index
     )
 }
 
@@ -210,21 +228,19 @@ fn on_disk(to: Index, matched: &[(NodeId, Index)]) -> String {
         .iter()
         .map(|(node, index)| format!("{node} {index}"))
         .collect();
-    format!(
-        "On disk: {}. Entry {to} is on {have} of {}",
-        list.join(", "),
-        matched.len()
+    t!(
+        "compared.match_indexes",
+        list = list.join(", "),
+        to,
+        have,
+        count = matched.len()
     )
 }
 
 fn ignored(reason: IgnoreReason) -> Option<String> {
     match reason {
-        IgnoreReason::StaleTerm { theirs, mine } => Some(format!(
-            "Term of the message {theirs}, own term {mine}: older"
-        )),
-        IgnoreReason::LogDiffers { theirs, mine } => Some(format!(
-            "The leader's log ended at {theirs}, own log ends at {mine}: different"
-        )),
+        IgnoreReason::StaleTerm { theirs, mine } => Some(t!("compared.stale_term", theirs, mine)),
+        IgnoreReason::LogDiffers { theirs, mine } => Some(t!("compared.log_differs", theirs, mine)),
         IgnoreReason::StaleLane
         | IgnoreReason::WrongAddress
         | IgnoreReason::NotMember

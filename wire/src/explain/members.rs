@@ -1,39 +1,28 @@
 //! Sentences about changes of the members: who decided it, what is appended (thesis 4).
 
-use super::{count, names, span};
+use super::{names, span};
+use crate::text::t;
 use raftwerk_core::autopilot::{Decision, Reason};
 use raftwerk_core::trace::Step;
-use raftwerk_core::{LogId, Members, NodeId, Ticket};
+use raftwerk_core::{LogId, Members, NodeId};
 
-pub(super) fn change_started(
-    node: NodeId,
-    asked: Option<Ticket>,
-    target: &Members,
-    new_voters: &[NodeId],
-) -> String {
-    let (voters, begins) = (names(&target.voters), begins(asked));
+pub(super) fn change_started(node: NodeId, target: &Members, new_voters: &[NodeId]) -> String {
+    let voters = names(&target.voters);
     if new_voters.is_empty() {
-        return format!("{node} {begins} to change the voters to {voters}.");
+        return t!("event.change", node, voters);
     }
     let new = names(new_voters);
-    format!("{node} {begins} to change the voters to {voters}. First {new} must keep up.")
-}
-
-fn begins(asked: Option<Ticket>) -> &'static str {
-    match asked {
-        Some(_) => "is asked",
-        None => "begins",
-    }
+    t!("event.change_with_catch_up", node, voters, new)
 }
 
 pub(super) fn appended(node: NodeId, id: LogId, step: Step) -> String {
     let what = match step {
-        Step::Learners => "new learners",
-        Step::Direct => "the new members",
-        Step::Joint => "both sets of voters, which now decide together",
-        Step::Leave => "the new members alone: the old voters are left behind",
+        Step::Learners => t!("event.new_learners"),
+        Step::Direct => t!("event.new_configuration"),
+        Step::Joint => t!("event.joint_configuration"),
+        Step::Leave => t!("event.final_configuration"),
     };
-    format!("{node} appends entry {id}, which names {what}.")
+    t!("event.configuration_appended", node, id = id.index, what)
 }
 
 /// What the autopilot decided, without subject and full stop.
@@ -44,29 +33,22 @@ pub fn decision(decision: &Decision) -> String {
             voter,
             dead: Some(silent),
             ..
-        } => format!(
-            "{voter} becomes a learner: there are too many voters, and it has been silent for {}",
-            span(silent.0)
-        ),
+        } => t!("event.demote_dead", voter, time = span(silent.0)),
         Reason::Shrink { voter, .. } => {
-            format!("{voter} becomes a learner: there are too many voters")
+            t!("event.demote", voter)
         }
         Reason::Replace {
             dead,
             silent,
             spare,
             ..
-        } => format!(
-            "{spare} takes the place of {dead}, which has been silent for {}",
-            span(silent.0)
-        ),
+        } => t!("event.replace", spare, dead, time = span(silent.0)),
         Reason::Promote { learner, .. } => {
-            format!("{learner} becomes a voter: there are too few")
+            t!("event.promote", learner)
         }
-        Reason::Forget { learner, silent } => format!(
-            "{learner} is removed: it is a learner and has been silent for {}",
-            span(silent.0)
-        ),
+        Reason::Forget { learner, silent } => {
+            t!("event.remove_learner", learner, time = span(silent.0))
+        }
     }
 }
 
@@ -74,25 +56,26 @@ pub fn decision(decision: &Decision) -> String {
 pub(super) fn compared(reason: Reason) -> String {
     match reason {
         Reason::Shrink { voters, wanted, .. } => {
-            format!("{}, {wanted} wanted: too many", count(voters, "voter"))
+            t!("compared.too_many_voters", voters, wanted)
         }
-        Reason::Replace { silent, steady, .. } => format!(
-            "Silent for {}: dead; the learner steady for {}: long enough",
-            span(silent.0),
-            span(steady.0)
+        Reason::Replace { silent, steady, .. } => t!(
+            "compared.replace",
+            silent = span(silent.0),
+            steady = span(steady.0)
         ),
         Reason::Promote {
             steady,
             voters,
             wanted,
             ..
-        } => format!(
-            "{}, {wanted} wanted: too few; the learner steady for {}: long enough",
-            count(voters, "voter"),
-            span(steady.0)
+        } => t!(
+            "compared.too_few_voters",
+            voters,
+            wanted,
+            steady = span(steady.0)
         ),
         Reason::Forget { silent, .. } => {
-            format!("Silent for {}: too long to be waited for", span(silent.0))
+            t!("compared.unreachable", time = span(silent.0))
         }
     }
 }
@@ -101,15 +84,14 @@ pub(super) fn compared(reason: Reason) -> String {
 pub(super) fn rule(reason: Reason) -> &'static str {
     match reason {
         Reason::Shrink { .. } => {
-            "The leader keeps as many voters as the operator wants; dead ones go first."
+            t!("rule.shrink")
         }
         Reason::Replace { .. } => {
-            "Within the size that the operator wants, a server that is there takes the place of \
-             one that is not."
+            t!("rule.replace")
         }
         Reason::Promote { .. } => {
-            "A learner that is steady becomes a voter until there are as many as wanted."
+            t!("rule.promote")
         }
-        Reason::Forget { .. } => "A learner has no vote; one that never comes back may be removed.",
+        Reason::Forget { .. } => t!("rule.remove_learner"),
     }
 }

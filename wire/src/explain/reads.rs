@@ -1,6 +1,7 @@
 //! Sentences about reads and leases (thesis 6.4; HotCloud 2017).
 
-use super::words::{count, refusal, span};
+use super::words::{refusal, span};
+use crate::text::t;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Silence};
 use raftwerk_core::{Index, LogId, NodeId, ReadPath, Span, Ticket};
 
@@ -10,20 +11,19 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
         Kind::ReadQueued { ticket, path } => queued(node, *ticket, *path),
         Kind::LeaseTaken { until } => {
             let until = span(until.0);
-            format!("{node} has a lease: until {until} on its clock nobody else can lead.")
+            t!("event.lease", node, until)
         }
         Kind::LeaseSurrendered { to, .. } => {
-            format!("{node} gives its lease up before it asks {to} to campaign.")
+            t!("event.lease_released", node, to)
         }
         Kind::AskedMarks {
             membership, reads, ..
         } => {
-            let reads = count(*reads as u64, "read");
-            let whom = format!("the voters that entry {} names", membership.index);
-            format!("For {reads} {node} asks {whom} how long their logs are.")
+            let index = membership.index;
+            t!("event.quorum_read", reads, node, index)
         }
         Kind::ToldMark { to, last, .. } => {
-            format!("{node} reports to {to} that its log ends at {last}.")
+            t!("event.last_index", node, to, last)
         }
         Kind::ReadFellBack { reads, why } => fell_back(node, *reads, *why),
         Kind::ReadConfirmed {
@@ -32,10 +32,10 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
             reads,
         } => confirmed(node, proof, *index, *reads),
         Kind::ReadServed { ticket, index } => {
-            format!("{node} has applied index {index} and answers read {ticket}.")
+            t!("event.read_served", node, index, ticket)
         }
         Kind::ReadFailed { ticket, why } => {
-            format!("{node} gives up read {ticket}: {}.", refusal(*why))
+            t!("event.read_failed", node, ticket, why = refusal(*why))
         }
         _ => String::new(),
     }
@@ -43,58 +43,43 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
 
 fn queued(node: NodeId, ticket: Ticket, path: ReadPath) -> String {
     let path = match path {
-        ReadPath::Leader => "and must prove that it still leads",
-        ReadPath::Follower => "and needs a read index from the leader",
-        ReadPath::Lease => "to be served from its lease",
-        ReadPath::Quorum => "and asks a majority",
+        ReadPath::Leader => t!("event.read_by_leader"),
+        ReadPath::Follower => t!("event.read_by_follower"),
+        ReadPath::Lease => t!("event.read_by_lease"),
+        ReadPath::Quorum => t!("event.read_by_quorum"),
     };
-    format!("{node} takes in read {ticket}, {path}.")
+    t!("event.read_queued", node, ticket, path)
 }
 
 fn confirmed(node: NodeId, proof: &ReadProof, index: Index, reads: usize) -> String {
-    let reads = count(reads as u64, "waiting read");
     match proof {
         ReadProof::Round(round) => {
-            format!("{node} still leads, says round {round}. Index {index} serves {reads}.")
+            t!("event.read_confirmed", round, node, reads, index)
         }
         ReadProof::Lease { until } => {
             let until = span(until.0);
-            format!(
-                "{node}'s lease lasts until {until} on its clock. Index {index} serves {reads}."
-            )
+            t!("event.lease_confirmed", node, until, reads, index)
         }
         ReadProof::Marks { marks, .. } => {
-            let voters = count(marks.len() as u64, "log");
-            format!("The longest of {voters} ends at {index}. {node} serves {reads} from there.")
+            let voters = marks.len();
+            t!("event.quorum_confirmed", voters, index, node, reads)
         }
     }
 }
 
 fn fell_back(node: NodeId, reads: usize, why: FallBack) -> String {
-    let reads = count(reads as u64, "read");
     match why {
-        FallBack::NoLease => format!("{node} has no lease now. {reads} must wait for a round."),
+        FallBack::NoLease => t!("event.no_lease", node, reads),
         FallBack::NewerMembership {
             named_by,
             membership: Some(LogId { index, .. }),
         } => {
-            let whose = if named_by == node {
-                "its own log".to_string()
-            } else {
-                format!("{named_by}'s log")
-            };
-            format!(
-                "For {reads} {node} needs the leader: entry {index} of {whose} names members that \
-                 may not be in force."
-            )
+            t!("event.fallback_newer", node, reads, named_by, index)
         }
         FallBack::NewerMembership {
             membership: None, ..
-        } => format!("For {reads} {node} needs the leader: it knows no members for certain."),
-        FallBack::NotCommitted { commit } => format!(
-            "For {reads} {node} asks the leader too: it has waited for a heartbeat, and only \
-             {commit} is committed."
-        ),
+        } => t!("event.fallback_unconfigured", node, reads),
+        FallBack::NotCommitted { commit } => t!("event.fallback_uncommitted", node, reads, commit),
     }
 }
 
@@ -102,18 +87,19 @@ fn fell_back(node: NodeId, reads: usize, why: FallBack) -> String {
 pub(super) fn silent(node: NodeId, why: Silence, left: Span) -> String {
     let left = span(left.0);
     let why = match why {
-        Silence::Started => "has just started and must not vote",
-        Silence::HeardLeader => "heard its leader and must not vote",
-        Silence::Voted => "has just voted and must not vote",
+        Silence::Started => t!("reason.just_started"),
+        Silence::HeardLeader => t!("reason.just_heard"),
+        Silence::Voted => t!("reason.just_voted"),
     };
-    format!("{node} {why} for another {left}")
+    t!("reason.must_not_vote", node, why, left)
 }
 
 /// Why a node does not campaign although its timer fired.
 pub(super) fn put_off(node: NodeId, why: Silence, left: Span) -> String {
-    format!(
-        "{node}'s timer fires, but it may not even vote for itself: {}.",
-        silent(node, why, left)
+    t!(
+        "event.election_postponed",
+        node,
+        why = silent(node, why, left)
     )
 }
 
@@ -128,7 +114,7 @@ pub(super) fn compared(kind: &Kind) -> Option<String> {
     };
     let marks = marks.iter();
     let marks: Vec<String> = marks.map(|(node, last)| format!("{node} {last}")).collect();
-    Some(format!("Ends of the logs: {}", marks.join(", ")))
+    Some(t!("compared.last_indexes", list = marks.join(", ")))
 }
 
 /// The rule behind it.
@@ -138,41 +124,41 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         | Kind::ReadQueued {
             path: ReadPath::Lease,
             ..
-        } => "Voters that hear a leader give nobody else a vote for an election timeout.",
+        } => t!("rule.lease"),
         Kind::LeaseSurrendered { .. } => {
-            "A node that the leader asks to campaign gets votes at once, so the lease ends first."
+            t!("rule.lease_transfer")
         }
-        Kind::ElectionPutOff { .. } => "A promise of silence binds a node's own vote as well.",
+        Kind::ElectionPutOff { .. } => t!("rule.lease_own_vote"),
         Kind::ReadQueued {
             path: ReadPath::Quorum,
             ..
         }
         | Kind::AskedMarks { .. } => {
-            "What was answered to a writer is in some log of every majority of the voters."
+            t!("rule.quorum_read")
         }
-        Kind::ToldMark { .. } => "What is committed is never cut, so any later answer covers it.",
+        Kind::ToldMark { .. } => t!("rule.last_index"),
         Kind::ReadFellBack { why, .. } => match why {
-            FallBack::NoLease => "Without a lease a leader must ask whether it still leads.",
+            FallBack::NoLease => t!("rule.no_lease"),
             FallBack::NewerMembership { .. } => {
-                "Voters that are not known for certain cannot prove anything."
+                t!("rule.read_configuration")
             }
             FallBack::NotCommitted { .. } => {
-                "The end of a log may never be committed; the leader's word is as good."
+                t!("rule.read_fallback")
             }
         },
         Kind::ReadConfirmed { proof, .. } => match proof {
             ReadProof::Round(_) => {
-                "A round answered by a majority proves that no newer leader existed when it began."
+                t!("rule.read_round")
             }
             ReadProof::Lease { .. } => {
-                "While a lease lasts, by the slowest and the fastest clock, nobody else can lead."
+                t!("rule.lease_drift")
             }
             ReadProof::Marks { .. } => {
-                "A majority that answers shares a voter with every majority that ever committed."
+                t!("rule.quorum_overlap")
             }
         },
-        Kind::ReadServed { .. } => "A read may be answered once its read index is applied.",
-        Kind::ReadFailed { .. } => "A read that cannot be proven fresh is not answered.",
-        _ => "A read that must be fresh needs proof that the leader still leads.",
+        Kind::ReadServed { .. } => t!("rule.read_applied"),
+        Kind::ReadFailed { .. } => t!("rule.read_failed"),
+        _ => t!("rule.read_index"),
     }
 }

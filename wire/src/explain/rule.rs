@@ -1,6 +1,7 @@
 //! The rule behind an event, in one sentence. The section follows it on screen.
 
 use super::suspect;
+use crate::text::t;
 use raftwerk_core::Fence;
 use raftwerk_core::trace::{
     CommitReason, FollowerReason, Held, IgnoreReason, Kind, Pace, Step, VoteRefusal,
@@ -10,70 +11,69 @@ use raftwerk_core::trace::{
 pub(super) fn rule(kind: &Kind) -> &'static str {
     match kind {
         Kind::Booted { .. } => {
-            "Term, vote and log survive a crash because they are on disk; the rest is relearned."
+            t!("rule.persistent_state")
         }
         Kind::BecameFollower { reason, .. } => became_follower(*reason),
         Kind::ElectionTimedOut { .. } => {
-            "A follower that hears no leader for its election timeout tries to replace it."
+            t!("rule.timeout")
         }
         Kind::StartedPreVote { .. } => {
-            "A node asks before it raises its term, so that a cut-off node disturbs nobody."
+            t!("rule.pre_vote")
         }
         Kind::StartedElection { .. } => {
-            "A candidate raises its term, votes for itself and asks all others."
+            t!("rule.election")
         }
         Kind::GrantedVote { pre: true, .. } => {
-            "An answer to a pre-vote promises nothing and changes nothing."
+            t!("rule.pre_vote_granted")
         }
         Kind::GrantedVote { .. } => {
-            "A node votes once per term, first come first served, and only for a log as complete \
-             as its own."
+            t!("rule.vote")
         }
         Kind::RefusedVote { reason, .. } => refused_vote(*reason),
-        Kind::CountedVote { .. } => "A candidate needs a majority of all voters.",
+        Kind::CountedVote { .. } => t!("rule.majority"),
         Kind::BecameLeader { .. } => {
-            "A candidate with a majority leads; two majorities overlap, so a term has one leader."
+            t!("rule.elected")
         }
         Kind::AppendedNoop { .. } => {
-            "A new leader commits an entry of its own term to learn what is committed."
+            t!("rule.noop")
         }
         Kind::AppendedCommand { .. } => {
-            "The leader appends a command to its log and copies it to the others."
+            t!("rule.append")
         }
-        Kind::FoundLeader { .. } => "The node that sends appends in a term is its leader.",
+        Kind::FoundLeader { .. } => t!("rule.found_leader"),
         Kind::AcceptedAppend { .. } => {
-            "Entries are accepted only if the entry before them is the same on both sides."
+            t!("rule.consistency_check")
         }
         Kind::RefusedAppend { .. } => {
-            "A follower refuses entries when the entry before them is missing or of another term."
+            t!("rule.mismatch")
         }
         Kind::CutLog { .. } => {
-            "Where a follower's entry conflicts with its leader's, it and all after it go."
+            t!("rule.truncate")
         }
         Kind::Backtracked { .. } => {
-            "After a refusal the leader looks further back for the place where both logs agree."
+            t!("rule.backtrack")
         }
         Kind::ChangedPace { pace, .. } => pace_rule(*pace),
         Kind::Matched { .. } => {
-            "The leader counts an entry for a follower only when the follower says it is on disk."
+            t!("rule.match_index")
         }
         Kind::Committed { reason, .. } => match reason {
             CommitReason::Quorum { .. } => {
-                "An entry of the leader's own term on a majority is committed, with all before it."
+                t!("rule.commit")
             }
             CommitReason::Leader(_) => {
-                "Followers learn from the leader's next message how far the log is committed."
+                t!("rule.leader_commit")
             }
-            CommitReason::Snapshot(_) => "Only what is committed gets into a snapshot.",
+            CommitReason::Snapshot(_) => t!("rule.snapshot_committed"),
         },
         Kind::CommitWithheld { .. } => {
-            "Copies of an older term's entry prove nothing: a later leader could still replace it."
+            t!("rule.old_term")
         }
         Kind::HeldForDisk { what } => held(*what),
         Kind::Released { .. } | Kind::Persisted { .. } => {
-            "A promise may leave only after what it rests on is on disk."
+            t!("rule.persist_first")
         }
-        Kind::Applying { .. } => "Committed entries are applied in order, each exactly once.",
+        Kind::Applying { .. } => t!("rule.apply"),
         Kind::ReadQueued { .. }
         | Kind::ElectionPutOff { .. }
         | Kind::LeaseTaken { .. }
@@ -85,34 +85,33 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         | Kind::ReadServed { .. }
         | Kind::ReadFailed { .. } => super::reads::rule(kind),
         Kind::MembershipInForce { .. } => {
-            "A node uses the newest membership in its log, committed or not."
+            t!("rule.latest_configuration")
         }
         Kind::TransferStarted { .. } => {
-            "A leader that hands over takes no more commands and first brings the other up to date."
+            t!("rule.transfer")
         }
         Kind::SentTimeoutNow { .. } => {
-            "The target campaigns at once, as if its timer had fired, and live leaders do not \
-             protect the old one."
+            t!("rule.timeout_now")
         }
         Kind::TransferAborted { .. } => {
-            "A transfer that takes too long is given up, so that commands are taken again."
+            t!("rule.transfer_timeout")
         }
         Kind::Decided { decision } => super::members::rule(decision.reason),
         Kind::ChangeStarted { .. } => {
-            "One change at a time, and only after an entry of the leader's own term is committed."
+            t!("rule.one_change")
         }
         Kind::LearnerCaughtUp { .. } => {
-            "A new voter first gets the log without voting, so that commits need not wait for it."
+            t!("rule.catch_up")
         }
         Kind::AppendedMembership { step, .. } => step_rule(*step),
         Kind::ChangeAborted { .. } => {
-            "A new voter that does not keep up would hold up commits, so it does not become one."
+            t!("rule.catch_up_failed")
         }
         Kind::MembershipCommitted { .. } => {
-            "A committed membership is never taken back; the next change may begin."
+            t!("rule.configuration_committed")
         }
         Kind::MetOutsider { .. } | Kind::Parted { .. } => {
-            "A removed node is told, so that it does not campaign against the others."
+            t!("rule.removal")
         }
         Kind::FoundRot { .. }
         | Kind::ElectionForgone { .. }
@@ -122,132 +121,130 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         Kind::Ignored { reason, .. } => ignored(*reason),
         Kind::Fenced { why } => fenced(*why),
         Kind::SnapshotTaken { .. } => {
-            "Each node saves its own state from time to time, so that its log need not grow."
+            t!("rule.snapshot")
         }
-        Kind::SnapshotIgnored { .. } => "A snapshot that holds nothing new changes nothing.",
+        Kind::SnapshotIgnored { .. } => t!("rule.snapshot_ignored"),
         Kind::Trimmed { .. } => {
-            "Entries inside a snapshot may go; the term of the last one is kept for comparisons."
+            t!("rule.compaction")
         }
-        Kind::SnapshotDue { .. } => "A log that only grows fills every disk in the end.",
+        Kind::SnapshotDue { .. } => t!("rule.snapshot_due"),
         Kind::SnapshotSent { .. } => {
-            "A follower that needs entries already dropped gets a snapshot."
+            t!("rule.install_snapshot")
         }
         Kind::SnapshotUnsent { .. } => {
-            "After a failure the leader looks again for what the follower needs."
+            t!("rule.snapshot_retry")
         }
         Kind::InstallingSnapshot { .. } => {
-            "A snapshot that the log does not contain replaces the whole log."
+            t!("rule.snapshot_replaces")
         }
         Kind::SnapshotInstalled { .. } => {
-            "The state machine changes only after the disk holds what it changes to."
+            t!("rule.snapshot_load")
         }
     }
 }
 
 fn became_follower(reason: FollowerReason) -> &'static str {
     match reason {
-        FollowerReason::Started => "Every node starts as a follower.",
-        FollowerReason::HigherTerm { .. } => "A node that sees a higher term takes it and follows.",
+        FollowerReason::Started => t!("rule.start"),
+        FollowerReason::HigherTerm { .. } => t!("rule.higher_term"),
         FollowerReason::LeaderSpoke { .. } => {
-            "A candidate that hears the leader of its term gives up its candidacy."
+            t!("rule.yield")
         }
-        FollowerReason::Voted { .. } => "A vote is a promise of silence.",
+        FollowerReason::Voted { .. } => t!("rule.voted"),
         FollowerReason::VoteLost => {
-            "As an optimization, Raftwerk ends a candidacy that a majority has rejected. In basic Raft, \
-             the candidate waits for its timeout."
+            t!("rule.election_lost")
         }
         FollowerReason::QuorumSilent { .. } => {
-            "A leader that hears no majority steps down, so that its clients can look elsewhere."
+            t!("rule.check_quorum")
         }
         FollowerReason::DiskStalled { .. } => {
-            "A leader whose disk hangs steps down: it could answer nobody."
+            t!("rule.disk_stalled")
         }
-        FollowerReason::Removed => "A node that is not a voter does not lead.",
+        FollowerReason::Removed => t!("rule.leader_removed"),
         FollowerReason::InstallsSnapshot => {
-            "Votes count for the log they were asked for, not for the one that replaces it."
+            t!("rule.snapshot_ends_campaign")
         }
     }
 }
 
 fn step_rule(step: Step) -> &'static str {
     match step {
-        Step::Learners => "Learners receive the log and do not vote.",
+        Step::Learners => t!("rule.learners"),
         Step::Direct => {
-            "When at most one voter comes or goes, every old majority meets every new one."
+            t!("rule.single_change")
         }
         Step::Joint => {
-            "While both sets of voters are in force, each decision needs a majority of both."
+            t!("rule.joint")
         }
-        Step::Leave => "Once the joint entry is committed, any leader may leave it.",
+        Step::Leave => t!("rule.leave_joint"),
     }
 }
 
 fn refused_vote(reason: VoteRefusal) -> &'static str {
     match reason {
         VoteRefusal::LeaderAlive { .. } => {
-            "While a leader is heard, votes are refused, so that nobody unseats it without need."
+            t!("rule.stickiness")
         }
-        VoteRefusal::OlderTerm { .. } => "A request of a term that is not newer is refused.",
-        VoteRefusal::VotedFor(_) => "A node votes for at most one candidate in a term.",
+        VoteRefusal::OlderTerm { .. } => t!("rule.stale_request"),
+        VoteRefusal::VotedFor(_) => t!("rule.one_vote"),
         VoteRefusal::LogBehind { .. } => {
-            "A vote goes only to a log at least as complete: first the later last term wins, then \
-             the longer log. So a leader has every committed entry."
+            t!("rule.up_to_date")
         }
-        VoteRefusal::NoMembership => "A node that knows no members takes part in no election.",
-        VoteRefusal::Silent { .. } => "Where leases are on, a voter keeps silent for a while.",
-        VoteRefusal::Suspect => suspect::SILENT,
-        VoteRefusal::Leading => "A leader does not vote for another in its own term.",
+        VoteRefusal::NoMembership => t!("rule.unconfigured_vote"),
+        VoteRefusal::Silent { .. } => t!("rule.lease_vote"),
+        VoteRefusal::Suspect => suspect::silent(),
+        VoteRefusal::Leading => t!("rule.leader_vote"),
     }
 }
 
 fn pace_rule(pace: Pace) -> &'static str {
     match pace {
         Pace::Probe => {
-            "Until it knows where the logs agree, the leader sends one append at a time."
+            t!("rule.probe")
         }
-        Pace::Replicate => "Once the logs agree, the leader sends without waiting for each answer.",
-        Pace::Snapshot => "A follower that needs entries already dropped gets a snapshot.",
+        Pace::Replicate => t!("rule.pipeline"),
+        Pace::Snapshot => t!("rule.install_snapshot"),
     }
 }
 
 fn held(what: Held) -> &'static str {
     match what {
         Held::Vote(_) | Held::OwnVote => {
-            "A vote counts only once it is on disk, or a crash could let the node vote twice."
+            t!("rule.persist_vote")
         }
         Held::Acknowledgement { .. } => {
-            "An acknowledged entry must survive a crash, so only what is on disk is acknowledged."
+            t!("rule.persist_entry")
         }
     }
 }
 
 fn ignored(reason: IgnoreReason) -> &'static str {
     match reason {
-        IgnoreReason::StaleTerm { .. } => "Messages of an older term have no effect.",
-        IgnoreReason::StaleLane => "An answer counts only for the exchange it belongs to.",
-        IgnoreReason::WrongAddress => "A node listens only to its own cluster.",
-        IgnoreReason::NotMember => "Only members take part.",
+        IgnoreReason::StaleTerm { .. } => t!("rule.stale_term"),
+        IgnoreReason::StaleLane => t!("rule.stale_response"),
+        IgnoreReason::WrongAddress => t!("rule.wrong_address"),
+        IgnoreReason::NotMember => t!("rule.not_member"),
         IgnoreReason::TermJump { .. } => {
-            "A term far beyond all others is taken for damage, not for progress."
+            t!("rule.term_jump")
         }
-        IgnoreReason::BrokenPromise => "A node that forgot what it acknowledged is not trusted.",
-        IgnoreReason::TooLate => "An answer counts only while its question is open.",
-        IgnoreReason::Malformed => "Entries must follow each other without gaps.",
+        IgnoreReason::BrokenPromise => t!("rule.lost_ack"),
+        IgnoreReason::TooLate => t!("rule.late_response"),
+        IgnoreReason::Malformed => t!("rule.contiguous"),
         IgnoreReason::LogDiffers { .. } => {
-            "Only a node with exactly the leader's log campaigns at its word; all else is late."
+            t!("rule.stale_timeout_now")
         }
-        IgnoreReason::MayNotCampaign => "Only a voter whose disk works may campaign.",
-        IgnoreReason::NoMembership => "A node that knows no members takes part in nothing.",
-        IgnoreReason::Suspect => suspect::SILENT,
+        IgnoreReason::MayNotCampaign => t!("rule.may_not_campaign"),
+        IgnoreReason::NoMembership => t!("rule.unconfigured"),
+        IgnoreReason::Suspect => suspect::silent(),
     }
 }
 
 fn fenced(why: Fence) -> &'static str {
     match why {
-        Fence::Storage => "After a failed write nothing on that disk may be trusted in this life.",
-        Fence::TwoLeaders => "Two leaders in one term cannot happen; going on would do harm.",
-        Fence::Overflow => "Numbers never wrap around; going on would do harm.",
-        Fence::CommittedCut => "A committed entry is never removed; going on would do harm.",
-        Fence::Forgot => "A node whose disk was emptied may have forgotten a vote.",
+        Fence::Storage => t!("rule.disk_failed"),
+        Fence::TwoLeaders => t!("rule.two_leaders"),
+        Fence::Overflow => t!("rule.overflow"),
+        Fence::CommittedCut => t!("rule.committed_cut"),
+        Fence::Forgot => t!("rule.wiped"),
     }
 }

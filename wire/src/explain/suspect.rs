@@ -1,19 +1,21 @@
 //! Sentences about a log that rotted (FAST 2018, protocol-aware recovery).
 
+use crate::text::t;
 use raftwerk_core::trace::{Kind, TrustReason};
 use raftwerk_core::{Index, NodeId, Suspicion};
 
 /// The rule behind every silence of such a node.
-pub(super) const SILENT: &str = "A node that lost part of its log may lack what it helped to commit, so it does not vote, \
-     campaign or answer quorum reads until it has everything again.";
+pub(super) fn silent() -> &'static str {
+    t!("rule.corrupt_log")
+}
 
 /// What a node lost, inside a sentence.
 #[must_use]
 pub fn suspicion(lost: Suspicion) -> String {
     match lost.to {
-        Some(to) if to == lost.from => format!("entry {to} cannot be read"),
-        Some(to) => format!("entries {} to {to} cannot be read", lost.from),
-        None => format!("entries from {} on cannot be read", lost.from),
+        Some(to) if to == lost.from => t!("event.unreadable_entry", to),
+        Some(to) => t!("event.unreadable_entries", from = lost.from, to),
+        None => t!("event.unreadable_tail", from = lost.from),
     }
 }
 
@@ -25,17 +27,11 @@ pub(super) fn what(node: NodeId, kind: &Kind) -> String {
             alone,
         } => found(node, *lost, *alone),
         Kind::ElectionForgone { .. } => {
-            format!("{node} does not campaign: part of its log rotted, and it is not back.")
+            t!("event.corrupt_no_election", node)
         }
-        Kind::Trusted { durable, .. } => format!(
-            "{node} has everything on disk again that it may have promised, up to {durable}. It \
-             votes again."
-        ),
-        Kind::PeerSuspect { peer, .. } => format!(
-            "{peer} says that part of its log rotted. {node} begins anew with it and sends it \
-             what it lacks."
-        ),
-        Kind::PeerTrusted { peer } => format!("{peer} reports to {node} that it has its log back."),
+        Kind::Trusted { durable, .. } => t!("event.recovered", node, durable),
+        Kind::PeerSuspect { peer, .. } => t!("event.peer_corrupt", peer, node),
+        Kind::PeerTrusted { peer } => t!("event.peer_recovered", peer, node),
         _ => String::new(),
     }
 }
@@ -43,29 +39,24 @@ pub(super) fn what(node: NodeId, kind: &Kind) -> String {
 fn found(node: NodeId, lost: Suspicion, alone: bool) -> String {
     let what = suspicion(lost);
     let then = if alone {
-        "It is the only voter, so no other node can restore them: it stays silent"
+        t!("event.corrupt_alone")
     } else {
-        "It keeps silent until it has them again from the others"
+        t!("event.corrupt_waits")
     };
-    format!("{node} finds its log damaged: {what}. {then}.")
+    t!("event.corrupt", node, what, then)
 }
 
 /// The values that decided.
 pub(super) fn compared(kind: &Kind) -> Option<String> {
     match kind {
-        Kind::FoundRot { suspicion, .. } => Some(format!("Found in term {}", suspicion.since)),
+        Kind::FoundRot { suspicion, .. } => Some(t!("compared.detected", term = suspicion.since)),
         Kind::Trusted { reason, durable } => Some(match reason {
-            TrustReason::Covered { to } => format!(
-                "Proven by a leader and on disk up to {durable}, promised up to {to} at most: \
-                 covered"
-            ),
-            TrustReason::NewerTerm { since } => format!(
-                "Entry {durable} on disk is of a term after {since}, in which the rot was found"
-            ),
+            TrustReason::Covered { to } => t!("compared.recovered", durable, to),
+            TrustReason::NewerTerm { since } => t!("compared.recovered_term", durable, since),
         }),
-        Kind::PeerSuspect { promised, .. } if *promised > Index(0) => Some(format!(
-            "It had acknowledged up to {promised} in this term; nothing of that counts any more"
-        )),
+        Kind::PeerSuspect { promised, .. } if *promised > Index(0) => {
+            Some(t!("compared.match_reset", promised))
+        }
         _ => None,
     }
 }
@@ -77,17 +68,14 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
             reason: TrustReason::NewerTerm { .. },
             ..
         } => {
-            "A leader that was elected without this node has every entry that this node helped to \
-             commit before its own first one."
+            t!("rule.recovered_by_term")
         }
         Kind::Trusted { .. } => {
-            "A leader has every entry that this node helped to commit; so has a node with the \
-             same log as far as it ever promised."
+            t!("rule.recovered_by_log")
         }
         Kind::PeerSuspect { .. } | Kind::PeerTrusted { .. } => {
-            "What a peer acknowledged and lost must be sent again; what was committed with its \
-             help stays committed."
+            t!("rule.resend")
         }
-        _ => SILENT,
+        _ => silent(),
     }
 }

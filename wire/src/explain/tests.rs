@@ -64,11 +64,11 @@ fn a_refused_vote_says_both_ends() {
     });
     assert_eq!(
         explanation.what,
-        "S5 asks S3 for its vote in term 4. S3 refuses: S5's log ends at 3:7, S3's ends at 4:9."
+        "S5 asks S3 for its vote in term 4. S3 denies it: S5's log is less up to date."
     );
     assert_eq!(
         explanation.compared.as_deref(),
-        Some("S5's log ends at 3:7, S3's at 4:9: behind (the term decides)")
+        Some("lastLogTerm 3 (S5) < 4 (S3); length does not matter")
     );
     assert!(
         explanation.rule.ends_with("Raft paper, section 5.4.1."),
@@ -96,7 +96,7 @@ fn a_commit_names_every_voter() {
     );
     assert_eq!(
         explanation.compared.as_deref(),
-        Some("On disk: S1 8, S2 8, S3 6. Entry 8 is on 2 of 3")
+        Some("matchIndex: S1 8, S2 8, S3 6. Entry 8 is on 2 of 3")
     );
 }
 
@@ -115,6 +115,20 @@ fn sections_are_spelled_out() {
         section("P figure 2, T3.8"),
         "Raft paper, figure 2; Raft thesis, section 3.8"
     );
+}
+
+#[test]
+fn our_own_rules_are_not_attributed_to_the_paper() {
+    let rule = |reason| {
+        explained(Kind::BecameFollower {
+            was: Role::Candidate,
+            reason,
+        })
+        .rule
+    };
+    assert!(rule(FollowerReason::VoteLost).contains("Specific to Raftwerk"));
+    assert!(rule(FollowerReason::Started).ends_with("follower. Raft paper, section 5.2."));
+    assert_eq!(section("FAST 2018"), "Alagappan et al., FAST 2018");
 }
 
 #[test]

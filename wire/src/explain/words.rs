@@ -1,20 +1,21 @@
 //! The words that sentences about events are made of: names, counts, times, sections, reasons.
 
+use crate::text::t;
 use raftwerk_core::trace::{Cause, IgnoreReason, Role, SnapshotUseless, Timer};
-use raftwerk_core::{Abort, BadMembers, Fence, Index, LogId, NodeId, Refusal};
+use raftwerk_core::{Abort, BadMembers, Fence, Index, NodeId, Refusal};
 
 /// The input that led to an event, in words, such as "its election timer fires".
 #[must_use]
 pub fn cause(cause: &Cause) -> String {
     match cause {
-        Cause::Boot => "the node starts".to_string(),
-        Cause::Timer(timer) => format!("its {} fires", timer_name(*timer)),
-        Cause::Message { from } => format!("a message from {from} arrives"),
-        Cause::Client(ticket) => format!("a client asks (request {ticket})"),
-        Cause::Disk(seq) => format!("its disk reports write {seq}"),
-        Cause::Applied(index) => format!("its state machine has applied up to {index}"),
-        Cause::Link(peer) => format!("its link to {peer} changes"),
-        Cause::Snapshot(last) => format!("its host reports a snapshot up to {last}"),
+        Cause::Boot => t!("cause.boot").to_string(),
+        Cause::Timer(timer) => t!("cause.timer", timer = timer_name(*timer)),
+        Cause::Message { from } => t!("cause.message", from),
+        Cause::Client(ticket) => t!("cause.client", ticket),
+        Cause::Disk(seq) => t!("cause.disk", seq),
+        Cause::Applied(index) => t!("cause.applied", index),
+        Cause::Link(peer) => t!("cause.link", peer),
+        Cause::Snapshot(last) => t!("cause.snapshot", last = last.index),
     }
 }
 
@@ -22,13 +23,13 @@ pub fn cause(cause: &Cause) -> String {
 #[must_use]
 pub fn timer_name(timer: Timer) -> &'static str {
     match timer {
-        Timer::Election => "election timer",
-        Timer::Heartbeat => "heartbeat timer",
-        Timer::CheckQuorum => "check-quorum timer",
-        Timer::ReadRetry => "read retry timer",
-        Timer::ReadMark => "quorum read timer",
-        Timer::Transfer => "transfer timer",
-        Timer::Member => "member timer",
+        Timer::Election => t!("cause.election_timer"),
+        Timer::Heartbeat => t!("cause.heartbeat_timer"),
+        Timer::CheckQuorum => t!("cause.check_quorum_timer"),
+        Timer::ReadRetry => t!("cause.read_retry_timer"),
+        Timer::ReadMark => t!("cause.quorum_read_timer"),
+        Timer::Transfer => t!("cause.transfer_timer"),
+        Timer::Member => t!("cause.membership_timer"),
     }
 }
 
@@ -36,42 +37,19 @@ pub fn timer_name(timer: Timer) -> &'static str {
 #[must_use]
 pub fn role_name(role: Role) -> &'static str {
     match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
+        Role::Follower => t!("role.follower"),
+        Role::PreCandidate => t!("role.pre_candidate"),
+        Role::Candidate => t!("role.candidate"),
+        Role::Leader => t!("role.leader"),
     }
-}
-
-/// A section such as "P5.3, P5.4.2" spelled out: "Raft paper, sections 5.3 and 5.4.2".
-#[must_use]
-pub fn section(short: &str) -> String {
-    let mut books = Vec::new();
-    let other = short.split(", ").find(|part| part.starts_with("HotCloud"));
-    books.extend(other.map(|place| format!("Arora and others, {place}")));
-    for (letter, name) in [('P', "Raft paper"), ('T', "Raft thesis")] {
-        let places: Vec<String> = short
-            .split(", ")
-            .filter_map(|part| part.strip_prefix(letter))
-            .map(|place| place.trim().to_string())
-            .collect();
-        let word = match places.as_slice() {
-            [] => continue,
-            [one] if one.starts_with("figure") => "",
-            [_] => "section ",
-            _ => "sections ",
-        };
-        books.push(format!("{name}, {word}{}", all_of(&places)));
-    }
-    books.join("; ")
 }
 
 /// Several things in a sentence.
-fn all_of(things: &[String]) -> String {
+pub(super) fn all_of(things: &[String]) -> String {
     match things {
-        [] => "nobody".to_string(),
+        [] => t!("event.nobody").to_string(),
         [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+        [most @ .., last] => t!("event.list", others = most.join(", "), last),
     }
 }
 
@@ -79,16 +57,6 @@ fn all_of(things: &[String]) -> String {
 pub(super) fn names(nodes: &[NodeId]) -> String {
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     all_of(&names)
-}
-
-/// A count with its noun.
-pub(super) fn count(number: u64, noun: &str) -> String {
-    match number {
-        0 => format!("no {noun}"),
-        1 => format!("one {noun}"),
-        _ if noun.ends_with('y') => format!("{number} {}ies", &noun[..noun.len() - 1]),
-        _ => format!("{number} {noun}s"),
-    }
 }
 
 /// Microseconds in a sentence.
@@ -100,26 +68,21 @@ pub(super) fn span(micros: u64) -> String {
     }
 }
 
-/// Last entry of a log in a sentence.
-pub(super) fn end(id: LogId) -> String {
-    if id == LogId::ORIGIN {
-        "is empty".to_string()
-    } else {
-        format!("ends at {id}")
-    }
-}
-
 pub(super) fn vote_word(pre: bool) -> &'static str {
-    if pre { "pre-vote" } else { "vote" }
+    if pre {
+        t!("event.kind_pre_vote")
+    } else {
+        t!("event.kind_vote")
+    }
 }
 
 pub(super) fn fence(why: Fence) -> &'static str {
     match why {
-        Fence::Storage => "its disk failed",
-        Fence::TwoLeaders => "it saw two leaders in one term",
-        Fence::Overflow => "a number overflowed",
-        Fence::CommittedCut => "a committed entry was about to be removed",
-        Fence::Forgot => "others know it with another disk",
+        Fence::Storage => t!("reason.disk_failed"),
+        Fence::TwoLeaders => t!("reason.saw_two_leaders_one"),
+        Fence::Overflow => t!("reason.number_overflowed"),
+        Fence::CommittedCut => t!("reason.committed_cut"),
+        Fence::Forgot => t!("reason.wiped"),
     }
 }
 
@@ -130,31 +93,31 @@ pub fn refusal(why: Refusal) -> String {
         Refusal::NotLeader {
             hint: Some(leader), ..
         } => {
-            format!("it does not lead; {leader} may")
+            t!("reason.not_leader", leader)
         }
-        Refusal::NotLeader { hint: None, .. } => "it does not lead and knows no leader".into(),
-        Refusal::Overloaded => "too much is waiting already".into(),
-        Refusal::TooLarge => "the command is too large".into(),
-        Refusal::Transferring => "leadership is being handed over".into(),
-        Refusal::ChangePending => "another change of members is under way".into(),
-        Refusal::Fenced => "it has stopped for good".into(),
-        Refusal::UnknownMember => "no such member is known".into(),
-        Refusal::Disabled => "this kind of read is switched off".into(),
-        Refusal::LeaderLost => "the leader or its term changed meanwhile".into(),
-        Refusal::TimedOut => "it took too long".into(),
-        Refusal::NotVoter => "the node named does not vote".into(),
-        Refusal::NoTarget => "no other voter was heard lately".into(),
-        Refusal::NotReady => "it has committed nothing of its own term yet".into(),
-        Refusal::Suspect => "the log of the node named has rotted".into(),
+        Refusal::NotLeader { hint: None, .. } => t!("reason.no_leader").into(),
+        Refusal::Overloaded => t!("reason.overloaded").into(),
+        Refusal::TooLarge => t!("reason.command_too_large").into(),
+        Refusal::Transferring => t!("reason.transferring").into(),
+        Refusal::ChangePending => t!("reason.change_pending").into(),
+        Refusal::Fenced => t!("reason.halted").into(),
+        Refusal::UnknownMember => t!("reason.unknown_member").into(),
+        Refusal::Disabled => t!("reason.read_mode_disabled").into(),
+        Refusal::LeaderLost => t!("reason.leader_changed").into(),
+        Refusal::TimedOut => t!("reason.timed_out").into(),
+        Refusal::NotVoter => t!("reason.not_voter").into(),
+        Refusal::NoTarget => t!("reason.no_target").into(),
+        Refusal::NotReady => t!("reason.not_ready").into(),
+        Refusal::Suspect => t!("reason.target_corrupt").into(),
         Refusal::BadMembers(why) => bad_members(why),
     }
 }
 
 fn bad_members(why: BadMembers) -> String {
     match why {
-        BadMembers::NoVoters => "nobody would vote".into(),
-        BadMembers::TwoRoles(node) => format!("{node} cannot be voter and learner at once"),
-        BadMembers::Joint => "only the leader itself makes joint members".into(),
+        BadMembers::NoVoters => t!("reason.no_voters").into(),
+        BadMembers::TwoRoles(node) => t!("reason.two_roles", node),
+        BadMembers::Joint => t!("reason.joint").into(),
     }
 }
 
@@ -162,54 +125,52 @@ fn bad_members(why: BadMembers) -> String {
 #[must_use]
 pub fn abort(why: Abort) -> String {
     match why {
-        Abort::TimeLimit => "it took too long".into(),
-        Abort::TargetSuspect => "the log of the target has rotted".into(),
-        Abort::TargetGone => "the target is no longer a voter".into(),
-        Abort::LeadershipLost => "it no longer leads".into(),
-        Abort::NotCaughtUp(node) => format!("{node} does not keep up"),
-        Abort::CalledOff(node) => format!("{node} is not to vote after all"),
+        Abort::TimeLimit => t!("reason.timed_out").into(),
+        Abort::TargetSuspect => t!("reason.target_corrupt").into(),
+        Abort::TargetGone => t!("reason.target_removed").into(),
+        Abort::LeadershipLost => t!("reason.leadership_lost").into(),
+        Abort::NotCaughtUp(node) => t!("reason.not_caught_up", node),
+        Abort::CalledOff(node) => t!("reason.canceled", node),
     }
 }
 
 pub(super) fn ignored(reason: IgnoreReason) -> String {
     match reason {
         IgnoreReason::StaleTerm { theirs, mine } => {
-            format!("it is of term {theirs}, the node is in term {mine}")
+            t!("reason.stale_term", theirs, mine)
         }
-        IgnoreReason::StaleLane => "it belongs to an earlier exchange".into(),
-        IgnoreReason::WrongAddress => "it is meant for another node".into(),
-        IgnoreReason::NotMember => "the sender is not a member".into(),
-        IgnoreReason::TermJump { theirs } => format!("its term {theirs} is absurdly far ahead"),
-        IgnoreReason::BrokenPromise => "it refuses what it acknowledged".into(),
-        IgnoreReason::TooLate => "it comes too late to matter".into(),
-        IgnoreReason::Malformed => "its entries do not follow each other".into(),
+        IgnoreReason::StaleLane => t!("reason.stale_session").into(),
+        IgnoreReason::WrongAddress => t!("reason.wrong_address").into(),
+        IgnoreReason::NotMember => t!("reason.not_member").into(),
+        IgnoreReason::TermJump { theirs } => t!("reason.term_jump", theirs),
+        IgnoreReason::BrokenPromise => t!("reason.lost_ack").into(),
+        IgnoreReason::TooLate => t!("reason.too_late").into(),
+        IgnoreReason::Malformed => t!("reason.malformed").into(),
         IgnoreReason::LogDiffers { theirs, mine } => {
-            format!("the leader's log ended at {theirs}, its own ends at {mine}")
+            t!("reason.log_differs", theirs, mine)
         }
-        IgnoreReason::MayNotCampaign => "this node may not campaign".into(),
-        IgnoreReason::NoMembership => "this node knows no members yet".into(),
-        IgnoreReason::Suspect => {
-            "part of this node's log rotted, and it has not got it back".into()
-        }
+        IgnoreReason::MayNotCampaign => t!("reason.may_not_campaign").into(),
+        IgnoreReason::NoMembership => t!("reason.unconfigured").into(),
+        IgnoreReason::Suspect => t!("reason.corrupt").into(),
     }
 }
 
 pub(super) fn useless(why: SnapshotUseless) -> String {
     match why {
-        SnapshotUseless::Older { newest } => format!("it has one up to {newest}"),
+        SnapshotUseless::Older { newest } => t!("reason.snapshot_older", newest),
         SnapshotUseless::Committed { commit } => {
-            format!("everything up to {commit} is committed here already")
+            t!("reason.snapshot_committed", commit)
         }
-        SnapshotUseless::InLog => "its log has all of it, and keeps what comes after".into(),
-        SnapshotUseless::Leading => "a leader has everything that was ever committed".into(),
+        SnapshotUseless::InLog => t!("reason.snapshot_in_log").into(),
+        SnapshotUseless::Leading => t!("reason.snapshot_leading").into(),
     }
 }
 
 /// One entry or several, in a sentence.
 pub(super) fn entries(first: Index, last: Index) -> String {
     if first == last {
-        format!("entry {last}")
+        t!("event.entry", last)
     } else {
-        format!("entries {first} to {last}")
+        t!("event.entries", first, last)
     }
 }

@@ -31,6 +31,9 @@ pub struct OperationView {
     pub ended: Option<u64>,
     /// How it ended, in words; `None` while it waits.
     pub answer: Option<String>,
+    /// The `key=value` that a simulated read returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read: Option<String>,
     /// `ok`, `failed` (certainly not done) or `unknown` (may have been done).
     pub outcome: Option<String>,
 }

@@ -1,6 +1,6 @@
 //! A cluster at one moment, as its host knows it.
 
-use super::{ClientFlight, ClientView, Flight, NodeView, RunSettings};
+use super::{ClientFlight, ClientView, EntryView, Flight, NodeView, RunSettings};
 use raftwerk_core::trace::Event;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,18 @@ pub struct ClusterView {
     pub settings: Option<RunSettings>,
     /// Highest index that is committed as seen from outside (known to some node); 0 if unknown.
     pub committed: u64,
+    /// The most recent write that was overwritten. Only the simulator knows this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<LostEntry>,
+}
+
+/// A write that was in a log and has been overwritten.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostEntry {
+    /// The original entry.
+    pub entry: EntryView,
+    /// Whether it had been committed, which correct Raft rules out.
+    pub committed: bool,
 }
 
 /// A node as its host knows it, with where the knowledge comes from.

@@ -1,5 +1,6 @@
 //! What a person can set while a simulated run goes on. Times are microseconds.
 
+use crate::text::t;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -62,8 +63,8 @@ impl fmt::Display for LinkQuality {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&range(self.delay_min, self.delay_max))?;
         for (rate, what) in [
-            (self.loss_per_million, "lost"),
-            (self.duplicate_per_million, "doubled"),
+            (self.loss_per_million, t!("view.lost")),
+            (self.duplicate_per_million, t!("view.doubled")),
         ] {
             if rate > 0 {
                 write!(f, ", {} % {what}", decimal(rate.into(), 10_000))?;
@@ -76,7 +77,11 @@ impl fmt::Display for LinkQuality {
 impl fmt::Display for Timeouts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let election = range(self.election_min, self.election_max);
-        write!(f, "{election}, heartbeat {}", ms(self.heartbeat))
+        f.write_str(&t!(
+            "view.timeouts",
+            election,
+            heartbeat = ms(self.heartbeat)
+        ))
     }
 }
 
@@ -114,7 +119,7 @@ mod tests {
         assert_eq!(link.to_string(), "10\u{2013}20.5 ms");
         (link.delay_max, link.loss_per_million) = (10_000, 200_000);
         link.duplicate_per_million = 5_000;
-        assert_eq!(link.to_string(), "10 ms, 20 % lost, 0.5 % doubled");
+        assert_eq!(link.to_string(), "10 ms, 20 % lost, 0.5 % duplicated");
         let timeouts = Timeouts {
             election_min: 150_000,
             election_max: 300_000,

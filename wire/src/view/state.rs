@@ -1,5 +1,6 @@
 //! A node's log and its state machine, as much of them as a screen shows.
 
+use crate::text::t;
 use raftwerk_core::{Entry, EntryBody, Members, NodeId};
 use raftwerk_kv::Request;
 use serde::{Deserialize, Serialize};
@@ -80,9 +81,9 @@ pub fn show_bytes(bytes: &[u8]) -> String {
 /// Who votes, and what else there is to say about the members.
 fn described(members: &Members) -> String {
     let lists = [
-        ("voters", &members.voters),
-        ("old voters", &members.outgoing),
-        ("learners", &members.learners),
+        (t!("view.voters"), &members.voters),
+        (t!("view.old_voters"), &members.outgoing),
+        (t!("view.learners"), &members.learners),
     ];
     let list = |(name, nodes): &(&str, &Vec<NodeId>)| {
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
@@ -102,7 +103,7 @@ impl EntryView {
                 index: entry.id.index.0,
                 term: entry.id.term.0,
                 kind: "command".to_string(),
-                text: format!("a command of {} KiB", bytes.len() >> 10),
+                text: t!("view.large_command", size = bytes.len() >> 10),
             },
             _ => EntryView::from(entry),
         }
@@ -112,11 +113,13 @@ impl EntryView {
 impl From<&Entry> for EntryView {
     fn from(entry: &Entry) -> EntryView {
         let (kind, text) = match &entry.body {
-            EntryBody::Noop => ("noop", "no-op".to_string()),
+            EntryBody::Noop => ("noop", t!("view.no_op").to_string()),
             EntryBody::Command(bytes) => (
                 "command",
-                Request::decode(bytes)
-                    .map_or_else(|_| "unreadable command".to_string(), |r| r.describe()),
+                Request::decode(bytes).map_or_else(
+                    |_| t!("view.unreadable_command").to_string(),
+                    |r| r.describe(),
+                ),
             ),
             EntryBody::Membership(members) => ("members", described(members)),
         };

@@ -32,6 +32,13 @@ impl Lesson {
     #[must_use]
     pub fn resume(file: Arc<File>, saved: &Progress, history: &mut History) -> Option<Lesson> {
         let (mut lesson, mut copy) = Lesson::begin(file).ok()?;
+        if lesson.is_challenge() {
+            if history.setup() != copy.setup() {
+                return None;
+            }
+            lesson.check_goals(history);
+            return Some(lesson);
+        }
         for (_, name) in &saved.ways {
             let leaves = |lesson: &Lesson| {
                 let way = lesson.ways.iter().find(|way| way.name == *name);

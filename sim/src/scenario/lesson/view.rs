@@ -3,7 +3,7 @@
 use super::{Directive, Lesson, Note, Remark, Standing, Way};
 use crate::history::History;
 use crate::intervention::Intervention;
-use crate::scenario::Quote;
+use crate::scenario::{ChallengeView, Quote};
 
 /// A question, as shown at a place of the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +54,8 @@ pub struct LessonView {
     pub here: bool,
     /// The alternative branches that leave at or before this place: name and text.
     pub ways: Vec<(String, String)>,
+    /// The reader's progress, if this is a challenge.
+    pub challenge: Option<ChallengeView>,
 }
 
 impl Lesson {
@@ -71,7 +73,7 @@ impl Lesson {
 
     /// Up to where the history has been read.
     fn position(&self, history: &History) -> u64 {
-        if history.branch() == self.branch {
+        if history.branch() == self.branch && !self.is_challenge() {
             history.position()
         } else {
             u64::MAX
@@ -128,7 +130,8 @@ impl Lesson {
             question: self.question(position, language),
             deed: self.deed(history, language),
             standing,
-            here: history.branch() == self.branch,
+            here: self.is_challenge() || history.branch() == self.branch,
+            challenge: self.attempt.as_ref().map(|it| it.view(history.position())),
             ways: ways.map(way).collect(),
         }
     }

@@ -13,7 +13,7 @@ const NOTE_ENGLISH: &str = "window.english ??= new Set(); \
     const all = document.createTreeWalker(app, NodeFilter.SHOW_TEXT | NodeFilter.SHOW_ELEMENT); \
     for (let node; node = all.nextNode(); ) \
         for (const text of [node.data, node.title, node.ariaLabel, node.placeholder]) \
-            if (word.test(text ?? '') && !node.parentElement.closest('.source, style')) english.add(text);";
+            if (word.test(text ?? '') && !node.parentElement.closest('.source, cite, style')) english.add(text);";
 
 async fn in_german(query: &str) -> Result<(Browser, FileServer)> {
     let (browser, server) = opened(Viewport::DESK).await?;

@@ -1,6 +1,6 @@
 //! Lessons in the page: read, answered, acted in, taken another way.
 
-use super::visit::{opened, opened_with};
+use super::visit::{opened, opened_at, opened_with};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
@@ -165,5 +165,19 @@ async fn lessons_are_read_in_german() -> Result<()> {
     browser.click("#settings-open").await?;
     let clients = "return document.getElementById('set-clients').value";
     ensure!(browser.script(clients).await? == "0", "it has no clients");
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn figure_2_highlights_the_rule_with_its_values() -> Result<()> {
+    let (mut browser, _server) = opened_at(Viewport::DESK, "?lesson=long-log-high-term").await?;
+    browser.click("#figure2-open").await?;
+    to_text(&browser, "S3 has denied").await?;
+    browser
+        .find(".figure2 [data-name='RequestVote 2'][aria-current]")
+        .await?;
+    browser
+        .wait_for_text(".figure2 .fired", "lastLogTerm 1 (S1) < 2 (S3)")
+        .await?;
     browser.must_be_quiet().await
 }

@@ -91,7 +91,7 @@ async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
 async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
     let (mut browser, server) = loaded(Viewport::PHONE, "?break=no-such-rule").await?;
     browser.find("#rules").await?;
-    browser.wait_for_text(".toast", "no rule of that").await?;
+    browser.wait_for_text(".toast", "No such rule").await?;
     let cut = format!("{}?break=r14-half#run=2BA", server.url());
     browser.goto(&cut).await?;
     browser.wait_for_text(".toast", "damaged").await?;

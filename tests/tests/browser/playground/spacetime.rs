@@ -33,7 +33,7 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
             == json!(true)
     );
     browser.press("s").await?;
-    go(&browser, "Vote request").await?;
+    go(&browser, "RequestVote").await?;
     // Selected here, it is on the way there, and the inspector knows its fields.
     browser.find(".flight.chosen[data-flight]").await?;
     browser.wait_for_text("#inspector", "last entry").await?;
@@ -43,7 +43,7 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
         .dispatchEvent(new PointerEvent('pointerover', {bubbles: true}))";
     browser.script(over).await?;
     browser
-        .wait_for_text(".spacetime .about", "Vote request")
+        .wait_for_text(".spacetime .about", "RequestVote")
         .await?;
     let before = position(&browser).await?;
     let find = "const e = document.getElementById('time-find'); e.value = 'wins term'; \
@@ -82,7 +82,7 @@ async fn a_branch_does_not_show_what_happened_on_another() -> Result<()> {
     go(&browser, "wins term").await?;
     let elected = position(&browser).await?;
     // In the past, somebody else crashes: the future that led to this leader stays behind.
-    go(&browser, "Vote request").await?;
+    go(&browser, "RequestVote").await?;
     let gone = leader % 5 + 1;
     browser.press(&gone.to_string()).await?;
     browser.press("x").await?;

@@ -1,0 +1,195 @@
+//! Challenges: a scenario sets up a cluster, and the reader has to reach its goals.
+//!
+//! The verdict is never stored. An [`Attempt`] derives it by replaying the run, so a shared link shows
+//! a challenge as solved only if the actions in it solve the challenge.
+
+use super::{Expression, Facts, File, Line, Step, Trace};
+use crate::history::{History, repeat};
+use crate::{Intervention, World};
+use raftwerk_wire::text::in_english;
+use serde::Deserialize;
+
+/// Appended to a challenge's ID to name the lesson that shows its solution.
+pub const SOLUTION: &str = "-solution";
+/// An attempt fails after this many events, which bounds the time to verify a link.
+const MAX_EVENTS: u64 = 20_000;
+/// The commands that a challenge allows by default. Disks, clocks and membership are off limits.
+pub(super) const ALLOWED: &[&str] = &[
+    "ask",
+    "crash",
+    "restart",
+    "freeze",
+    "thaw",
+    "time-out",
+    "isolate",
+    "reconnect",
+    "cut",
+    "restore",
+    "clog",
+    "unclog",
+    "partition",
+    "heal",
+    "drop",
+    "deliver",
+    "double",
+    "hold",
+    "release",
+];
+
+/// The `challenge` object of a scenario file.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Challenge {
+    /// The conditions to reach, in order.
+    pub goals: Vec<Condition>,
+    /// A condition that ends the attempt.
+    pub fail: Option<Condition>,
+    /// Commands that the reader may not use, such as `crash`.
+    #[serde(default)]
+    pub forbid: Vec<String>,
+    /// The mutant that every node runs.
+    pub bug: Option<String>,
+    /// Text keys, from the vaguest hint to the most specific.
+    pub hints: Vec<String>,
+    /// Steps that reach the goals.
+    pub solution: Vec<Step>,
+}
+
+/// An expression with a description.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Condition {
+    /// The description's text key.
+    pub text: String,
+    /// The expression.
+    pub when: String,
+}
+
+impl Challenge {
+    /// Whether the reader may take this action.
+    #[must_use]
+    pub fn allows(&self, action: &Intervention) -> bool {
+        let line = Line(action).to_string();
+        let command = line.split(' ').next().unwrap_or_default();
+        ALLOWED.contains(&command) && !self.forbid.iter().any(|other| other == command)
+    }
+}
+
+impl File {
+    /// The lesson that walks through this challenge's solution.
+    #[must_use]
+    pub fn solution(&self) -> Option<File> {
+        let mut file = self.clone();
+        let challenge = file.challenge.as_mut()?;
+        file.steps.append(&mut challenge.solution);
+        challenge.goals.clear();
+        file.id += SOLUTION;
+        Some(file)
+    }
+}
+
+/// How an attempt ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Every goal was reached.
+    Solved,
+    /// The `fail` condition came true.
+    Failed,
+    /// The run has a forbidden action or a different starting state.
+    Invalid,
+    /// The run reached the event limit.
+    TooLong,
+}
+
+/// The progress of an attempt at one position in the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChallengeView {
+    /// The number of goals reached.
+    pub reached: usize,
+    /// `None` while the attempt is open.
+    pub verdict: Option<Verdict>,
+}
+
+/// Checks one branch of a run against a challenge, on its own copy of the world.
+#[derive(Clone, Debug)]
+pub(super) struct Attempt {
+    /// The position and state hash at which the reader takes over.
+    start: (u64, u64),
+    branch: usize,
+    world: World,
+    trace: Trace,
+    /// The position at which each goal was reached.
+    reached: Vec<u64>,
+    /// Replay stops at the verdict, so it applies from the position of `world` onwards.
+    verdict: Option<Verdict>,
+}
+
+impl Attempt {
+    pub fn new(history: &History) -> Attempt {
+        Attempt {
+            start: (history.position(), history.hash()),
+            branch: history.branch(),
+            world: World::traced(history.setup()),
+            trace: Trace::default(),
+            reached: Vec::new(),
+            verdict: None,
+        }
+    }
+
+    /// Catches up with `history`. Returns whether the attempt ends exactly at its position.
+    pub fn update(&mut self, challenge: &Challenge, history: &History) -> bool {
+        if self.branch != history.branch() {
+            *self = Attempt {
+                start: self.start,
+                ..Attempt::new(history)
+            };
+        }
+        while self.verdict.is_none() && self.world.events() < history.position() {
+            self.verdict = self.step(challenge, history);
+        }
+        self.verdict.is_some() && self.world.events() == history.position()
+    }
+
+    fn step(&mut self, challenge: &Challenge, history: &History) -> Option<Verdict> {
+        let action = history.act_at(self.world.events());
+        let allowed = action
+            .as_ref()
+            .is_none_or(|(_, what)| challenge.allows(what));
+        repeat(&mut self.world, action);
+        let (position, (start, hash)) = (self.world.events(), self.start);
+        if position <= start {
+            return (position == start && self.world.hash() != hash).then_some(Verdict::Invalid);
+        }
+        if !allowed {
+            return Some(Verdict::Invalid);
+        }
+        for event in self.world.fresh_events() {
+            self.trace.note(event);
+        }
+        let view = in_english(|| self.world.view(self.world.now()));
+        let facts = Facts {
+            view: &view,
+            trace: &self.trace,
+        };
+        let holds = |condition: &Condition| {
+            Expression::parse(&condition.when).and_then(|when| when.holds(facts)) == Ok(true)
+        };
+        if challenge.fail.as_ref().is_some_and(holds) {
+            return Some(Verdict::Failed);
+        }
+        while challenge.goals.get(self.reached.len()).is_some_and(holds) {
+            self.reached.push(position);
+        }
+        if self.reached.len() == challenge.goals.len() {
+            return Some(Verdict::Solved);
+        }
+        (position - start >= MAX_EVENTS).then_some(Verdict::TooLong)
+    }
+
+    pub fn view(&self, position: u64) -> ChallengeView {
+        ChallengeView {
+            reached: self.reached.partition_point(|at| *at <= position),
+            verdict: self.verdict.filter(|_| self.world.events() <= position),
+        }
+    }
+}

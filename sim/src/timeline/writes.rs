@@ -1,0 +1,120 @@
+//! Remembers recent writes, so that a view can show one that the logs no longer contain.
+
+use crate::world::World;
+use raftwerk_core::trace::Kind;
+use raftwerk_core::{Entry, EntryBody};
+use raftwerk_kv::{Command, Request};
+use raftwerk_wire::view::{ClusterView, EntryView, LostEntry, NodeCondition};
+use std::collections::VecDeque;
+
+const MAX_WRITES: usize = 32;
+/// An uncommitted write is only of interest until this many later entries are committed.
+const RECENT: u64 = 6;
+
+#[derive(Clone, Debug)]
+struct Write {
+    entry: Entry,
+    /// The positions in the run at which it was appended and committed.
+    appended: u64,
+    committed: Option<u64>,
+}
+
+/// The last [`MAX_WRITES`] commands that leaders appended on one branch.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Writes(VecDeque<Write>);
+
+impl Writes {
+    /// Call after each event.
+    pub fn record(&mut self, world: &World) {
+        for event in world.fresh_events().iter().map(|view| &view.event) {
+            let Some(raft) = world.nodes[event.node.0 as usize - 1].raft() else {
+                continue;
+            };
+            let entry_at = |index| {
+                let log = raft.view().first()..=raft.view().last().index;
+                log.contains(&index)
+                    .then(|| raft.entries(index, index).next())
+                    .flatten()
+            };
+            match event.kind {
+                Kind::AppendedCommand { id, .. } => {
+                    self.0.extend(entry_at(id.index).map(|entry| Write {
+                        entry: entry.clone(),
+                        appended: world.events(),
+                        committed: None,
+                    }))
+                }
+                Kind::Committed { to, .. } => {
+                    for write in self.0.iter_mut().filter(|write| write.committed.is_none()) {
+                        let id = write.entry.id;
+                        if id.index <= to && entry_at(id.index).is_some_and(|entry| entry.id == id)
+                        {
+                            write.committed = Some(world.events());
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.0.drain(..self.0.len().saturating_sub(MAX_WRITES));
+    }
+
+    /// Forgets what happened after `position`.
+    pub fn truncate(&mut self, position: u64) {
+        self.0.retain(|write| write.appended <= position);
+        for write in &mut self.0 {
+            write.committed.take_if(|at| *at > position);
+        }
+    }
+
+    /// The newest write that is lost in `view`, which shows `position`. Committed writes come first.
+    pub fn lost(&self, view: &ClusterView, position: u64) -> Option<LostEntry> {
+        let writes = self.0.iter().filter(|write| write.appended <= position);
+        writes
+            .filter(|write| is_overwritten(&write.entry, view) && changes_data(&write.entry))
+            .map(|write| LostEntry {
+                entry: EntryView::from(&write.entry),
+                committed: write.committed.is_some_and(|at| at <= position),
+            })
+            .filter(|lost| lost.committed || view.committed < lost.entry.index + RECENT)
+            .max_by_key(|lost| lost.committed)
+    }
+}
+
+fn changes_data(entry: &Entry) -> bool {
+    let EntryBody::Command(bytes) = &entry.body else {
+        return false;
+    };
+    Request::decode(bytes).is_ok_and(|request| {
+        !matches!(
+            request.command,
+            Command::OpenSession | Command::CloseSession { .. }
+        )
+    })
+}
+
+fn is_overwritten(entry: &Entry, view: &ClusterView) -> bool {
+    let (index, term) = (entry.id.index.0, entry.id.term.0);
+    let (mut on_crashed_node, mut replaced) = (false, false);
+    for card in &view.nodes {
+        // A snapshot may contain the entry.
+        let Some(node) = card
+            .view
+            .as_ref()
+            .filter(|node| node.log.first_shown <= index)
+        else {
+            return false;
+        };
+        match node
+            .log
+            .entries
+            .get((index - node.log.first_shown) as usize)
+        {
+            Some(other) if other.term != term => replaced |= node.commit >= index,
+            Some(_) if card.condition == NodeCondition::Crashed => on_crashed_node = true,
+            Some(_) => return false,
+            None => {}
+        }
+    }
+    replaced || !on_crashed_node && index <= view.committed
+}

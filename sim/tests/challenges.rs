@@ -1,0 +1,118 @@
+//! Every challenge has a solution that survives being shared, and none solves itself.
+
+use crate::lessons::{file_in, ids_in, to_a_stop};
+use raftwerk_sim::scenario::{File, Lesson, Pace, Standing, Verdict};
+use raftwerk_sim::{History, Intervention};
+use std::sync::Arc;
+
+/// Those with a hidden bug need the `sabotage` feature.
+fn challenges() -> Vec<Arc<File>> {
+    let ids = ids_in("challenges");
+    assert_eq!(ids.len(), 8);
+    ids.iter()
+        .filter(|id| cfg!(feature = "sabotage") || !id.ends_with("-bug"))
+        .map(|id| file_in("challenges", id))
+        .collect()
+}
+
+fn begin(id: &str) -> (Lesson, History) {
+    Lesson::begin(file_in("challenges", id)).expect("it begins")
+}
+
+fn verdict(lesson: &mut Lesson, history: &History) -> Option<Verdict> {
+    lesson.check_goals(history);
+    lesson
+        .view(history, "en")
+        .challenge
+        .expect("it is a challenge")
+        .verdict
+}
+
+/// Takes the actions, and then waits for the verdict.
+fn attempt(lesson: &mut Lesson, history: &mut History, actions: &[&str]) -> Option<Verdict> {
+    for action in actions {
+        let action = Intervention::parse(action).expect("it is a command");
+        history.act(action, history.now()).expect("it is possible");
+    }
+    while verdict(lesson, history).is_none() && lesson.advance(history, u64::MAX) == Pace::Played {}
+    verdict(lesson, history)
+}
+
+#[test]
+fn every_solution_is_accepted_from_a_recording() {
+    for file in challenges() {
+        let id = &file.id;
+        assert!(file.words.contains_key("de"), "{id}");
+        let (mut solution, mut history) =
+            Lesson::begin(Arc::new(file.solution().unwrap())).unwrap();
+        while to_a_stop(&mut solution, &mut history) {}
+        assert_eq!(
+            solution.view(&history, "en").standing,
+            Standing::Over,
+            "{id}"
+        );
+
+        let (fresh, start) = begin(id);
+        let mut shared = History::of(&history.recording());
+        let mut lesson =
+            Lesson::resume(file.clone(), &fresh.progress(&start).unwrap(), &mut shared).unwrap();
+        assert_eq!(verdict(&mut lesson, &shared), Some(Verdict::Solved), "{id}");
+        shared.seek(start.position());
+        assert_eq!(verdict(&mut lesson, &shared), None, "{id}");
+    }
+}
+
+#[test]
+fn no_challenge_solves_itself() {
+    for file in challenges() {
+        let (mut lesson, mut history) = begin(&file.id);
+        // More than 30 election timeouts. By then, nothing but heartbeats is left.
+        let until = history.now() + 10_000_000;
+        while lesson.advance(&mut history, until) == Pace::Played {}
+        let progress = lesson.view(&history, "en").challenge.unwrap();
+        assert_eq!(
+            (progress.reached, progress.verdict),
+            (0, None),
+            "{}",
+            file.id
+        );
+    }
+}
+
+#[test]
+fn shortcuts_do_not_count() {
+    for (id, action, expected) in [
+        ("stop-four", "crash 2", Verdict::Invalid),
+        ("stop-four", "partition 1 | 2 | 3 | 4", Verdict::Failed),
+        ("unseat-leader", "transfer 1 to 2", Verdict::Invalid),
+        ("unseat-leader", "clog 1->2", Verdict::Invalid),
+        ("two-of-five", "restart 3", Verdict::Failed),
+        ("lose-majority-entry", "heal", Verdict::Failed),
+    ] {
+        let (mut lesson, mut history) = begin(id);
+        assert_eq!(
+            attempt(&mut lesson, &mut history, &[action]),
+            Some(expected),
+            "{id}: {action}"
+        );
+    }
+}
+
+#[test]
+fn each_branch_has_its_own_verdict_and_the_setup_cannot_be_changed() {
+    let (mut lesson, mut history) = begin("two-crowns");
+    let start = history.position();
+    history.seek(start - 3);
+    assert_eq!(
+        attempt(&mut lesson, &mut history, &["isolate 1"]),
+        Some(Verdict::Invalid)
+    );
+    history.switch(0);
+    history.seek(start);
+    assert_eq!(
+        attempt(&mut lesson, &mut history, &["isolate 1"]),
+        Some(Verdict::Solved)
+    );
+    let progress = lesson.progress(&history).unwrap();
+    assert!(Lesson::resume(file_in("challenges", "stop-four"), &progress, &mut history).is_none());
+}

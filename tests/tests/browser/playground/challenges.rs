@@ -1,0 +1,56 @@
+//! Challenges: solving one with the visible buttons, sharing the solution, and getting help.
+
+use super::lessons::to_the_end;
+use super::visit::{faster, loaded, opened_at, text};
+use anyhow::Result;
+use raftwerk_tests::Viewport;
+
+#[tokio::test]
+async fn a_challenge_is_solved_and_its_link_opens_as_solved() -> Result<()> {
+    let (mut browser, _server) = loaded(Viewport::DESK, "?lessons").await?;
+    browser.click("a[href='?lesson=two-crowns']").await?;
+    browser.click("[data-action=partition]").await?;
+    browser.click("[data-action=cut-off]").await?;
+    faster(&browser).await?;
+    browser.find(".challenge[data-standing=solved]").await?;
+    browser
+        .script("navigator.clipboard.writeText = async link => { window.copied = link }")
+        .await?;
+    browser.click("#challenge-link").await?;
+    browser.wait_for("return !!window.copied").await?;
+    let link = text(&browser, "localStorage.clear(); return copied").await?;
+    browser.goto("about:blank").await?;
+    browser.goto(&link).await?;
+    browser.find(".challenge[data-standing=solved]").await?;
+    browser.click("#challenge-next").await?;
+    browser.wait_for_text("#lesson h2", "Stop four").await?;
+    browser
+        .find(".action-bar:not(:has([data-action=crash]))")
+        .await?;
+    browser.press("1").await?;
+    browser.press("x").await?;
+    browser.wait_for_text(".toast", "does not allow").await?;
+    browser.click("#lessons-open").await?;
+    browser
+        .find("[data-challenge=two-crowns][data-done=true]")
+        .await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn hints_lead_to_a_solution_and_back_to_the_challenge() -> Result<()> {
+    let (mut browser, _server) = opened_at(Viewport::PHONE, "?lesson=first-bug").await?;
+    for hint in ["how many nodes", "two pairs"] {
+        browser.click("#challenge-hint").await?;
+        browser.wait_for_text(".clue", hint).await?;
+    }
+    browser.click("#challenge-solution").await?;
+    browser.find("#lesson-do").await?;
+    to_the_end(&browser).await?;
+    browser
+        .wait_for_text("#lesson .said", "exactly half")
+        .await?;
+    browser.click("#lesson-try").await?;
+    browser.find(".challenge[data-standing=going]").await?;
+    browser.must_be_quiet().await
+}

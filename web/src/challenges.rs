@@ -1,0 +1,144 @@
+//! The challenges in `static/challenges`: their list, and the task, goals and hints below the stage.
+//!
+//! A challenge runs as a lesson. The simulator decides whether it is solved.
+
+use crate::action::{Action, Course};
+use crate::lessons::{self, text};
+use crate::text::t;
+use raftwerk_sim::scenario::{ChallengeView, File, LessonView, SOLUTION, Verdict};
+use std::rc::Rc;
+use std::sync::{Arc, LazyLock};
+use yew::prelude::*;
+
+const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/challenges.rs"));
+
+/// A build without mutants leaves out the challenges that need one.
+static ALL: LazyLock<Vec<Arc<File>>> = LazyLock::new(|| {
+    let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
+    files
+        .filter(|file| file.setup().is_ok())
+        .map(Arc::new)
+        .collect()
+});
+
+/// The challenge or solution with this ID.
+#[must_use]
+pub fn find(id: &str) -> Option<Arc<File>> {
+    let challenge = |id: &str| ALL.iter().find(|file| file.id == id);
+    match solved_by(id) {
+        Some(id) => challenge(id)?.solution().map(Arc::new),
+        None => challenge(id).cloned(),
+    }
+}
+
+/// The challenge whose solution this lesson shows.
+#[must_use]
+pub fn solved_by(lesson: &str) -> Option<&str> {
+    lesson.strip_suffix(SOLUTION)
+}
+
+/// A link to each challenge.
+pub fn cards(act: &Callback<Action>) -> Html {
+    let done = lessons::done();
+    let card = |file: &Arc<File>| {
+        let solved = done.contains(&file.id);
+        html! {
+            <li><a href={format!("?lesson={}", file.id)} onclick={lessons::open(act, &file.id)}
+                data-challenge={file.id.clone()} data-done={solved.to_string()}>
+                { text(file, "title") }
+                if solved { <span role="img" aria-label={t!("lesson.done")}>{ "\u{2713}" }</span> }
+            </a></li>
+        }
+    };
+    html! { <ol class="challenge-list">{ for ALL.iter().map(card) }</ol> }
+}
+
+/// Props of [`ChallengeStrip`].
+#[derive(Properties, PartialEq)]
+pub struct ChallengeProps {
+    /// The challenge's title and task.
+    pub lesson: Rc<LessonView>,
+    /// The reader's progress.
+    pub progress: ChallengeView,
+    /// The heading, as in a lesson.
+    pub head: Html,
+    /// Receives the reader's actions.
+    pub act: Callback<Action>,
+}
+
+/// The task, its goals, and the current hint or verdict.
+#[function_component]
+pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
+    let hints_shown = use_state(|| 0_usize);
+    let (lesson, ChallengeView { reached, verdict }) = (&props.lesson, props.progress);
+    let mut from_here = ALL.iter().skip_while(|file| file.id != lesson.id);
+    let Some((file, challenge)) = from_here
+        .next()
+        .and_then(|file| Some((file, file.challenge.as_ref()?)))
+    else {
+        return html! {};
+    };
+    let (standing, message) = match verdict {
+        None => ("going", lesson.text.as_str()),
+        Some(Verdict::Solved) => ("solved", text(file, "solved")),
+        Some(Verdict::Failed) => (
+            "failed",
+            challenge
+                .fail
+                .as_ref()
+                .map_or("", |fail| text(file, &fail.text)),
+        ),
+        Some(Verdict::Invalid) => ("failed", t!("challenge.invalid")),
+        Some(Verdict::TooLong) => ("failed", t!("challenge.too_long")),
+    };
+    let solved = verdict == Some(Verdict::Solved);
+    let hint = challenge
+        .hints
+        .iter()
+        .take(*hints_shown)
+        .next_back()
+        .filter(|_| verdict.is_none());
+    let show_hint = {
+        let shown = hints_shown.clone();
+        move |_| shown.set(*shown + 1)
+    };
+    let begin = |id: String| {
+        props
+            .act
+            .reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())))
+    };
+    let solution = format!("{}{SOLUTION}", file.id);
+    html! {
+        <section id="lesson" class="lesson challenge" aria-label={lesson.title.clone()} data-standing={standing}>
+            { props.head.clone() }
+            <div class="telling" role="status">
+                <p class="said">if solved { <b>{ t!("challenge.solved") }{ " " }</b> }{ message }</p>
+                <ol class="goals">{ for challenge.goals.iter().enumerate().map(|(at, goal)| html! {
+                    <li data-reached={(at < reached).to_string()}>
+                        { text(file, &goal.text) }
+                        if at < reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
+                    </li>
+                }) }</ol>
+                if let Some(hint) = hint { <p class="clue">{ text(file, hint) }</p> }
+            </div>
+            <div class="row">
+                if solved {
+                    <button id="challenge-link" class="primary" onclick={props.act.reform(|_| Action::CopyLink)}>
+                        { t!("challenge.copy") }</button>
+                    if let Some(next) = from_here.next() {
+                        <button id="challenge-next" onclick={begin(next.id.clone())}>{ t!("challenge.next") }</button>
+                    }
+                } else {
+                    if *hints_shown < challenge.hints.len() {
+                        <button id="challenge-hint" disabled={verdict.is_some()} onclick={show_hint}>
+                            { t!("challenge.hint", number = *hints_shown + 1, count = challenge.hints.len()) }</button>
+                    } else {
+                        <button id="challenge-solution" onclick={begin(solution)}>{ t!("challenge.solution") }</button>
+                    }
+                    <button id="lesson-again" class={if verdict.is_some() { "primary" } else { "quiet" }}
+                        onclick={begin(file.id.clone())}>{ t!("lesson.again") }</button>
+                }
+            </div>
+        </section>
+    }
+}

@@ -1,0 +1,54 @@
+//! The web UI's part of the message catalog (see [`raftwerk_wire::text`]), and the reader's language.
+
+use crate::media::storage;
+use raftwerk_wire::text::{Catalog, set_language};
+pub use raftwerk_wire::text::{LANGUAGES, in_english, language, t};
+use std::cell::{Cell, RefCell};
+use std::sync::LazyLock;
+
+const FILES: &[&str] = include!(concat!(env!("OUT_DIR"), "/text.rs"));
+const STORED: &str = "raftwerk-language";
+
+thread_local! {
+    static CHOSEN: RefCell<String> = RefCell::default();
+    static IS_LIVE: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The message in the current language, or the key if there is none.
+#[must_use]
+pub fn get(key: &'static str) -> &'static str {
+    static CATALOG: LazyLock<Catalog> = LazyLock::new(|| Catalog::parse(FILES));
+    CATALOG
+        .find(key)
+        .unwrap_or_else(|| raftwerk_sim::text::get(key))
+}
+
+/// Selects the language chosen on the last visit, or else the browser's.
+pub fn restore() {
+    let stored = storage().and_then(|storage| storage.get_item(STORED).ok()?);
+    let tag = stored.or_else(|| web_sys::window()?.navigator().language());
+    CHOSEN.set(tag.unwrap_or_default().chars().take(2).collect());
+    apply();
+}
+
+/// Selects a language and remembers it.
+pub fn choose(code: &str) {
+    CHOSEN.set(code.to_string());
+    if let Some(storage) = storage() {
+        let _ = storage.set_item(STORED, code);
+    }
+    apply();
+}
+
+/// Live is always in English, because it quotes the server.
+pub fn set_live(is_live: bool) {
+    IS_LIVE.set(is_live);
+    apply();
+}
+
+fn apply() {
+    CHOSEN.with_borrow(|chosen| set_language(if IS_LIVE.get() { "en" } else { chosen }));
+}
+
+#[cfg(test)]
+mod tests;

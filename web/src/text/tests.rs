@@ -1,0 +1,105 @@
+//! Checks the whole catalog against the source code that uses it.
+
+use raftwerk_wire::text::Catalog;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+fn files() -> Vec<&'static str> {
+    [
+        raftwerk_wire::text::FILES,
+        raftwerk_sim::text::FILES,
+        super::FILES,
+    ]
+    .concat()
+}
+
+fn read(path: &Path) -> String {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| read(&entry.unwrap().path())).collect(),
+        Err(_) => fs::read_to_string(path).unwrap(),
+    }
+}
+
+/// The source code, without comment lines and indentation.
+fn source() -> String {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let all = ["wire/src", "sim/src", "web/src"]
+        .map(|path| read(&root.join(path)))
+        .concat();
+    all.lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with("//"))
+        .collect()
+}
+
+fn placeholders(message: &str) -> BTreeSet<&str> {
+    message
+        .split('{')
+        .skip(1)
+        .filter_map(|rest| rest.split(['|', '}']).next())
+        .collect()
+}
+
+/// The argument names of a macro call, given the source that follows its key.
+fn arguments(source: &str) -> BTreeSet<&str> {
+    let (mut names, mut depth) = (BTreeSet::new(), 0);
+    for (at, letter) in source.char_indices() {
+        match letter {
+            '(' | '[' | '{' => depth += 1,
+            ')' if depth == 0 => break,
+            ')' | ']' | '}' => depth -= 1,
+            ',' if depth == 0 => names.extend(
+                source[at + 1..]
+                    .split([',', '=', ')'])
+                    .next()
+                    .map(str::trim),
+            ),
+            _ => {}
+        }
+    }
+    names.remove("");
+    names
+}
+
+#[test]
+fn every_key_is_defined_once_with_the_same_placeholders_in_both_languages() {
+    let mut seen = BTreeSet::new();
+    for line in files().into_iter().flat_map(str::lines) {
+        assert!(!line.starts_with('[') || seen.insert(line), "{line}");
+    }
+    for (key, [english, german]) in Catalog::parse(&files()).0 {
+        assert!(!english.is_empty() && !german.is_empty(), "{key}");
+        assert_eq!(placeholders(english), placeholders(german), "{key}");
+    }
+}
+
+#[test]
+fn every_call_names_a_message_and_fills_its_placeholders() {
+    let (source, catalog) = (source(), Catalog::parse(&files()));
+    for (at, call) in source.match_indices("t!(\"") {
+        if !source[..at].ends_with(char::is_alphanumeric) {
+            let (key, rest) = source[at + call.len()..].split_once('"').unwrap();
+            assert_eq!(
+                catalog.find(key).map(placeholders),
+                Some(arguments(rest)),
+                "{key}"
+            );
+        }
+    }
+}
+
+#[test]
+fn every_message_is_used() {
+    let source = source();
+    let literals = BTreeSet::from_iter(source.split('"'));
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../static/rules");
+    for key in Catalog::parse(&files()).0.into_keys() {
+        let used = match key.split_once('.') {
+            Some(("mutant", name)) => rules.join(format!("{name}.json")).exists(),
+            Some(("check", _)) => literals.contains(key.trim_end_matches(".title")),
+            _ => literals.contains(key),
+        };
+        assert!(used, "{key}");
+    }
+}
