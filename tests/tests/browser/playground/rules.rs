@@ -108,7 +108,7 @@ async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
     browser.wait_for_text("#lesson .said", "Hälfte").await?;
     browser.screenshot(&artifact("rules-phone.png")).await?;
     to_the_end(&browser).await?;
-    browser.wait_for_text("#verdict", "gebrochen").await?;
+    browser.wait_for_text("#verdict", "verletzt").await?;
     browser.wait_for_text("#rule-keep", "mit der Regel").await?;
     browser.must_be_quiet().await
 }
