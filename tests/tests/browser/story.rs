@@ -81,7 +81,10 @@ async fn the_text_is_there_before_the_program() -> Result<()> {
     browser.wait_for_text("#story", "set of rules").await?;
     browser.wait_for_text("#story", "Delete one line").await?;
     browser.wait_for_text("#boot nav", "Lessons").await?;
-    holds(&browser, "return window.raftwerk === undefined").await
+    holds(&browser, "return window.raftwerk === undefined").await?;
+    browser.click("#write-your-own a").await?;
+    browser.wait_for_text("body > pre", "--starter").await?;
+    Ok(())
 }
 
 #[tokio::test]

@@ -44,8 +44,8 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
                 <table>
                     <thead><tr>
                         <th scope="col">{ t!("inspector.peer") }</th>
-                        <th scope="col" title={t!("inspector.next_index_send")}>{ "nextIndex" }</th>
-                        <th scope="col" title={t!("inspector.match_index")}>{ "matchIndex" }</th>
+                        <th scope="col" title={t!("inspector.next_index_send")}>{ "next" }<wbr />{ "Index" }</th>
+                        <th scope="col" title={t!("inspector.match_index")}>{ "match" }<wbr />{ "Index" }</th>
                         <th scope="col">{ t!("inspector.mode") }</th>
                         <th scope="col" title={t!("inspector.appendentries_flight")}>{ t!("inspector.flight") }</th>
                         <th scope="col" title={t!("inspector.time_since_last_response")}>{ t!("inspector.seen") }</th>
