@@ -36,7 +36,7 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
     go(&browser, "RequestVote").await?;
     // Selected here, it is on the way there, and the inspector knows its fields.
     browser.find(".flight.chosen[data-flight]").await?;
-    browser.wait_for_text("#inspector", "last entry").await?;
+    browser.wait_for_text("#inspector", "lastLogIndex").await?;
     browser.screenshot(&artifact("spacetime-desk.png")).await?;
     // What is pointed at on the stage is described by the diagram.
     let over = "document.querySelector('.flight.chosen')\
