@@ -118,7 +118,7 @@ async fn an_old_picture_says_how_old_it_is() -> Result<()> {
     let (mut play, url) = cluster()?;
     cli(&url, &["put", "city", "Basel"])?;
     let browser = open(&url, OLDER).await?;
-    let says_old = "return /picture is [0-9.]+ s old/.test(document.getElementById('live-moment').textContent) \
+    let says_old = "return /Last update [0-9.]+ s ago/.test(document.getElementById('live-moment').textContent) \
         && [...document.querySelectorAll('.nodes .node')].every(node => node.textContent.includes('s ago'))";
     shows_the_present(&browser, &url).await?;
     // Reports keep coming, but late: for longer than the first silence lasts.
