@@ -33,7 +33,7 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
             == json!(true)
     );
     browser.press("s").await?;
-    go(&browser, "RequestVote").await?;
+    go(&browser, "RequestVote: S").await?;
     // Selected here, it is on the way there, and the inspector knows its fields.
     browser.find(".flight.chosen[data-flight]").await?;
     browser.wait_for_text("#inspector", "lastLogIndex").await?;
@@ -82,7 +82,7 @@ async fn a_branch_does_not_show_what_happened_on_another() -> Result<()> {
     go(&browser, "wins term").await?;
     let elected = position(&browser).await?;
     // In the past, somebody else crashes: the future that led to this leader stays behind.
-    go(&browser, "RequestVote").await?;
+    go(&browser, "RequestVote: S").await?;
     let gone = leader % 5 + 1;
     browser.press(&gone.to_string()).await?;
     browser.press("x").await?;
