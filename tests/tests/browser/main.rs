@@ -2,6 +2,7 @@
 //! program, so that they are linked once and wait side by side.
 
 mod axe;
+mod check;
 mod console;
 mod data;
 mod first_visit;

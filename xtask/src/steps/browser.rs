@@ -15,6 +15,7 @@ pub const NEEDS: &[Need] = &[
     setup::CHROMEDRIVER,
     setup::BROWSER_SANDBOX,
     setup::WASM,
+    setup::PYTHON3,
 ];
 
 /// The default set: at least one test for each view.
@@ -32,6 +33,7 @@ const VIEWS: &[&str] = &[
     "playground::released::",
     "console::the_leader_is_killed_under_load",
     "data::changes::keys_are_created",
+    "check::a_failure",
     "poll::the_poll_outlives",
 ];
 

@@ -1,0 +1,80 @@
+//! `raftwerk check --open` plays a failure step by step.
+
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, Process, Signal, Viewport, artifact, binary, root, until};
+use std::process::Command;
+
+/// Makes the reference implementation always truncate, and print markup while it does.
+const BUG: &str = "if success:
+            del self.log[prev:]
+            print('<img src=x id=injected>', file=sys.stderr)";
+
+#[tokio::test]
+async fn a_failure_is_played_with_its_rule_and_logs() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let source = std::fs::read_to_string(root().join("check/tests/raft.py"))?;
+    std::fs::write(
+        directory.path().join("raft.py"),
+        source.replace("if success:", BUG),
+    )?;
+    let mut command = Command::new(binary()?);
+    command.args("check --stage replication --open -- python3 raft.py".split(' '));
+    command
+        .current_dir(&directory)
+        .env_remove("DISPLAY")
+        .env_remove("WAYLAND_DISPLAY");
+    let mut checker = Process::start(command, &directory.path().join("log"))?;
+    let url = until("the viewer's URL", async || {
+        checker.must_run()?;
+        Ok(checker
+            .output()
+            .split_whitespace()
+            .find(|word| word.ends_with("/?check"))
+            .map(String::from))
+    })
+    .await?;
+
+    let mut browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&url).await?;
+    browser
+        .wait_for_text("#violation", "AppendEntries 3")
+        .await?;
+    browser
+        .find("#violation a[href='?break=r1-cut-all']")
+        .await?;
+    browser
+        .find(".figure2 .broken[data-name='AppendEntries 3']")
+        .await?;
+    browser
+        .wait_for_text(".streams", "<img src=x id=injected>")
+        .await?;
+    ensure!(
+        browser
+            .script("return !document.getElementById('injected')")
+            .await?
+            == true
+    );
+    browser.find("[data-role=leader]").await?;
+    browser.screenshot(&artifact("check.png")).await?;
+
+    // One step earlier, the follower still has the entry that it deletes.
+    let entries = "return document.querySelectorAll('[data-entry]').length";
+    let at_end = browser.wait_for(entries).await?;
+    browser.press("ArrowLeft").await?;
+    browser.wait_for(&format!("{entries} > {at_end}")).await?;
+    browser.press("Home").await?;
+    browser.wait_for_text("#caption", "nodes start").await?;
+    browser.press("ArrowRight").await?;
+    browser.wait_for_text("#caption", "Step 1 of").await?;
+    browser.find("[data-role=candidate]").await?;
+    browser.must_be_quiet().await?;
+
+    checker.signal(Signal::INT)?;
+    ensure!(
+        until("the checker's exit", async || checker.ended())
+            .await?
+            .code()
+            == Some(1)
+    );
+    Ok(())
+}
