@@ -17,10 +17,12 @@
 //! | `machine`  | a disk and a process; how a node gets its identity           |
 //! | `node`     | a running node: its outputs, its greetings and its messages  |
 //! | `operator` | what people do to the cluster                                |
+//! | `majority` | an alternative ending: progress with only a majority healed  |
 //! | `judge`    | what must hold                                               |
 
 mod judge;
 mod machine;
+mod majority;
 mod node;
 mod operator;
 #[cfg(test)]
@@ -29,6 +31,7 @@ mod tests;
 use judge::Judge;
 pub use judge::{Check, Counts, Violation};
 use machine::{Flags, Machine, Process};
+pub use majority::play_with_majority;
 use raftwerk_core::{Message, Span, Time};
 use raftwerk_node::Fault;
 use raftwerk_sim::{Purpose, Stream};
@@ -54,10 +57,7 @@ const PHASES: [u32; 3] = [2_500, 6_000, 300];
 /// The first check that has failed.
 pub fn play(seed: u64, fault: Option<Fault>) -> Result<Counts, Violation> {
     let mut storm = Storm::new(seed, fault);
-    for _ in 0..PHASES[0] {
-        storm.operate();
-        storm.tick()?;
-    }
+    storm.run_fault_phase()?;
     storm.heal()?;
     storm.lose_most_disks();
     for _ in 0..PHASES[2] {
@@ -111,6 +111,13 @@ impl Storm {
             storm.machines.push(Machine::new(flags, level));
         }
         storm
+    }
+
+    fn run_fault_phase(&mut self) -> Result<(), Violation> {
+        (0..PHASES[0]).try_for_each(|_| {
+            self.operate();
+            self.tick()
+        })
     }
 
     fn tick(&mut self) -> Result<(), Violation> {

@@ -18,6 +18,8 @@ pub enum Check {
     Readable,
     /// When the faults end, all machines become voters.
     AllJoin,
+    /// A connected majority commits a new entry.
+    MajorityCommits,
 }
 
 /// The first check that has failed.

@@ -35,7 +35,7 @@ impl Storm {
     }
 
     /// Requests of the levels 2, 3 and 4. The leader raises them to 5 or 6 if it can.
-    fn write(&mut self) -> Option<()> {
+    pub(super) fn write(&mut self) -> Option<()> {
         let put = raftwerk_kv::Request::tagged(9, 1, Command::put("x", "1"));
         let command = match self.luck.below(3) {
             0 => put.encode(),
@@ -80,7 +80,7 @@ impl Storm {
         self.change(MemberChange::Add { id, url })
     }
 
-    fn upgrade(&mut self, at: usize) -> Option<()> {
+    pub(super) fn upgrade(&mut self, at: usize) -> Option<()> {
         (self.machines[at].level < LEVEL).then(|| {
             self.crash(at);
             self.machines[at].level = LEVEL;

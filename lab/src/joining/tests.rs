@@ -4,11 +4,25 @@ use super::*;
 use crate::sabotage::JOINING;
 
 /// `RAFTWERK_SEEDS=3000` plays more seeds.
+fn seeds() -> u64 {
+    std::env::var("RAFTWERK_SEEDS").map_or(100, |seeds| seeds.parse().unwrap())
+}
+
+#[test]
+fn a_bare_majority_commits() {
+    let isolated =
+        |seed| play_with_majority(seed).unwrap_or_else(|why| panic!("seed {seed}: {why:?}"));
+    let tested = (0..seeds()).filter(|seed| isolated(*seed) > 0).count();
+    assert!(
+        2 * tested as u64 > seeds(),
+        "only {tested} seeds isolated a node"
+    );
+}
+
 #[test]
 fn nodes_found_join_leave_and_lose_disks() {
-    let seeds = std::env::var("RAFTWERK_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
     let mut totals = [0; 6];
-    for seed in 0..seeds {
+    for seed in 0..seeds() {
         let counts = play(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why:?}"));
         let counts = [
             counts.crashes_at_records,
