@@ -11,10 +11,12 @@ use std::process::{Command, exit};
 use std::{env, fs};
 
 /// What the page is made of, from the root of the repository.
-const SOURCES: [&str; 10] = [
+const SOURCES: [&str; 12] = [
     "Cargo.lock",
     "Cargo.toml",
     "core/src",
+    "docs/learn",
+    "docs/reference",
     "kv/src",
     "node/src",
     "sim/src",

@@ -4,7 +4,7 @@
 //! |--------|------------------------------------------------------------------------|
 //! | `cli`  | the command line; `raftwerk node` hands over to `raftwerk_server::run` |
 //! | `play` | `raftwerk play`: a supervisor that starts nodes and breaks them        |
-//! | `ui`   | the embedded page                                                      |
+//! | `ui`   | the embedded web UI                                                      |
 
 pub mod cli;
 pub mod play;

@@ -1,11 +1,9 @@
-//! The rig for tests across crates: a real browser, real processes, a file server for the page.
+//! Support for browser tests: a real browser, real server processes and a file server for the web UI.
 //!
-//! Everything started here is ended when its handle is dropped, also when a test panics. Nothing
-//! measures time: waiting is done by polling with a generous bound, so a slow machine makes a test
-//! slow and not red.
+//! Every process stops when its handle is dropped, even if a test panics. Tests poll for conditions with
+//! generous timeouts, so a slow host does not make them fail.
 //!
-//! What must exist before: `dist-dev/` (made by `cargo xtask ui --dev`), the server (`cargo build
-//! -p raftwerk-native`), Chromium and chromedriver. What is missing is named in the error.
+//! The tests need `dist-dev/` (`cargo xtask ui --dev`), the server binary, Chromium and chromedriver.
 
 mod browser;
 mod driver;

@@ -179,7 +179,7 @@ pub struct ChangeRequest {
     /// The change.
     #[serde(flatten)]
     pub change: MemberChange,
-    /// Make it even if too few of the voters after it answer.
+    /// Proceed even if the change loses quorum.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }

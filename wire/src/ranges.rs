@@ -94,7 +94,7 @@ pub struct KeyRange {
     pub received: u64,
     /// Replicas, sorted by ID.
     pub replicas: Vec<Replica>,
-    /// Highest replica ID among the initial voters, whose IDs start after `lost`.
+    /// The initial voters have replica IDs from `lost` + 1 to this value.
     pub founders: u64,
     /// Highest replica ID used before the last recovery.
     #[serde(default, skip_serializing_if = "is_zero")]

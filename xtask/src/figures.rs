@@ -172,7 +172,7 @@ fn table(result: &Value) -> Result<String> {
 /// Every line with a changed assumption, in Markdown.
 fn reasons(tried: &Value) -> Result<String> {
     let mut out = String::from(
-        "| assumed otherwise | election timeout | trials | with a new leader within 100 s | mean | \
+        "| changed assumption | election timeout | trials | with a new leader within 100 s | mean | \
          median | longest |\n|---|---|---:|---:|---:|---:|---:|\n",
     );
     for line in list(&tried["lines"])? {

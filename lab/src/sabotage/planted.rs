@@ -156,7 +156,7 @@ pub(super) const PLANTED: [Planted<Fault>; 36] = [
     planted(
         Fault::AllBeginAgain,
         "lease-never-ends",
-        "Each new leader gives every lease its whole time.",
+        "Each new leader resets every lease's TTL.",
     ),
     planted(
         Fault::HandsOverNoTimes,

@@ -26,7 +26,7 @@
 //! | `/v1/peer`                          | here, then `raftwerk_peers::accept` |
 //! | `/v1/openapi.json`                  | `openapi`  |
 //! | gRPC, `/v3/`                        | `etcd`     |
-//! | anything outside `/v1/`             | the embedded page |
+//! | anything outside `/v1/`             | the embedded web UI |
 //!
 //! Handlers find the group of a request in `groups`, and use it through `group`.
 //!

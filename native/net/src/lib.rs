@@ -5,7 +5,7 @@
 //! | module         | is                                                                |
 //! |----------------|-------------------------------------------------------------------|
 //! | `listener`     | accepts connections, limits their number, and serves each         |
-//! | `http2`        | the server of HTTP/2                                              |
+//! | `http2`        | the HTTP/2 server                                                 |
 //! | `grpc`         | the calls on its streams                                          |
 //! | `client`       | the HTTP and gRPC client, which knows "not sent" from "unknown"   |
 //! | `proxy`        | passes a request on to the node that `?node=` names               |

@@ -1,4 +1,4 @@
-//! Sends snapshots to peers (paper 7, thesis 5.3; traps S7, C8).
+//! Sends snapshots to peers (paper 7, thesis 5.1; traps S7, C8).
 //!
 //! Chunks share the connection with messages and yield to them: a chunk goes out only when no
 //! message waits, and only a few are in flight (`window`). The task of a stream asks the peer how

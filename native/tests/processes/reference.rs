@@ -22,7 +22,7 @@ Match on `status` and `kind`. The wording of `detail` may change between release
 | Status | Outcome |
 |---|---|
 | 4xx, 502, 503 | This attempt was not applied. |
-| 500, 504 | Unknown: the write may have been applied, or may be applied later. Use a session to retry safely. |
+| 500, 504 | Unknown: the write may have been applied, or may be applied later. A write sent in a session is safe to resend. |
 | 5xx without `kind` | The error came from a proxy. Treat it as 504. |
 
 After a 503, retry shortly or use another node, unless the table below says otherwise.

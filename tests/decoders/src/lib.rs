@@ -1,10 +1,8 @@
-//! Every decoder under hostile bytes.
+//! Tests every decoder with malformed input.
 //!
-//! A [`Target`] is one decoder with what it promises: it never panics; it allocates at most a
-//! fixed multiple of what it was given; what it accepts encodes to bytes that mean the same and
-//! encode to themselves. Two drivers run the same targets: the fuzzer (`fuzz/`, `RUSTC_BOOTSTRAP=1`),
-//! and `tests/bounded.rs`, which mutates the kept samples a fixed number of times by a fixed
-//! seed, on every build.
+//! A [`Target`] checks that one decoder never panics, allocates at most a fixed multiple of its input
+//! size, and round-trips whatever it accepts. Two drivers run the same targets: the fuzzer in `fuzz/`,
+//! and `tests/bounded.rs`, which mutates the stored samples with a fixed seed.
 //!
 //! | file      | what                                                        |
 //! |-----------|-------------------------------------------------------------|

@@ -1,8 +1,8 @@
-//! Real processes for the tests of the server, those of the page, and the benchmarks. Each ends when its
-//! handle is dropped, also when a test panics. The suites in Python have `launcher.py`.
+//! Starts real processes for server tests, browser tests and benchmarks. Each process stops when its
+//! handle is dropped, even if a test panics. The Python suites use `launcher.py` instead.
 //!
-//! It depends on no other crate of ours, since the server's tests must be built without the feature
-//! `sabotage`, and those of the page with it.
+//! This crate depends on no other workspace crate, because server tests must be built without the
+//! `sabotage` feature and some browser tests with it.
 
 mod cluster;
 mod ports;

@@ -34,6 +34,7 @@ const VIEWS: &[&str] = &[
     "console::the_leader_is_killed_under_load",
     "data::changes::keys_are_created",
     "check::a_failure",
+    "sign_in::",
     "poll::the_poll_outlives",
 ];
 

@@ -29,7 +29,8 @@ pub fn of(method: &str, path: &str) -> Option<&'static str> {
 
 pub const OVERVIEW: &str = "\
 Any node accepts any request and forwards it to the leader if necessary. Routes, parameters,
-headers, fields and error kinds are stable across releases. New ones may be added, so ignore unknown
+headers, fields and error kinds are stable across releases, except for `/v1/observe`, `/v1/chaos` and
+the internal routes. New ones may be added, so ignore unknown
 fields.
 
 ## Conventions

@@ -21,7 +21,7 @@ pub enum Meaning {
 const TABLE: &[(&str, Meaning)] = &[
     ("name", Flag("name")),
     ("data-dir", Flag("data")),
-    ("listen-peer-urls", Read("`--listen`, which also serves clients; of several URLs, the advertised one is used")),
+    ("listen-peer-urls", Read("`--listen`, which also serves clients; if you list several URLs, only the advertised one is used")),
     ("initial-advertise-peer-urls", Read("`--advertise`, which takes one URL")),
     ("listen-client-urls", Flag("etcd-listen")),
     ("listen-client-http-urls", Read("added to `--etcd-listen`, whose URLs serve both gRPC and HTTP")),
@@ -115,7 +115,7 @@ const TABLE: &[(&str, Meaning)] = &[
      Refused(&[], "any server certificate signed by `--peer-ca` is accepted as a peer; use a \
                    dedicated peer CA")),
     ("client-cert-allowed-cn client-cert-allowed-hostname",
-     Refused(&[], "enable authentication: a certificate's common name is its user name (`raftwerk \
+     Refused(&[], "enable authentication instead; a certificate's common name is its user name (`raftwerk \
                    help access`)")),
     ("peer-skip-client-san-verification",
      Unneeded(&["true"], "names in a connecting peer's certificate are never checked")),
