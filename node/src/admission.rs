@@ -29,7 +29,7 @@ mod used_ids;
 
 pub use founding::{Newcomer, Plan};
 pub use greeting::{Refusal, check_greeting};
-pub use levels::{FIRST_LEVEL, Levels, level_of};
+pub use levels::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, level_of};
 pub use outside::{Outside, REMOVED};
 pub(crate) use peer_set::PeerSet;
 pub use start::{Joining, Start, asks_to_join, first_log};

@@ -83,7 +83,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
         if theirs.founders != peers.hello.founders {
             await_refusal(peers, &theirs, &headers, &mut socket).await;
         }
-        return close(&mut socket, close_code(&why, &headers), &why.to_string()).await;
+        return close(&mut socket, close_code(&why), &why.to_string()).await;
     }
     peers.contacts.greeted(&theirs, presence.number);
     if let Some(link) = peers.links.find(node) {
@@ -134,7 +134,7 @@ async fn await_refusal(
         socket.recv().await?.ok()
     };
     if let Ok(Some(Ws::Close(Some(close)))) = timeout(PEER_CONNECT, answer).await {
-        handle_close(peers, theirs.node.0, close.code, &close.reason, headers);
+        handle_close(peers, theirs.node.0, close.code, headers);
     }
 }
 
@@ -175,7 +175,7 @@ async fn listen(
             // The library answers pings.
             Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => {}
             Ok(Some(Ok(Ws::Close(Some(close))))) => {
-                return handle_close(peers, node, close.code, &close.reason, headers);
+                return handle_close(peers, node, close.code, headers);
             }
             Ok(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
         }

@@ -2,12 +2,12 @@
 //!
 //! These are `--autopilot`, since each leader follows its own settings, and `--lease-reads`, since
 //! a lease relies on votes that all nodes withhold for the time of `--election-ms-min`. Each node
-//! sends its flags in headers of the request that opens a connection, so nodes of earlier versions
-//! neither send them nor miss them. A node with other flags is not refused, because it must be
+//! sends its flags in a header of the request that opens a connection.
+//!
+//! A node with other flags is not refused, because it must be
 //! possible to change the flags of a cluster node by node. The difference is shown in the log, in
 //! `/v1/cluster` and by `raftwerk status`, until that node comes back with the same flags.
 
-use crate::older_versions::{FIRST_FLAGS, first_flags};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
 
@@ -44,25 +44,15 @@ pub(crate) struct ClusterFlags {
 impl ClusterFlags {
     /// Adds this node's flags to a request.
     pub fn add_to(&self, headers: &mut HeaderMap) {
-        for (name, flags) in [
-            (FLAGS, &*self.flags),
-            (FIRST_FLAGS, first_flags(&self.flags)),
-        ] {
-            if let Ok(value) = HeaderValue::from_str(flags) {
-                headers.insert(name, value);
-            }
+        if let Ok(value) = HeaderValue::from_str(&self.flags) {
+            headers.insert(FLAGS, value);
         }
     }
 
-    /// How the flags of a peer differ, which sent these headers. A peer of an earlier version sends
-    /// some of them or none.
+    /// Describes how the flags in a peer's headers differ from this node's.
     pub fn difference(&self, headers: &HeaderMap) -> Option<String> {
-        let sent = |name| headers.get(name)?.to_str().ok();
-        let (theirs, ours) = match sent(FLAGS) {
-            Some(all) => (Some(all), &*self.flags),
-            None => (sent(FIRST_FLAGS), first_flags(&self.flags)),
-        };
-        theirs.filter(|theirs| *theirs != ours).map(|theirs| {
+        let (theirs, ours) = (headers.get(FLAGS)?.to_str().ok()?, &self.flags);
+        (theirs != ours).then(|| {
             format!(
                 "it was started with other flags than node {}, but they must be the same at all \
                  nodes: {theirs}, not {ours}",
@@ -96,7 +86,7 @@ mod tests {
         let of = |name, flags: &str| {
             HeaderMap::from_iter([(name, HeaderValue::from_str(flags).expect("text"))])
         };
-        let [all, first_release] = [FLAGS, FIRST_FLAGS].map(axum::http::HeaderName::from_static);
+        let all = axum::http::HeaderName::from_static(FLAGS);
         let short = of(all.clone(), &started(true, 200));
         let why = says(started(true, 500), &short).expect("they differ");
         assert!(why.contains("on --election-ms-min 200, not"), "{why}");
@@ -105,8 +95,5 @@ mod tests {
             says(started(false, 500), &of(all, &started(false, 200))),
             None
         );
-        let old = of(first_release, "--autopilot off, --lease-reads on");
-        assert_eq!(says(started(true, 500), &old), None);
-        assert!(says(started(false, 500), &old).is_some());
     }
 }

@@ -127,8 +127,8 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         };
         let at_known = url == link.url();
         let why = end.why();
-        if let End::Refused(code, reason) = &end {
-            greet::handle_close(peers, link.id, *code, reason, &HeaderMap::new());
+        if let End::Refused(code, _) = &end {
+            greet::handle_close(peers, link.id, *code, &HeaderMap::new());
         }
         if at_known {
             match &end {
@@ -192,7 +192,7 @@ async fn admit(
     if let Err(refusal) = greet::judge(peers, &answer.theirs).await {
         let why = refusal.to_string();
         let reason = CloseFrame {
-            code: close_code(&refusal, &answer.headers).into(),
+            code: close_code(&refusal).into(),
             reason: short(&why).into(),
         };
         let _ = timeout(PEER_CONNECT, answer.socket.close(Some(reason))).await;
@@ -366,9 +366,9 @@ mod tests {
         let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
         let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
         let link = peers.links.find(2).unwrap();
-        lock(&peers.levels.known).note(2, 2);
+        lock(&peers.levels.known).note(2, 6);
         assert!(send_queued(peers, &link, &mut socket).await.is_ok());
-        lock(&peers.levels.known).hold(3);
+        lock(&peers.levels.known).hold(7);
         let ended = send_queued(peers, &link, &mut socket).await;
         assert!(ended.is_err_and(|end| end.why().starts_with("upgrade node 2")));
     }

@@ -4,7 +4,6 @@
 //! in `/v1/cluster`.
 
 use super::Peers;
-use crate::{level, older_versions};
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::node::NodeInput;
@@ -100,10 +99,8 @@ pub fn add_leads(peers: &Peers, headers: &mut HeaderMap) {
 
 /// Handles the close frame of a peer; `headers` are those of its request. If the peer remembers
 /// this node with another disk, this node may have to stop taking part.
-pub fn handle_close(peers: &Peers, peer: u64, code: u16, reason: &str, headers: &HeaderMap) {
-    let says_forgot = code == OTHER_DISK
-        || (code == REFUSED && older_versions::says_forgot(reason, peers.hello.node.0));
-    if says_forgot {
+pub fn handle_close(peers: &Peers, peer: u64, code: u16, headers: &HeaderMap) {
+    if code == OTHER_DISK {
         tell_node(
             peers,
             NodeInput::SaidForgot(peer, headers.contains_key(LEADS)),
@@ -111,11 +108,10 @@ pub fn handle_close(peers: &Peers, peer: u64, code: u16, reason: &str, headers: 
     }
 }
 
-/// The code of the close frame for a refusal of the peer that sent these headers.
-pub fn close_code(refusal: &Refusal, headers: &HeaderMap) -> u16 {
-    let knows_codes = older_versions::knows_close_codes(level::named_in(headers));
+/// The close code for a refusal.
+pub fn close_code(refusal: &Refusal) -> u16 {
     match refusal {
-        Refusal::OtherDisk(_) if knows_codes => OTHER_DISK,
+        Refusal::OtherDisk(_) => OTHER_DISK,
         _ => REFUSED,
     }
 }
@@ -149,26 +145,18 @@ mod tests {
     use raftwerk_disk::identity::Addresses;
     use std::sync::mpsc;
 
-    /// An older peer gets and sends only the words; a newer one needs none.
     #[tokio::test]
-    async fn peers_of_every_version_say_that_a_disk_was_lost() {
-        let refusal = Refusal::OtherDisk(1);
-        let words = refusal.to_string();
-        for (level, code, reason) in [(5u16, REFUSED, &*words), (6, OTHER_DISK, "")] {
-            let (rig, mut headers) = (rig(), HeaderMap::new());
-            headers.insert("raftwerk-level", HeaderValue::from(level));
-            headers.insert(LEADS, HeaderValue::from(1));
-            assert_eq!(close_code(&refusal, &headers), code);
-            assert_eq!(close_code(&Refusal::SameId(1), &headers), REFUSED);
-            handle_close(&rig.peers, 2, REFUSED, "two nodes have the id 1", &headers);
-            assert!(rig.inbox.take().urgent.is_empty());
-            handle_close(&rig.peers, 2, code, reason, &headers);
-            let told = rig.inbox.take().urgent.pop_front();
-            assert!(matches!(
-                told,
-                Some(Urgent::Node(NodeInput::SaidForgot(2, true)))
-            ));
-        }
+    async fn the_close_code_reports_a_lost_disk() {
+        let (rig, mut headers) = (rig(), HeaderMap::new());
+        headers.insert(LEADS, HeaderValue::from(1));
+        handle_close(&rig.peers, 2, close_code(&Refusal::SameId(1)), &headers);
+        assert!(rig.inbox.take().urgent.is_empty());
+        handle_close(&rig.peers, 2, close_code(&Refusal::OtherDisk(1)), &headers);
+        let told = rig.inbox.take().urgent.pop_front();
+        assert!(matches!(
+            told,
+            Some(Urgent::Node(NodeInput::SaidForgot(2, true)))
+        ));
     }
 
     /// A disk that hangs while a peer is met for the first time holds up nothing else.

@@ -4,7 +4,6 @@
 //! response.
 
 use crate::link::Link;
-use crate::older_versions::UNNAMED_LEVEL;
 use crate::records::PeerDisks;
 use crate::tasks::Tasks;
 use crate::{Links, lock};
@@ -12,7 +11,7 @@ use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Entry, Members, NodeId, Payload};
 use raftwerk_kv::Store;
-use raftwerk_node::admission::{FIRST_LEVEL, Levels, Refusal, level_of};
+use raftwerk_node::admission::{FIRST_LEVEL, Levels, MIN_PEER_LEVEL, Refusal, level_of};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::{Arc, Mutex};
 use tracing::{Span, info};
@@ -24,12 +23,12 @@ const HEADER: &str = "raftwerk-level";
 /// was away does not admit everybody until it has caught up.
 const GUARDED: &str = "raftwerk-guarded";
 
-/// The level that a peer names in its headers.
-pub(crate) fn named_in(headers: &HeaderMap) -> u8 {
+/// The level that a peer announces. The first release sends none.
+fn named_in(headers: &HeaderMap) -> u8 {
     let named = headers.get(HEADER).and_then(|value| value.to_str().ok());
     named
         .and_then(|text| text.parse().ok())
-        .unwrap_or(UNNAMED_LEVEL)
+        .unwrap_or(FIRST_LEVEL)
 }
 
 /// The feature levels of the nodes to which there is a link, and that of the log.
@@ -58,7 +57,7 @@ impl PeerLevels {
         // The layout of a directory is the level of the entries in its log.
         let held = u8::try_from(disks.layout()).unwrap_or(LEVEL);
         PeerLevels {
-            known: Mutex::new(Levels::new(me, LEVEL, known, held)),
+            known: Mutex::new(Levels::new(me, LEVEL, known, held.max(MIN_PEER_LEVEL))),
             links,
             settings,
             disks,
@@ -161,16 +160,25 @@ mod tests {
     use raftwerk_kv::{Command, Detail, Request};
 
     #[tokio::test]
-    async fn a_peer_that_names_no_level_has_the_first() {
+    async fn an_unsupported_peer_is_told_the_upgrade_path() {
         let rig = rig();
         let levels = &rig.peers.levels;
         assert_eq!(levels.of(2), None);
         let mut headers = HeaderMap::new();
-        assert_eq!(levels.note(2, &headers), Ok(()));
-        assert_eq!(levels.of(2), Some(FIRST_LEVEL));
-        lock(&levels.known).hold(3);
+        assert!(levels.note(2, &headers).is_err());
+        headers.insert(HEADER, 5.into());
         let refused = levels.note(2, &headers).unwrap_err().to_string();
+        assert!(refused.contains("(d4c2f89d) first"), "{refused}");
         assert_eq!(crate::greet::short(&refused), refused, "it fits");
+
+        // The old level stays on record while the peer is down, and must not block writes.
+        let members = Members::of_voters([1, 2, 3].map(NodeId));
+        let put = Request::from(Command::put("x", "1")).encode();
+        let entry = levels.in_common_form(put.into(), &members, 0).unwrap();
+        assert_eq!(Request::version_of(&entry), MIN_PEER_LEVEL);
+
+        headers.insert(HEADER, 6.into());
+        assert_eq!(levels.note(2, &headers), Ok(()));
         levels.add_to(&mut headers);
         assert_eq!(levels.note(2, &headers), Ok(()));
         assert_eq!(levels.of(2), Some(LEVEL));

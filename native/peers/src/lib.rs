@@ -40,7 +40,7 @@
 //! | `greet`          | the handshake, by the rules of `raftwerk_node::admission` |
 //! | `seek`           | asks other nodes for members that cannot be reached       |
 //! | `seeds`          | the nodes that `--join` names, also through DNS           |
-//! | `older_versions` | what only earlier releases need                           |
+//! | `older_versions` | records that old data directories lack                    |
 
 pub mod accept;
 mod address;

@@ -1,30 +1,8 @@
-//! What only the releases 698b3da and e3c4c09 need, as peers or by the directories that they left.
+//! Fills in the peer records that a data directory of 698b3da lacks.
 
 use crate::records::PeerDisks;
 use raftwerk_disk::identity::{FORMAT, Levels};
 use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
-
-/// The level of a peer that sends none, as 698b3da does.
-pub(crate) const UNNAMED_LEVEL: u8 = FIRST_LEVEL;
-
-/// The header with those flags that 698b3da compares, word by word.
-pub(crate) const FIRST_FLAGS: &str = "raftwerk-flags";
-
-/// The flags that 698b3da compares: it does not know those from the election timeout on.
-pub(crate) fn first_flags(flags: &str) -> &str {
-    flags.split(" --election-ms-min").next().unwrap_or_default()
-}
-
-/// Whether a peer knows the close code for a lost disk. Both releases know only one code for all
-/// refusals.
-pub(crate) fn knows_close_codes(level: u8) -> bool {
-    level >= 6
-}
-
-/// Whether the reason that such a peer gives says that it has met node `me` with another disk.
-pub(crate) fn says_forgot(reason: &str, me: u64) -> bool {
-    reason.starts_with(&format!("node {me} came back with an empty disk"))
-}
 
 impl PeerDisks {
     /// 698b3da did not record levels; the peers that it met had its own level.
@@ -58,16 +36,6 @@ impl PeerDisks {
 mod tests {
     use super::*;
     use raftwerk_disk::identity::DataDir;
-    use raftwerk_node::admission::Refusal;
-
-    /// Both releases send and expect these words.
-    #[test]
-    fn the_words_of_a_refusal_stay() {
-        let said = "node 2 came back with an empty disk; it may have forgotten a vote. Remove it \
-                    and add it under a new id";
-        assert_eq!(Refusal::OtherDisk(2).to_string(), said);
-        assert!(says_forgot(said, 2) && !says_forgot(said, 3));
-    }
 
     /// Node 4 was removed before the upgrade, and the log no longer mentions it.
     #[test]

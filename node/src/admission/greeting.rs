@@ -3,6 +3,7 @@
 //! Both sides greet, and both check the other's greeting: first with [`check_greeting`], then with
 //! [`Admission::meet`](super::Admission::meet) and [`Levels::note`](super::Levels::note).
 
+use super::MIN_PEER_LEVEL;
 use raftwerk_core::ClusterId;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -104,7 +105,6 @@ impl fmt::Display for Refusal {
                 "node {node} is already connected: another process runs with its id. Stop one of \
                  them"
             ),
-            // Older versions look for the beginning of this sentence.
             Refusal::OtherDisk(node) => write!(
                 f,
                 "node {node} came back with an empty disk; it may have forgotten a vote. Remove it \
@@ -117,6 +117,11 @@ impl fmt::Display for Refusal {
                 )
             }
             Refusal::TooManyMet => f.write_str("this node has reached its limit of known peers"),
+            Refusal::TooOld { node, level, .. } if *level < MIN_PEER_LEVEL => write!(
+                f,
+                "node {node} is too old: upgrade all nodes to 0.1.0 (d4c2f89d) first, or stop all \
+                 nodes and upgrade them together"
+            ),
             Refusal::TooOld {
                 node,
                 level,

@@ -17,27 +17,27 @@
 //!
 //! - A leader proposes nothing above the lowest level of all members.
 //! - A node whose log contains entries of a higher level refuses connections of older nodes, and
-//!   sends nothing more on those that are open. The first release would skip those entries, and
-//!   silently diverge from the other replicas.
+//!   sends nothing more on those that are open. A server always refuses peers below [`MIN_PEER_LEVEL`].
 //! - For the same reason the layout of the data directory rises to that level: an older version
 //!   does not open it.
 //!
 //! **To add something that older versions do not understand**: add a row, raise `LEVEL`, and
 //! write the new form only if `all_understand` it. A new request format gets the number of its
-//! level. A request that has no older form is refused, and the error names the node that has to be
+//! level. A request that a member cannot read is refused, and the error names the node that has to be
 //! upgraded.
 
 use super::Refusal;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
-use raftwerk_kv::{
-    IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, Request, SETTINGS_VERSION, Store,
-};
+use raftwerk_kv::{IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, Request, Store};
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);
 
 /// The feature level of the first release.
 pub const FIRST_LEVEL: u8 = 2;
+
+/// The lowest level that a server accepts from a peer. Stored data of every level remains readable.
+pub const MIN_PEER_LEVEL: u8 = 6;
 
 /// The levels of a node, of its peers and of its log.
 #[derive(Clone, Debug)]
@@ -46,7 +46,7 @@ pub struct Levels {
     own: u8,
     /// The last known level of each peer that was met.
     peers: BTreeMap<u64, u8>,
-    /// The highest level of entries that are in the log, or may soon be.
+    /// The level that peers need, because the log may contain entries of that level.
     held: u8,
     /// A rule that this node breaks.
     #[cfg(feature = "sabotage")]
@@ -139,21 +139,19 @@ impl Levels {
         all
     }
 
-    /// Converts a request to a form that all members understand. The older form has the same
-    /// effect, but a session keeps more of the answer. A request is raised above the format of
-    /// the store if possible: with format 5 the store begins to keep past versions, and with format 6
-    /// it leaves their compaction to the leader. Only a key migration is raised to format 7, so an
-    /// unsharded cluster can still be downgraded.
+    /// Checks that all members understand a request, and raises it above the format of the store if
+    /// possible. From format 6 on, the store keeps past versions and leaves compaction to the leader.
+    /// Only a key migration is raised to format 7, so an unsharded cluster can still be downgraded.
     ///
     /// # Errors
-    /// There is no such form: names the oldest member.
+    /// Returns the oldest member if it cannot read the request.
     pub fn in_common_form(
         &mut self,
         request: Payload,
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
-        for format in [LEASE_LOG_VERSION, IMPORT_VERSION, SETTINGS_VERSION] {
+        for format in [LEASE_LOG_VERSION, IMPORT_VERSION] {
             // A leader that is removing itself is not among the members.
             if format > store_format
                 && format <= self.own
@@ -165,15 +163,10 @@ impl Levels {
             }
         }
         let level = Request::version_of(&request);
-        if level <= FIRST_LEVEL || self.all_understand(level, members) {
+        if self.all_understand(level, members) {
             return Ok(request);
         }
-        let read = Request::decode(&request).expect("this node encoded it");
-        let older = read.encode();
-        match self.oldest(members) {
-            Some((lowest, member)) if lowest < Request::version_of(&older) => Err(member),
-            _ => Ok(older.into()),
-        }
+        Err(self.oldest(members).map_or(self.me, |(_, member)| member))
     }
 }
 
@@ -212,16 +205,16 @@ mod tests {
     #[test]
     fn nothing_above_the_lowest_level_is_proposed() {
         let mut levels = levels();
-        assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(2));
+        assert_eq!(form(&mut levels, with_detail(), 2, 6), Err(2));
         assert_eq!(levels.of(2), None, "not met");
         assert!(levels.note(2, 2) && !levels.note(2, 2));
-        assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(2));
+        assert_eq!(form(&mut levels, with_detail(), 2, 6), Err(2));
         assert_eq!(levels.check(2), Ok(()), "the log holds nothing newer");
         levels.note(2, 3);
         assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(3));
     }
 
-    /// A transaction has no older form. A put has a newer one, which makes the store keep versions.
+    /// The first write after the last upgrade also raises the format of the store.
     #[test]
     fn what_an_older_member_does_not_understand_waits_for_its_upgrade() {
         let mut levels = levels();
@@ -236,7 +229,7 @@ mod tests {
             (4, &put, 0, Ok(2)),
             (4, &long, 0, Err(2)),
             (5, &long, 0, Ok(5)),
-            (5, &put, 0, Ok(5)),
+            (6, &put, 0, Ok(6)),
             (5, &put, 5, Ok(2)),
             (6, &put, 5, Ok(6)),
             (6, &put, 6, Ok(2)),
