@@ -7,8 +7,8 @@
 //! except for the poll (`--share`).
 //!
 //! Reading order: this file (start and end), `folder` and `ports` (what is kept), `process` and
-//! `fleet` (the processes), `server` (routes), `proxy`, `forward`, `board`, `relay`, `pages`, `chaos`,
-//! `cuts`, `watch`.
+//! `fleet` (the processes), `server` (routes), `forward`, `board`, `relay`, `pages`, `chaos`,
+//! `cuts`.
 
 mod board;
 mod browser;
@@ -18,14 +18,13 @@ mod flags;
 mod fleet;
 mod folder;
 pub(crate) mod forward;
+mod forwarded_host;
 mod pages;
 mod ports;
 mod process;
-mod proxy;
 mod relay;
 mod server;
 pub(crate) mod viewer;
-mod watch;
 
 // The functions that read bytes from outside are public for `tests/decoders`.
 use board::Board;

@@ -14,7 +14,6 @@ use super::group::Group;
 use super::groups::Groups;
 use super::kv::own_path;
 use super::{Answer, ApiCall, stamped};
-use crate::forwarding::StreamOperation;
 use crate::limits::JSON_BODY_BYTES;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -140,7 +139,7 @@ pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
         group = own;
     }
     if !group.has_store() {
-        return group.forward_get(call, StreamOperation::Backup).await;
+        return group.proxy_get(call).await;
     }
     let permit = permit()?;
     let what = Source::query(path.is_some());

@@ -9,7 +9,6 @@
 use super::group::Group;
 use super::local_node::LocalNode;
 use crate::login::{Credentials, Logins, supervisor};
-use crate::older_versions;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
@@ -39,7 +38,6 @@ fn need(path: &str, remote: Option<&Remote>) -> Need {
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.
         ("tokens" | "openapi.json" | "peer", "") => Need::Anybody,
-        (older_versions::FORWARD_ROUTE, "") => Need::Anybody,
         // Nodes find each other by it, and new ones get their ids. `figures` checks its caller itself.
         ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
             Need::Anybody

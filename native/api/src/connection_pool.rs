@@ -2,8 +2,9 @@
 //! so their batches.
 
 use super::forwarding::{Forwarder, Operation, Purpose};
-use super::older_versions::OlderConnections;
-use raftwerk_net::client::Client;
+use crate::limits::{CONNECT, PROXY_WINDOW_BYTES};
+use raftwerk_net::client::channel::{Channel, ChannelOptions};
+use raftwerk_net::client::{Client, Limits};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -15,8 +16,8 @@ pub struct Connections {
     /// For writes whose answer is a page of keys. They were executed, so they do not wait for memory.
     paged_writes: Forwarder,
     long_reads: Forwarder,
-    pub streams: Forwarder,
-    pub older: OlderConnections,
+    /// For proxied watches, backups and etcd calls.
+    pub proxy: Channel,
 }
 
 impl Connections {
@@ -74,13 +75,21 @@ impl ConnectionPool {
             return Arc::clone(known);
         }
         all.retain(|other, _| is_known(*other));
+        let options = ChannelOptions {
+            limits: Limits {
+                connect: CONNECT,
+                total: CONNECT,
+                ..Limits::default()
+            },
+            window_bytes: PROXY_WINDOW_BYTES,
+            pings: true,
+        };
         let new = Connections {
             short: Forwarder::default(),
             long_writes: Forwarder::default(),
             paged_writes: Forwarder::default(),
             long_reads: Forwarder::new(Purpose::LongAnswers),
-            streams: Forwarder::new(Purpose::Streams),
-            older: OlderConnections::new(self.client.clone()),
+            proxy: Channel::new(self.client.clone(), options),
         };
         Arc::clone(all.entry(node).or_insert(Arc::new(new)))
     }

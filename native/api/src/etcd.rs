@@ -8,7 +8,6 @@ mod auth;
 mod cluster;
 mod encode;
 mod errors;
-pub(super) mod forwarded;
 pub(super) mod gateway;
 mod kv;
 mod lease;
@@ -19,6 +18,7 @@ mod memory;
 mod methods;
 pub(super) mod probes;
 mod profile;
+pub(super) mod proxy;
 
 mod range;
 mod range_stream;

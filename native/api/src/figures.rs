@@ -7,12 +7,12 @@
 mod part;
 mod sampler;
 
-pub use part::{Part, described, part};
+pub use part::{Part, part};
 pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
 
 use super::checks::Need;
 use super::ranges::leader_of;
-use super::{Answer, ApiCall, large_json, older_versions};
+use super::{Answer, ApiCall, large_json};
 use crate::limits::{FIGURES_ANSWERS, FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::login::{Credentials, Logins};
 use axum::body::{Body, Bytes};
@@ -66,7 +66,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let others = others.map(|one| sampler.part_of(one.id, asked, headers.clone()));
     let (own, mut parts) = join(sampler.part(asked, viewer.is_some()), join_all(others)).await;
     let mut own = own?;
-    // Every node has `main`, whose leader may be gone or of an older version.
+    // Every node has `main`, whose leader may be gone.
     if viewer.is_some() {
         part::add_leases(&sampler.groups.main, &mut own).await;
     }
@@ -167,10 +167,6 @@ impl Sampler {
             Some((StatusCode::OK, body)) => {
                 let read = background::run(move || serde_json::from_slice::<Part>(&body).ok());
                 read.await.ok().flatten().unwrap_or_default()
-            }
-            // With users, an older version asks for one before it looks for the route.
-            Some((StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED, _)) => {
-                older_versions::figures(self, id).await.unwrap_or_default()
             }
             _ => Part::default(),
         };

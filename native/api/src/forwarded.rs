@@ -1,23 +1,18 @@
 //! Serves the connection over which another node forwards requests (`forwarding`). Each is tried once,
 //! at the replica on this node.
 
-mod streams;
-
-pub use streams::Source;
-
 use super::backup::pins::take_step;
-use super::forwarding::stream::StreamError;
-use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply, StreamOperation};
-use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, responses_of, store_of};
+use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
+use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, store_of};
 use super::groups::Groups;
 use super::ranges::{middle, usage};
-use super::{Api, ApiCall, backup, browse, etcd, maintenance, members, room, watch};
+use super::{Api, browse, maintenance, members, older_versions, room};
 use crate::limits::{
     EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
     LIST_DEFAULT, REQUEST,
 };
 use bytes::Bytes;
-use futures_util::{StreamExt, TryFutureExt, stream};
+use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::inbox::Query;
@@ -26,7 +21,6 @@ use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request, Store};
 use raftwerk_net::background;
 use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::grpc::Messages;
 use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
@@ -38,7 +32,6 @@ use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::pin::pin;
-use std::sync::Arc;
 use tokio::time::timeout;
 
 /// Serves the forwarded requests of another node until it or this one stops.
@@ -46,13 +39,13 @@ pub(super) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
     let (groups, mut requests) = (&*api.groups, pin!(requests.peekable()));
-    // Streams have a connection to themselves, since they would use up the permits of other requests.
+    // d4c2f89d opens a separate connection for its streams.
     let has_streams = tokio::select! {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,
     };
     let replies = if has_streams {
-        streams::replies(api, requests).left_stream()
+        older_versions::replies(api, requests).left_stream()
     } else {
         requests
             .take_until(groups.main.closed())
@@ -120,52 +113,7 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
     Ok(written(&group.propose(command, limits).await?)?)
 }
 
-impl streams::Handlers for Api {
-    fn open(&self, request: ForwardedRequest, messages: Messages) -> streams::Opened {
-        let head = head_of(&self.groups.main, &request);
-        let has_events = matches!(
-            head,
-            Ok(Head {
-                operation: StreamOperation::Watch(_),
-                ..
-            })
-        );
-        let (groups, etcd) = (Arc::clone(&self.groups), Arc::clone(&self.etcd));
-        let opened = async move {
-            let Head {
-                caller,
-                operation,
-                settings,
-                ..
-            } = head?;
-            catch_up(&groups.main, settings).await?;
-            let answer = match operation {
-                StreamOperation::Etcd(call) => {
-                    return Ok(etcd::forwarded::serve(etcd, caller, call, messages));
-                }
-                StreamOperation::Watch(get) => {
-                    watch::answer(&groups, &ApiCall::of_get(caller, get)).await?
-                }
-                StreamOperation::Backup(get) => {
-                    groups.node.authorize(&caller, |rights| rights.root())?;
-                    backup::routed(&groups, &ApiCall::of_get(caller, get)).await?
-                }
-            };
-            Ok(responses_of(answer))
-        };
-        let source = opened
-            .map_err(StreamError::Problem)
-            .try_flatten_stream()
-            .boxed();
-        streams::Opened { source, has_events }
-    }
-
-    fn closed(&self) -> impl Future<Output = ()> + Send {
-        self.groups.main.closed()
-    }
-}
-
-fn head_of<O: DeserializeOwned>(
+pub(super) fn head_of<O: DeserializeOwned>(
     main: &Group,
     request: &ForwardedRequest,
 ) -> Result<Head<O>, ApiError> {
@@ -178,7 +126,7 @@ fn head_of<O: DeserializeOwned>(
 
 /// Waits for settings that are as new as those of the sender, which may have seen users change, or be
 /// disabled.
-async fn catch_up(main: &Group, theirs: Option<u64>) -> Result<(), ApiError> {
+pub(super) async fn catch_up(main: &Group, theirs: Option<u64>) -> Result<(), ApiError> {
     let is_behind = match theirs {
         Some(revision) => revision > main.node.settings().revision,
         None => main.node.local_settings.may_need_users(),

@@ -3,14 +3,11 @@
 //! It begins as an HTTP request for `/v1/propose`. After the upgrade, each side sends protobuf messages
 //! behind their lengths, and all that have gathered go with one write.
 //!
-//! A request gets one reply. An answer that has no bound is a `stream`: a row of such requests.
+//! A request gets one reply. Unbounded responses use the HTTP/2 proxy instead (`group::proxy`).
 
 mod messages;
-pub mod stream;
 
-pub use messages::{
-    EtcdCall, ForwardedRequest, Get, Head, Operation, Reply, StreamOperation, StreamStep,
-};
+pub use messages::{ForwardedRequest, Head, Operation, Reply, StreamStep};
 
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
 use bytes::{Buf, BytesMut};
@@ -23,8 +20,7 @@ use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_node::forward::Pending;
 use std::iter::from_fn;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
@@ -41,15 +37,6 @@ type Queue = mpsc::Sender<Queued>;
 pub struct Forwarder {
     current: Mutex<Option<(u64, Queue)>>,
     purpose: Purpose,
-    heard: Arc<Heard>,
-}
-
-/// What has come over the current connection.
-#[derive(Default)]
-struct Heard {
-    replies: AtomicU64,
-    /// See [`Reply::STOPPING`].
-    is_stopping: AtomicBool,
 }
 
 /// What a connection carries.
@@ -60,8 +47,6 @@ pub enum Purpose {
     /// Long answers, which arrive no faster than the handlers find memory for them. Such an answer
     /// delays all that follow it.
     LongAnswers,
-    /// Streams. They have no time limit, so pings find a node that hangs.
-    Streams,
 }
 
 impl Forwarder {
@@ -100,10 +85,7 @@ impl Forwarder {
         current.take_if(|(since, queue)| *since != term || queue.is_closed());
         let (_, queue) = current.get_or_insert_with(|| {
             let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
-            let heard = Arc::clone(&self.heard);
-            heard.replies.store(0, Relaxed);
-            heard.is_stopping.store(false, Relaxed);
-            let connection = connection(open(), queued, queue.downgrade(), self.purpose, heard);
+            let connection = connection(open(), queued, self.purpose);
             tokio::spawn(background::serve(connection));
             (term, queue)
         });
@@ -134,17 +116,12 @@ async fn enqueue(
 async fn connection(
     open: impl Future<Output = Result<impl AsyncRead + AsyncWrite, ClientError>>,
     mut queue: mpsc::Receiver<Queued>,
-    pings: mpsc::WeakSender<Queued>,
     purpose: Purpose,
-    heard: Arc<Heard>,
 ) {
     let why = match open.await {
         Err(why) => why.to_string(),
         Ok(socket) => {
-            tokio::select! {
-                () = exchange(socket, &mut queue, purpose, &heard) => {}
-                () = stream::silence(pings, &heard.replies), if purpose == Purpose::Streams => {}
-            }
+            exchange(socket, &mut queue, purpose).await;
             ENDED.to_string()
         }
     };
@@ -158,7 +135,6 @@ async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::Receiver<Queued>,
     purpose: Purpose,
-    heard: &Heard,
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<Waiter>::default());
@@ -188,10 +164,6 @@ async fn exchange(
     let receive = async {
         let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
-            heard.replies.fetch_add(1, Relaxed);
-            if reply.id == Reply::STOPPING {
-                heard.is_stopping.store(true, Relaxed);
-            }
             if reply.id == 0 {
                 for waiter in waiters().ended() {
                     let _ = waiter.send(Err(ClientError::NotSent("it is stopping".to_string())));
@@ -288,9 +260,7 @@ mod tests {
                     .unwrap();
                 reply
             });
-            tokio::spawn(async move {
-                exchange(near, &mut queued, Purpose::Requests, &Heard::default()).await
-            });
+            tokio::spawn(async move { exchange(near, &mut queued, Purpose::Requests).await });
             assert_eq!(
                 messages::<ForwardedRequest>(&mut far, 9)
                     .take(2)

@@ -14,13 +14,14 @@
 //! | `local`, `refusal`   | an attempt at the replica on this node                    |
 //! | `remote`             | an attempt at another node                                |
 //! | `recovery`           | the errors of a range that is lost, or being recovered    |
-//! | `streams`            | the watches and backups of a group without a replica here |
+//! | `proxy`              | the watches and backups of a group without a replica here |
 
 mod alarms;
 mod keys;
 mod leases;
 mod local;
 mod origin;
+mod proxy;
 mod reads;
 mod recovery;
 mod refusal;
@@ -31,7 +32,6 @@ mod rights;
 mod settings;
 mod siblings;
 mod status;
-mod streams;
 mod writes;
 
 pub use local::ordered;
@@ -42,7 +42,6 @@ pub use rerouting::Rerouting;
 pub use retry::{Attempt, Failure, Kind, TimeLimits};
 pub use settings::settings_too_large;
 pub use status::silent;
-pub use streams::responses_of;
 
 use super::local_node::LocalNode;
 use crate::limits::WRITES_BYTES;

@@ -5,7 +5,6 @@
 
 use super::group::{Group, Origin, Rerouting};
 use super::local_node::LocalNode;
-use crate::older_versions::or_relay;
 use crate::sessions::session_of;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
@@ -249,7 +248,7 @@ impl Groups {
     {
         let attempt = || async {
             let group = route().await?;
-            let answer = or_relay(&group, call, || handle(Arc::clone(&group))).await;
+            let answer = handle(Arc::clone(&group)).await;
             group.with_range(answer)
         };
         self.with_newest_map(call, attempt).await

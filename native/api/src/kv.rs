@@ -1,12 +1,12 @@
 //! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
 
-pub mod conditions;
+mod conditions;
 mod leased;
 mod list;
 mod long_page;
 mod merged;
 
-pub use list::{after as list_after, list};
+pub use list::list;
 
 use super::group::{Group, Served};
 use super::groups::Groups;

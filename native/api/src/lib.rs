@@ -95,8 +95,6 @@ pub use options::{ApiOptions, PageFn};
 pub use ranges::Ranges;
 pub use restore::users_of;
 
-pub use chosen::{is_idempotent, unknown};
-
 use crate::limits::PEER_READ_BYTES;
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -393,15 +391,6 @@ impl ApiCall {
             headers: parts.headers,
             body,
         })
-    }
-
-    /// Turns a `HEAD` into a `GET`, so that a node to which it is passed on sends the body, which
-    /// shows its length or the error. The body is dropped before the client gets the answer.
-    fn with_body(mut self) -> ApiCall {
-        if self.method == Method::HEAD {
-            self.method = Method::GET;
-        }
-        self
     }
 
     fn query(&self) -> &str {

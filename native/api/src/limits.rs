@@ -88,14 +88,9 @@ pub(crate) const FORWARDED_BATCH: usize = 256;
 /// Longest reply to a forwarded request; the answer of the store in it has half of that at most.
 pub(crate) const FORWARDED_REPLY_BYTES: usize = 512 << 20;
 
-/// Streams that a node serves for another at the same time.
-pub(crate) const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
-/// Bytes of a forwarded stream that its client has not read yet, beside those whose memory is counted.
-pub(crate) const STREAM_PIECE_BYTES: usize = 64 << 10;
-/// Bytes of a longer response that come with one reply.
-pub(crate) const STREAM_LONG_PIECE_BYTES: usize = 1 << 20;
-/// The streams of a node that has not even sent a ping for this long are ended.
-pub(crate) const STREAMS_SILENCE: Duration = Duration::from_secs(60);
+/// Unread bytes of one proxied stream.
+pub(crate) const PROXY_WINDOW_BYTES: u32 = 64 << 10;
+
 /// Another node sends its figures within this time, or it is left out.
 pub(crate) const FIGURES_WAIT: Duration = Duration::from_secs(1);
 

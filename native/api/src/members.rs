@@ -15,7 +15,6 @@ pub use words::objection;
 use super::forwarding::Operation;
 use super::group::{Attempt, Group, Kind, Origin, Served, TimeLimits, ordered};
 use super::groups::Groups;
-use super::older_versions::or_relay;
 use super::ranges::{Ranges, check_removal, successor};
 use super::{Answer, ApiCall, body, json, stamped};
 use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
@@ -79,12 +78,9 @@ pub async fn remove(State(main): State<Arc<Group>>, request: Request<Body>) -> A
 }
 
 async fn changed(main: &Group, call: &ApiCall, wish: ChangeRequest) -> Answer {
-    let change = || async { make_change(main, call.origin(), &wish).await.map(respond) };
-    let response = or_relay(main, call, change).await?;
-    if response.status().is_success() {
-        learn_address(main, &wish.change);
-    }
-    Ok(response)
+    let done = make_change(main, call.origin(), &wish).await?;
+    learn_address(main, &wish.change);
+    Ok(respond(done))
 }
 
 fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
@@ -108,15 +104,13 @@ pub async fn transfer(
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
     let group = groups.route(&call, Vec::new).await?;
-    // An older leader would ignore the range in a relayed request, and transfer `main`.
     if group.range.is_some() {
         return ranges
             .transfer(&group, call.origin(), to)
             .await
             .map(respond);
     }
-    let transfer = || async { hand_over(&group, call.origin(), to).await.map(respond) };
-    or_relay(&group, &call, transfer).await
+    hand_over(&group, call.origin(), to).await.map(respond)
 }
 
 /// Returns the new leader, with the term in which the old one was asked. Both `to` and that leader are nodes.

@@ -1,114 +1,125 @@
-//! What the API needs only while a node of an earlier release is in the cluster. Each piece names the
-//! last release that needs it.
+//! Serves the etcd calls, watches and backups that d4c2f89d forwards in its own stream protocol. Later
+//! releases proxy them over HTTP/2, so only a rolling upgrade from d4c2f89d uses this module.
 
-mod relay;
-pub mod streams;
+mod streams;
 
-pub use relay::{or_relay, own_request, value_or_relay};
+pub use streams::replies;
 
-use super::figures::{Part, Sampler, described};
-use super::group::{Attempt, Failure, Group};
-use super::limits::CONNECT;
-use axum::http::{HeaderMap, Method};
-use futures_util::future::join;
-use raftwerk_kv::Request;
-use raftwerk_net::client::channel::{Channel, ChannelOptions};
-use raftwerk_net::client::{Client, Limits};
-use raftwerk_net::open_files::Shares;
-use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::Outcome;
-use raftwerk_wire::client::Status;
-use raftwerk_wire::figures::NodeFigures;
-use raftwerk_wire::problem::ErrorKind;
-use tokio::sync::Semaphore;
+use crate::forwarded::{catch_up, head_of};
+use crate::forwarding::{ForwardedRequest, Head};
+use crate::{Api, ApiCall, backup, etcd, watch};
+use axum::body::{Body, Bytes};
+use axum::http::{Method, Response};
+use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
+use raftwerk_net::grpc::{self, Messages, Outgoing, deadline};
+use raftwerk_node::access::Caller;
+use serde::Deserialize;
+use std::sync::Arc;
+use streams::{Handlers, Opened, Source, StreamError};
 
-/// The feature level from which a node executes forwarded writes; 698b3da has a lower one.
-const WRITES: u8 = 5;
-
-/// The level from which it executes every forwarded operation; e3c4c09 has a lower one.
-const OPERATIONS: u8 = 6;
-
-/// For e3c4c09, which opens a connection for its forwarded HTTP requests at this path. It sends them
-/// one by one if it gets a 404, but not after a 401.
-pub const FORWARD_ROUTE: &str = "forward";
-
-/// Bytes of a call of the etcd API that an older node has sent, and the client has not read yet.
-const CALL_WINDOW_BYTES: u32 = 64 << 10;
-
-/// The ways to a node of e3c4c09 or earlier, which gets the requests of clients as they came.
-pub struct OlderConnections {
-    /// Permits for HTTP requests.
-    relays: Semaphore,
-    /// For the calls of the etcd API.
-    channel: Channel,
+#[derive(Deserialize)]
+enum StreamOperation {
+    Etcd(EtcdCall),
+    Watch(Get),
+    Backup(Get),
 }
 
-impl OlderConnections {
-    pub fn new(client: Client) -> OlderConnections {
-        let options = ChannelOptions {
-            limits: Limits {
-                connect: CONNECT,
-                total: CONNECT,
-                ..Limits::default()
-            },
-            window_bytes: CALL_WINDOW_BYTES,
-            pings: true,
+#[derive(Deserialize)]
+struct EtcdCall {
+    path: String,
+    range: String,
+    needs_leader: bool,
+    /// In the format of `grpc-timeout`.
+    timeout: Option<String>,
+    /// Set only if the sender could not identify the caller.
+    token: String,
+}
+
+#[derive(Deserialize)]
+struct Get {
+    target: String,
+    headers: Vec<(String, String)>,
+}
+
+impl Handlers for Api {
+    fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened {
+        let head = head_of::<StreamOperation>(&self.groups.main, &request);
+        let has_events =
+            matches!(&head, Ok(head) if matches!(head.operation, StreamOperation::Watch(_)));
+        let (groups, etcd) = (Arc::clone(&self.groups), Arc::clone(&self.etcd));
+        let opened = async move {
+            let Head {
+                caller,
+                operation,
+                settings,
+                ..
+            } = head?;
+            catch_up(&groups.main, settings).await?;
+            Ok(match operation {
+                StreamOperation::Etcd(call) => {
+                    etcd::proxy::call_as(etcd, caller, call.head(), messages)
+                        .map_err(StreamError::Status)
+                        .boxed()
+                }
+                StreamOperation::Watch(get) => {
+                    encode(watch::answer(&groups, &get.call(caller)).await?)
+                }
+                StreamOperation::Backup(get) => {
+                    groups.node.authorize(&caller, |rights| rights.root())?;
+                    encode(backup::routed(&groups, &get.call(caller)).await?)
+                }
+            })
         };
-        OlderConnections {
-            relays: Semaphore::new(Shares::now().forwards),
-            channel: Channel::new(client, options),
+        let source = opened
+            .map_err(StreamError::Problem)
+            .try_flatten_stream()
+            .boxed();
+        Opened { source, has_events }
+    }
+
+    fn closed(&self) -> impl Future<Output = ()> + Send {
+        self.groups.main.closed()
+    }
+}
+
+impl EtcdCall {
+    fn head(self) -> grpc::Head {
+        grpc::Head {
+            deadline: self
+                .timeout
+                .and_then(|left| deadline::parse(left.as_bytes())),
+            path: self.path.into(),
+            token: self.token.into(),
+            needs_leader: self.needs_leader,
+            range: self.range.into(),
+            forwarded: true,
         }
     }
 }
 
-/// Checks that a node can execute this write.
-pub fn check_write(group: &Group, node: u64, request: &[u8]) -> Attempt<()> {
-    if group.node.peers.levels.of(node) < Some(WRITES.max(Request::version_of(request))) {
-        // The clients of etcd wait for a while, as they do for a member that is too old.
-        return Err((*too_old(group, node).error).into());
+impl Get {
+    fn call(self, caller: Caller) -> ApiCall {
+        let header =
+            |(name, value): (String, String)| Some((name.parse().ok()?, value.parse().ok()?));
+        ApiCall {
+            caller,
+            method: Method::GET,
+            target: self.target,
+            headers: self.headers.into_iter().filter_map(header).collect(),
+            body: Bytes::new(),
+        }
     }
-    Ok(())
 }
 
-/// Whether a node executes neither operations nor streams.
-pub fn lacks_operations(group: &Group, node: u64) -> bool {
-    group.node.peers.levels.of(node) < Some(OPERATIONS)
-}
-
-/// Checks that a node can execute an operation.
-pub fn check_operation(group: &Group, node: u64) -> Attempt<()> {
-    if lacks_operations(group, node) {
-        return Err(too_old(group, node));
-    }
-    Ok(())
-}
-
-/// The end of an attempt at a node that is too old for it.
-pub fn too_old(group: &Group, node: u64) -> Failure {
-    let range = group.range.as_ref().map_or("main", |range| &range.name);
-    let why = format!(
-        "node {node}, which serves range {range}, runs an older version that does not support \
-         this request. Nothing was done: upgrade it first"
-    );
-    Failure::new(Outcome::Refused, ApiError::new(ErrorKind::TooOld, why))
-}
-
-/// For e3c4c09, which has no figures: what the status and the metrics of such a node say.
-pub async fn figures(sampler: &Sampler, id: u64) -> Option<Part> {
-    let ask = |path| sampler.ask_member(id, Method::GET, path, HeaderMap::new(), "");
-    let (status, metrics) = join(ask("/v1/cluster"), ask("/metrics")).await;
-    let status: Status = serde_json::from_slice(&status?.1).ok()?;
-    let metrics = metrics?.1;
-    let mut lines = str::from_utf8(&metrics).ok()?.lines();
-    let watches = lines.find(|line| line.starts_with("raftwerk_watches{"));
-    let watches = watches.and_then(|line| line.rsplit(' ').next()?.parse().ok());
-    let node = NodeFigures {
-        older: true,
-        watches: watches.unwrap_or(0),
-        ..described(&status)
-    };
-    Some(Part {
-        node,
-        ..Part::default()
-    })
+/// Sends the headers as the first message, followed by the body.
+fn encode(response: Response<Body>) -> Source {
+    let headers = response.headers().iter();
+    let headers =
+        headers.map(|(name, value)| (name.as_str(), String::from_utf8_lossy(value.as_bytes())));
+    let headers = serde_json::to_vec(&Vec::from_iter(headers)).expect("strings always encode");
+    stream::iter([Ok(Bytes::from(headers))])
+        .chain(response.into_body().into_data_stream())
+        .map_ok(Outgoing::from)
+        .map_err(|_| StreamError::Broken)
+        .boxed()
 }

@@ -150,21 +150,6 @@ pub fn key(path: &str) -> Result<Vec<u8>, ApiError> {
     })
 }
 
-/// The same path and query with one parameter set, and without another.
-#[must_use]
-pub fn with(target: &str, name: &str, value: &[u8], without: &str) -> String {
-    let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let mut target = format!("{path}?{name}={}", encode(value));
-    for part in query.split('&') {
-        let other = part.split('=').next().unwrap_or("");
-        if ![name, without, ""].contains(&other) {
-            target.push('&');
-            target.push_str(part);
-        }
-    }
-    target
-}
-
 /// Percent-encoding, for any place in a URL.
 #[must_use]
 pub fn encode(bytes: &[u8]) -> String {
@@ -205,16 +190,6 @@ mod tests {
         for bad in ["z=1", "a=1&a=2", "a=%f"] {
             assert!(Query::parse(bad, &["a"]).is_err(), "{bad}");
         }
-    }
-
-    #[test]
-    fn a_parameter_takes_the_place_of_another() {
-        let with = |target| with(target, "after", b"a \xff", "next");
-        assert_eq!(with("/v1/kv"), "/v1/kv?after=a%20%FF");
-        assert_eq!(
-            with("/v1/kv?limit=1&next=YQ&after&nextone"),
-            "/v1/kv?after=a%20%FF&limit=1&nextone"
-        );
     }
 
     proptest! {

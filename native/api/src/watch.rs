@@ -12,7 +12,6 @@ use super::groups::{Groups, HEADER_ROUTED};
 use super::kv::{limit, own_path};
 use super::query::Query;
 use super::{Answer, ApiCall, stamped};
-use crate::forwarding::StreamOperation;
 use crate::limits::JSON_BODY_BYTES;
 use axum::body::Body;
 use axum::extract::State;
@@ -94,7 +93,7 @@ enum Opened {
 async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     let group = groups.route(call, Vec::new).await?;
     if !group.has_store() {
-        let response = group.forward_get(call, StreamOperation::Watch).await?;
+        let response = group.proxy_get(call).await?;
         let closing = async move { group.closed().await };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));

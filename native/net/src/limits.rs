@@ -62,9 +62,6 @@ pub const REQUEST_HEAD_BYTES: usize = 64 << 10;
 /// Requests in progress at the same time that other nodes forwarded, or that are about the cluster.
 pub const FORWARDED_REQUESTS: u32 = 4_096;
 
-/// Connections to a leader of an earlier version, each for one request of a client at a time.
-pub const FORWARD_CONNECTIONS: usize = 64;
-
 /// Interval of the pings on a connection over which a node forwards streams.
 pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
 

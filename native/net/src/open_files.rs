@@ -4,9 +4,7 @@
 //! a program may raise the first up to the second. What the shares below leave over is for the log,
 //! snapshots and the connections to the other nodes.
 
-use crate::limits::{
-    CONNECTIONS, CONNECTIONS_RESERVED, FORWARD_CONNECTIONS, OBSERVE_RELAYS, WATCHES,
-};
+use crate::limits::{CONNECTIONS, CONNECTIONS_RESERVED, OBSERVE_RELAYS, WATCHES};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// With fewer open files than this, a node can serve only a few clients.
@@ -27,8 +25,6 @@ pub struct Shares {
     pub clients: usize,
     /// Further connections, for the cluster and its operators.
     pub reserved: usize,
-    /// Connections over which single requests are forwarded.
-    pub forwards: usize,
     /// Streams of other nodes that are relayed to pages.
     pub relays: usize,
     /// Further connections, for watches.
@@ -42,11 +38,10 @@ impl Shares {
         let others = Shares {
             clients: (files / 2).clamp(1, CONNECTIONS),
             reserved: (files / 8).clamp(1, CONNECTIONS_RESERVED),
-            forwards: (files / 16).clamp(1, FORWARD_CONNECTIONS),
             relays: (files / 16).clamp(1, OBSERVE_RELAYS),
             streams: 0,
         };
-        let taken = others.clients + others.reserved + others.forwards + others.relays;
+        let taken = others.clients + others.reserved + others.relays;
         let streams = (files / 4 * 3).saturating_sub(taken).min(WATCHES);
         Shares { streams, ..others }
     }
@@ -135,16 +130,15 @@ mod tests {
             let Shares {
                 clients,
                 reserved,
-                forwards,
                 relays,
                 streams,
             } = Shares::of(files);
             // A relay has a socket to the page, which is a client, and one to the other node.
-            assert!(clients + reserved + forwards + relays + streams <= files / 4 * 3 + 3);
+            assert!(clients + reserved + relays + streams <= files / 4 * 3 + 3);
         }
         assert_eq!(Shares::of(1_024).clients, 512);
         let watches = [1_024, 16_384, usize::MAX].map(|files| Shares::of(files).watches());
-        assert_eq!(watches, [256, 10_880, WATCHES]);
+        assert_eq!(watches, [320, 10_944, WATCHES]);
         assert_eq!(Shares::of(usize::MAX).clients, CONNECTIONS);
     }
 }

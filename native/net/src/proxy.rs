@@ -1,11 +1,16 @@
-//! Passes an HTTP request on to the node that its client has chosen, and the answer back.
+//! The reverse proxy behind `?node=N` and `raftwerk play`. The upstream node treats the request as a client's.
 
-use crate::client::Response as Answer;
+use crate::client::{Client, ClientError, Limits, stream};
 use crate::problem::ApiError;
-use axum::body::Body;
-use axum::http::{HeaderMap, HeaderName, header};
+use crate::request_body;
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderMap, HeaderName, Method, Request, header};
 use axum::response::Response;
+use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use raftwerk_wire::problem::ErrorKind;
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Headers that belong to one connection, or to the name of this server.
 const NOT_FORWARDED: [HeaderName; 10] = [
@@ -44,21 +49,122 @@ pub fn take_node(query: &str) -> Result<(Option<u64>, String), ApiError> {
     Ok((pinned, rest))
 }
 
-/// The headers that go on to the next server, or back to the client.
-pub fn passed(headers: &HeaderMap) -> HeaderMap {
-    let mut passed = headers.clone();
-    for name in NOT_FORWARDED {
-        passed.remove(name);
-    }
-    passed
+/// A buffered request, which can be sent more than once.
+#[derive(Default)]
+pub struct ProxyRequest {
+    /// The node that the client chose.
+    pub node: Option<u64>,
+    method: Method,
+    path: String,
+    /// Excludes `node`, so that a wrong address cannot cause a loop.
+    query: String,
+    headers: HeaderMap,
+    body: Bytes,
 }
 
-/// The answer of a node, for the client.
-pub fn pass_back(answer: Answer) -> Response {
-    let mut response = Response::new(Body::from(answer.body));
-    *response.status_mut() = answer.status;
-    *response.headers_mut() = passed(&answer.headers);
-    response
+impl ProxyRequest {
+    /// Reads a request with a body of at most `limit` bytes.
+    ///
+    /// # Errors
+    /// The body or the `node` parameter is invalid.
+    pub async fn read(request: Request<Body>, limit: usize) -> Result<ProxyRequest, ApiError> {
+        let (parts, body) = request.into_parts();
+        let (node, query) = take_node(parts.uri.query().unwrap_or_default())?;
+        Ok(ProxyRequest {
+            node,
+            // The length of the response comes from its body, which the server then drops.
+            method: match parts.method {
+                Method::HEAD => Method::GET,
+                other => other,
+            },
+            path: parts.uri.path().to_string(),
+            query,
+            headers: end_to_end(parts.headers),
+            body: request_body::read_limited(body, limit).await?,
+        })
+    }
+
+    /// Whether executing it twice has the same effect as once.
+    #[must_use]
+    pub fn is_idempotent(&self) -> bool {
+        let has = |name| self.headers.contains_key(name);
+        let renews = self.method == Method::POST && self.path.starts_with("/v1/leases/");
+        self.method == Method::GET || renews || (has(HEADER_SESSION) && has(HEADER_SEQUENCE))
+    }
+
+    /// Whether the response is unbounded, and so is relayed while it arrives.
+    #[must_use]
+    pub fn is_streaming(&self) -> bool {
+        self.method == Method::GET && matches!(&*self.path, "/v1/watch" | "/v1/backup")
+    }
+
+    /// Sends it to the node at `url`. For a streaming response, `timeout` applies to each chunk.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn send(
+        &self,
+        client: &Client,
+        url: &str,
+        timeout: Duration,
+    ) -> Result<Response, ClientError> {
+        let (url, headers) = (
+            format!("{url}{}{}", self.path, self.query),
+            self.headers.clone(),
+        );
+        let limits = Limits {
+            connect: CONNECT_TIMEOUT,
+            total: timeout,
+            ..Limits::default()
+        };
+        let buffered = if self.is_streaming() {
+            match stream::begin(client, &url, headers, limits).await? {
+                Ok(stream) => {
+                    let mut headers = end_to_end(stream.headers.clone());
+                    if let Some(length) = stream.length {
+                        headers.insert(header::CONTENT_LENGTH, length.into());
+                    }
+                    let mut response = Response::new(stream.into_body());
+                    *response.headers_mut() = headers;
+                    return Ok(response);
+                }
+                Err(rejection) => rejection,
+            }
+        } else {
+            let (method, body) = (self.method.clone(), self.body.clone());
+            client.request(method, &url, headers, body, limits).await?
+        };
+        let mut response = Response::new(Body::from(buffered.body));
+        *response.status_mut() = buffered.status;
+        *response.headers_mut() = end_to_end(buffered.headers);
+        Ok(response)
+    }
+
+    /// Tells the client whether a failed request may have been executed.
+    #[must_use]
+    pub fn error(&self, error: ClientError) -> ApiError {
+        match error {
+            ClientError::NotSent(why) | ClientError::Invalid(why) => {
+                let why = format!("{why}. Nothing was done; try again shortly or use another node");
+                ApiError::new(ErrorKind::Unreachable, why)
+            }
+            ClientError::TooLarge { .. } => {
+                ApiError::new(ErrorKind::AnswerTooLarge, error.to_string())
+            }
+            ClientError::Unknown(_) if self.method == Method::GET => ApiError::read_timeout(),
+            ClientError::Unknown(why) if self.path.starts_with("/v1/cluster/") => {
+                ApiError::change_unknown(&why)
+            }
+            ClientError::Unknown(why) => ApiError::outcome_unknown(&why),
+        }
+    }
+}
+
+fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
+    for name in NOT_FORWARDED {
+        headers.remove(name);
+    }
+    headers
 }
 
 #[cfg(test)]
@@ -78,5 +184,29 @@ mod tests {
             assert_eq!((pinned, left.as_str()), (node, rest), "{query}");
         }
         assert!(take_node("node=x").is_err());
+    }
+
+    #[test]
+    fn reads_renewals_and_session_writes_are_idempotent() {
+        let session = [HEADER_SESSION, HEADER_SEQUENCE];
+        for (method, path, headers, harmless) in [
+            (Method::GET, "/v1/kv/x", &session[..0], true),
+            (Method::PUT, "/v1/kv/x", &[], false),
+            (Method::PUT, "/v1/kv/x", &session[..1], false),
+            (Method::DELETE, "/v1/kv/x", &session, true),
+            (Method::POST, "/v1/leases/7", &[], true),
+            (Method::POST, "/v1/leases", &[], false),
+            (Method::DELETE, "/v1/leases/7", &[], false),
+        ] {
+            let header = |name: &&str| (name.parse().unwrap(), 1.into());
+            let headers: HeaderMap = headers.iter().map(header).collect();
+            let request = ProxyRequest {
+                method,
+                path: path.into(),
+                headers,
+                ..ProxyRequest::default()
+            };
+            assert_eq!(request.is_idempotent(), harmless, "{path}");
+        }
     }
 }

@@ -1,30 +1,23 @@
-//! The client API on the supervisor's port: each request is forwarded to a running node.
-//!
-//! It goes to the leader if one is known, otherwise to any running node; `?node=N` asks that node
-//! and no other. The rule is that of a node: a request that was certainly not sent is tried
-//! at the next node. One that may have been accepted is repeated only if that does no harm;
-//! otherwise its outcome is reported as unknown at once. The supervisor does not wait for a node
-//! that was frozen, has ended or no longer leads. A backup may be long: once it has begun, its
-//! pieces are passed on as they arrive, and if it breaks off, so does the answer.
+//! Chooses the node for each request on the supervisor's port: the one in `?node=N`, or else the leader
+//! and then any running node. A request fails over only if it was not sent or is idempotent.
 
 use super::board::Board;
-use axum::body::Bytes;
+use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt;
 use raftwerk_api::limits::GRACE;
-use raftwerk_api::{is_idempotent, unknown};
 use raftwerk_channels::leadership;
-use raftwerk_net::client::stream::{ResponseStream, begin};
-use raftwerk_net::client::{Client, ClientError, Limits};
+use raftwerk_net::client::{Client, ClientError};
+use raftwerk_net::open_files::Shares;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::proxy::{pass_back, passed, take_node};
-use raftwerk_net::request_body;
+use raftwerk_net::proxy::ProxyRequest;
+use raftwerk_wire::client::HEADER_NODE;
 use raftwerk_wire::problem::ErrorKind;
-
 use raftwerk_wire::view::NodeCondition;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 /// Largest body that is forwarded; the node checks the exact limit.
@@ -35,10 +28,6 @@ const TRIES: usize = 3;
 const TOTAL: Duration = Duration::from_secs(6);
 /// The same for a long answer until it begins; also the longest silence within it.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Longest wait for a connection to a node.
-const CONNECT: Duration = Duration::from_secs(1);
-/// Largest answer that is returned.
-const ANSWER_BYTES: usize = 16 << 20;
 
 /// What the handler needs.
 #[derive(Clone)]
@@ -51,115 +40,83 @@ pub struct Forwarder {
 
 /// Forwards a request of the client API to a node, and returns the answer.
 pub async fn forward(State(to): State<Forwarder>, request: Request) -> Response {
-    let answer = to.forward(request, false).await;
+    let answer = to.forward(request).await;
     answer.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// The same for a `GET` whose answer may be longer than [`ANSWER_BYTES`].
-pub async fn forward_long(State(to): State<Forwarder>, request: Request) -> Response {
-    let answer = to.forward(request, true).await;
-    answer.unwrap_or_else(IntoResponse::into_response)
-}
+/// Fewer watches than at a node, 512 at most: here each takes two sockets.
+static WATCHES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(Shares::now().clients / 4));
 
-/// A request that is being forwarded.
-struct ForwardedRequest {
-    method: Method,
-    path: String,
-    headers: HeaderMap,
-    body: Bytes,
-    /// The answer is passed on while it arrives.
-    long: bool,
-    until: Instant,
+/// Proxies a watch until its node freezes or exits. The client then resumes at another node.
+pub async fn watch(State(to): State<Forwarder>, request: Request) -> Response {
+    let Ok(permit) = WATCHES.try_acquire() else {
+        let why = "too many watches are open on this port; close one or connect directly to a node";
+        return ApiError::new(ErrorKind::Overloaded, why).into_response();
+    };
+    let response = forward(State(to.clone()), request).await;
+    let node = response.headers().get(HEADER_NODE);
+    let node = node.and_then(|node| node.to_str().ok()?.parse().ok());
+    let Some(node) = node.filter(|_| response.status().is_success()) else {
+        return response;
+    };
+    let down = async move {
+        to.is_down(node).await;
+        drop(permit);
+    };
+    response.map(|body| Body::from_stream(body.into_data_stream().take_until(down)))
 }
 
 impl Forwarder {
-    async fn forward(&self, request: Request, long: bool) -> Result<Response, ApiError> {
-        let (parts, body) = request.into_parts();
-        let (pinned, query) = take_node(parts.uri.query().unwrap_or(""))?;
-        let body = request_body::read_limited(body, BODY_BYTES).await?;
-        let request = ForwardedRequest {
-            method: parts.method,
-            path: format!("{}{query}", parts.uri.path()),
-            headers: passed(&parts.headers),
-            body,
-            long,
-            until: Instant::now() + if long { SILENCE } else { TOTAL },
-        };
-        self.try_each(pinned, &request).await
-    }
-
-    async fn try_each(
-        &self,
-        pinned: Option<u64>,
-        request: &ForwardedRequest,
-    ) -> Result<Response, ApiError> {
-        let reads = matches!(request.method, Method::GET | Method::HEAD);
-        let twice = is_idempotent(&request.method, &request.path, &request.headers);
-        let (mut asked, mut lost) = (Vec::new(), None);
-        while asked.len() < TRIES && Instant::now() < request.until {
-            let node = match pinned {
-                Some(node) if asked.is_empty() => Some(self.pinned(node)?),
+    async fn forward(&self, request: Request) -> Result<Response, ApiError> {
+        let request = ProxyRequest::read(request, BODY_BYTES).await?;
+        let deadline = Instant::now()
+            + if request.is_streaming() {
+                SILENCE
+            } else {
+                TOTAL
+            };
+        let (mut tried, mut failure) = (Vec::new(), None);
+        while tried.len() < TRIES && Instant::now() < deadline {
+            let node = match request.node {
+                Some(node) if tried.is_empty() => Some(self.pinned(node)?),
                 Some(_) => None,
-                None => self.order().into_iter().find(|node| !asked.contains(node)),
+                None => self.order().into_iter().find(|node| !tried.contains(node)),
             };
             let Some(node) = node else { break };
-            asked.push(node);
-            match self.ask(node, request).await {
-                // A refusal says nothing about an earlier try that may have been accepted.
-                Ok(answer) if lost.is_some() && answer.status().is_server_error() => {}
-                Ok(answer) => return Ok(answer),
-                Err(ClientError::NotSent(_)) => {}
-                Err(ClientError::Unknown(why)) if twice => lost = Some(why),
-                Err(ClientError::Unknown(why)) => return Err(unknown(&request.path, &why)),
-                Err(ClientError::Invalid(why)) => {
-                    return Err(ApiError::new(ErrorKind::BadRequest, why));
+            tried.push(node);
+            // A rejection says nothing about an earlier attempt that may have been executed.
+            let in_doubt = matches!(failure, Some(ClientError::Unknown(_)));
+            match self.attempt(node, &request, deadline).await {
+                Ok(response) if in_doubt && response.status().is_server_error() => {}
+                Ok(response) => return Ok(response),
+                Err(error @ ClientError::NotSent(_)) => failure = failure.or(Some(error)),
+                Err(error @ ClientError::Unknown(_)) if request.is_idempotent() => {
+                    failure = Some(error)
                 }
-                Err(why @ ClientError::TooLarge { .. }) => {
-                    return Err(ApiError::new(ErrorKind::AnswerTooLarge, why.to_string()));
-                }
+                Err(error) => return Err(request.error(error)),
             }
         }
-        Err(match lost {
-            Some(_) if reads => ApiError::read_timeout(),
-            Some(why) => unknown(&request.path, &why),
-            None if asked.is_empty() => ApiError::new(
+        Err(match failure {
+            Some(error) => request.error(error),
+            None => ApiError::new(
                 ErrorKind::NoNode,
                 "no node is running. Nothing was done; restart one in the web UI",
-            ),
-            None => ApiError::new(
-                ErrorKind::Unreachable,
-                "no node could be reached. Nothing was done; try again shortly",
             ),
         })
     }
 
-    /// One try at one node.
-    async fn ask(&self, node: u64, request: &ForwardedRequest) -> Result<Response, ClientError> {
+    async fn attempt(
+        &self,
+        node: u64,
+        request: &ProxyRequest,
+        deadline: Instant,
+    ) -> Result<Response, ClientError> {
         let Some((_, url)) = self.board.fleet().condition(node) else {
             return Err(ClientError::NotSent(format!("there is no node {node}")));
         };
-        let url = format!("{url}{}", request.path);
-        let limits = Limits {
-            connect: CONNECT,
-            total: request.until.saturating_duration_since(Instant::now()),
-            body: ANSWER_BYTES,
-        };
-        // The length of the answer comes from its body, which a `HEAD` loses at the end.
-        let method = match request.method {
-            Method::HEAD => Method::GET,
-            ref other => other.clone(),
-        };
-        let (headers, body) = (request.headers.clone(), request.body.clone());
-        let sent = async {
-            if request.long {
-                let begun = begin(&self.client, &url, headers, limits).await?;
-                return Ok(begun.map_or_else(pass_back, pass_on));
-            }
-            let answer = self.client.request(method, &url, headers, body, limits);
-            answer.await.map(pass_back)
-        };
+        let timeout = deadline.saturating_duration_since(Instant::now());
         tokio::select! {
-            answer = sent => answer,
+            response = request.send(&self.client, &url, timeout) => response,
             why = self.hopeless(node) => Err(ClientError::Unknown(why)),
         }
     }
@@ -179,7 +136,7 @@ impl Forwarder {
     }
 
     /// Returns once a node is frozen or has ended.
-    pub(super) async fn is_down(&self, node: u64) {
+    async fn is_down(&self, node: u64) {
         let fleet = self.board.fleet();
         let mut changes = fleet.changes();
         let up = || matches!(fleet.condition(node), Some((NodeCondition::Up, _)));
@@ -226,14 +183,4 @@ impl Forwarder {
         let detail = format!("node {node} is {is}. Nothing was done; try another node");
         Err(ApiError::new(ErrorKind::NodeDown, detail))
     }
-}
-
-/// An answer that is still on its way.
-fn pass_on(answer: ResponseStream) -> Response {
-    let mut headers = passed(&answer.headers);
-    let length = answer.length.map(HeaderValue::from);
-    headers.extend(length.map(|length| (header::CONTENT_LENGTH, length)));
-    let mut response = Response::new(answer.into_body());
-    *response.headers_mut() = headers;
-    response
 }

@@ -4,10 +4,9 @@
 
 use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
-use super::forward::{Forwarder, forward, forward_long};
+use super::forward::{Forwarder, forward, watch};
+use super::forwarded_host::restore_host;
 use super::pages::{Pages, observe};
-use super::proxy::restore_host;
-use super::watch::watch;
 use crate::ui;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -60,7 +59,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/restore", any(forward))
         .route("/v1/compact", any(forward))
         .route("/v1/alarms", any(forward))
-        .route("/v1/backup", get(forward_long));
+        .route("/v1/backup", get(forward));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
         passed_on = passed_on.route(&format!("{path}/{{*rest}}"), any(forward));
     }

@@ -1,7 +1,7 @@
 //! Chooses the range that a call sees as its whole store: by path, else by header, else by listener.
 
 use super::errors::NO_LEADER;
-use super::{Call, forwarded};
+use super::{Call, proxy};
 use crate::group::Group;
 use bytes::Bytes;
 use raftwerk_kv::Keys;
@@ -89,7 +89,7 @@ impl Call {
             let uses_copy =
                 self.may_use_lease_copy() && self.etcd.groups.is_leaderless(&self.group);
             if !self.group.has_store() && !uses_copy {
-                return Box::pin(forwarded::forward(self, path, requests)).await;
+                return Box::pin(proxy::forward(self, path, requests)).await;
             }
             if self.head.needs_leader && self.required_group().leader.borrow().leader.is_none() {
                 return Err(NO_LEADER);

@@ -82,7 +82,7 @@ pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -
 }
 
 /// What the status of a node says about it.
-pub fn described(status: &Status) -> NodeFigures {
+fn described(status: &Status) -> NodeFigures {
     let problems = status.all_problems();
     let worst = problems.iter().find(|problem| problem.node.is_some());
     NodeFigures {

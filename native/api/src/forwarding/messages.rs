@@ -12,7 +12,7 @@ use raftwerk_node::access::Caller;
 use raftwerk_wire::client::ChangeRequest;
 use serde::{Deserialize, Serialize};
 
-/// A request for a group. The two frequent kinds need no head, and are all that e3c4c09 knows: a write
+/// A request for a group. The two frequent kinds need no head: a write
 /// that the sender has checked, and the question how long a lease lasts.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardedRequest {
@@ -51,7 +51,7 @@ pub struct ForwardedRequest {
     pub most_bytes: u32,
 }
 
-/// What a request does to its stream. Each gets one reply, like any other.
+/// A step of d4c2f89d's stream protocol (`crate::older_versions`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub enum StreamStep {
     /// Asks for the next piece of the responses, each of which follows its length.
@@ -64,7 +64,7 @@ pub enum StreamStep {
     Close = 4,
 }
 
-/// An [`Operation`] or a [`StreamOperation`], and what the other node needs in order to check it.
+/// An operation, and what the other node needs in order to check it.
 #[derive(Serialize, Deserialize)]
 pub struct Head<O> {
     /// The sender has identified it.
@@ -110,34 +110,6 @@ pub enum Operation {
     CompactionSteps(Option<u64>),
 }
 
-/// What the other node does for a stream. These answers have no bound, so that node words them, and the
-/// sender passes them on as they come.
-#[derive(Serialize, Deserialize)]
-pub enum StreamOperation {
-    Etcd(EtcdCall),
-    Watch(Get),
-    Backup(Get),
-}
-
-/// A call of the etcd API, without its messages.
-#[derive(Serialize, Deserialize)]
-pub struct EtcdCall {
-    pub path: String,
-    pub range: String,
-    pub needs_leader: bool,
-    /// The time that is left, as in the header `grpc-timeout`. The call ends even if its sender hangs.
-    pub timeout: Option<String>,
-    /// The client's token, if the sender has found no user in it.
-    pub token: String,
-}
-
-/// A `GET` of the HTTP API. The first response has the headers of the answer, and the others its body.
-#[derive(Serialize, Deserialize)]
-pub struct Get {
-    pub target: String,
-    pub headers: Vec<(String, String)>,
-}
-
 /// How a forwarded request has ended.
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
@@ -163,7 +135,7 @@ pub struct Reply {
     /// The revision at that moment.
     #[prost(uint64, tag = "7")]
     pub revision: u64,
-    /// The head was read. A node of e3c4c09 would take the request for a question about lease 0.
+    /// The head was read. d4c2f89d rejects the reply to an operation without it.
     #[prost(bool, tag = "8")]
     pub performed: bool,
     /// The greatest possible age of a stale read.

@@ -59,7 +59,7 @@ impl Group {
 
     /// Fails an attempt that reports the end of a lease which the store still has: a client that learns
     /// of the end must not find its keys afterwards. A leader reports it before it has revoked the
-    /// lease, and one of e3c4c09 also when it has just stepped down.
+    /// lease.
     async fn confirm_end(&self, lease: i64, time: LeaseTime) -> Attempt<LeaseTime> {
         if time.seconds.is_none() && self.has_store() {
             let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(FORWARD, FORWARD));

@@ -3,10 +3,8 @@
 
 use super::retry::{Attempt, Failure, Kind};
 use super::{Group, Origin, Served};
-use crate::forwarding::stream::{Requests, Responses};
-use crate::forwarding::{ForwardedRequest, Head, Operation, Reply, StreamOperation};
+use crate::forwarding::{ForwardedRequest, Head, Operation, Reply};
 use crate::limits::{CONNECT, FORWARD};
-use crate::older_versions;
 use bytes::Bytes;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
@@ -22,7 +20,6 @@ use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -36,7 +33,6 @@ impl Group {
         origin: Origin<'_>,
         command: Payload,
     ) -> Attempt<AppliedWrite> {
-        older_versions::check_write(self, leader, &command)?;
         let request = ForwardedRequest {
             command: Bytes::from_owner(command),
             anonymous: origin.caller.is_anonymous(),
@@ -81,7 +77,6 @@ impl Group {
         operation: &Operation,
         payload: Bytes,
     ) -> Attempt<Reply> {
-        older_versions::check_operation(self, node)?;
         let request = ForwardedRequest {
             head: self.head(origin, operation),
             payload,
@@ -91,32 +86,11 @@ impl Group {
         if request.encoded_len() + 32 > MAX_FRAME_BYTES {
             return Err(super::error(Refusal::TooLarge).into());
         }
-        let reply = self
-            .send(node, origin, kind, Some(operation), request)
-            .await?;
-        if !reply.performed {
-            return Err(older_versions::too_old(self, node));
-        }
-        Ok(reply)
+        self.send(node, origin, kind, Some(operation), request)
+            .await
     }
 
-    /// Opens a stream. Its handler has no effect before it gets a message, so this is as harmless as a read.
-    pub async fn stream_at(
-        &self,
-        node: u64,
-        origin: Origin<'_>,
-        operation: &StreamOperation,
-    ) -> Attempt<(Requests, Responses)> {
-        let request = ForwardedRequest {
-            head: self.head(origin, operation),
-            ..ForwardedRequest::default()
-        };
-        let connections = self.node.connections_to(node);
-        let opened = connections.streams.stream(request, || self.connect(node));
-        opened.await.map_err(|_| Failure::unreachable())
-    }
-
-    fn head(&self, origin: Origin, operation: &impl Serialize) -> Bytes {
+    fn head(&self, origin: Origin, operation: &Operation) -> Bytes {
         let settings = &self.node.local_settings;
         let head = Head {
             caller: origin.caller.clone(),
@@ -144,17 +118,7 @@ impl Group {
                 ..Limits::default()
             };
             let opened = client.upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits);
-            opened
-                .await?
-                .map(TokioIo::new)
-                .ok_or_else(|| not_sent("must be upgraded"))
-        }
-    }
-
-    /// Counts a request that leaves for another node.
-    pub fn count_forwarded(&self) {
-        if let Some(own) = &self.replica {
-            own.metrics.forwarded.inc();
+            opened.await.map(TokioIo::new)
         }
     }
 
@@ -170,7 +134,9 @@ impl Group {
         let term = self.main().leader.borrow().term;
         let request = ForwardedRequest { group, ..request };
         let is_long = origin.has_long_answer || request.encoded_len() > BUDGET_SMALL;
-        self.count_forwarded();
+        if let Some(own) = &self.replica {
+            own.metrics.forwarded.inc();
+        }
         let reply = connections
             .forwarder(operation, is_long)
             .send(term, request, || self.connect(node))

@@ -4,7 +4,6 @@ use super::{fitting, json_bound, limit_of, long_page, merged, path_of};
 use crate::group::{Group, Served};
 use crate::groups::{Groups, across};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
-use crate::older_versions::or_relay;
 use crate::query::{Query, bytes};
 use crate::txn::refused;
 use crate::{Answer, ApiCall, json_in, room};
@@ -70,7 +69,7 @@ async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
         }
         _ => {
             let group = groups.route(call, || vec![keys]).await?;
-            group.with_range(or_relay(&group, call, || page(&group, call, listing)).await)
+            group.with_range(page(&group, call, listing).await)
         }
     }
 }
@@ -150,7 +149,7 @@ pub fn without_items(page: &Page, count: usize) -> ListPage {
 }
 
 /// The key after which a page begins. If both parameters name one, the later key counts.
-pub fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
+fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
     let named = query
         .bytes("after")
         .map(|text| bytes::key_of(text).into_owned());

@@ -5,7 +5,6 @@ use super::json_length;
 use super::list::{self, Listing};
 use crate::groups::Groups;
 use crate::limits::LIST_BYTES;
-use crate::older_versions::value_or_relay;
 use crate::query::bytes;
 use crate::{Answer, ApiCall, json_in, room};
 use axum::http::StatusCode;
@@ -69,19 +68,16 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
         }
         let group = groups.named(name.as_bytes(), false).await?;
         let part = call.part(name);
-        let read = || async {
-            let found = list::read(&group, &part, listing).await?.result;
-            let bytes: usize = found
-                .items
-                .iter()
-                .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
-                .sum();
-            if merger.bytes + bytes > SMALL_MERGE_BYTES {
-                permit.get_or_init(|| LARGE_MERGES.acquire()).await;
-            }
-            Ok(list::shown(&found))
-        };
-        let page = value_or_relay(&group, || part.clone(), read).await?;
+        let found = list::read(&group, &part, listing).await?.result;
+        let bytes: usize = found
+            .items
+            .iter()
+            .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
+            .sum();
+        if merger.bytes + bytes > SMALL_MERGE_BYTES {
+            permit.get_or_init(|| LARGE_MERGES.acquire()).await;
+        }
+        let page = list::shown(&found);
         revisions.push(RangeRevision {
             range: name.clone(),
             revision: page.revision,

@@ -1,106 +1,320 @@
-//! For e3c4c09, which serves no forwarded stream. It gets the client's own call or HTTP request instead.
+//! Flow control for d4c2f89d's streams. The sender pulls one chunk at a time; a task per stream drives
+//! the handler and buffers the few responses that have not been requested yet.
 
-use crate::forwarding::EtcdCall;
-use crate::group::{Attempt, Failure, Group};
-use crate::limits::{CONNECT, WATCH_SILENCE};
-use crate::login::Logins;
-use crate::{Answer, ApiCall};
-use axum::http::{Request, Response, header};
-use futures_util::StreamExt;
-use futures_util::stream::try_unfold;
-use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::client::channel::{self, CallError};
-use raftwerk_net::client::{Limits, stream};
-use raftwerk_net::grpc::errors::TIMED_OUT;
-use raftwerk_net::grpc::{Messages, Outgoing, Responses, Status, deadline};
+#[cfg(test)]
+mod tests;
+
+use crate::forwarding::{ForwardedRequest, Reply, StreamStep};
+use crate::limits::ETCD_CALLS;
+use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, Stream, StreamExt};
+use raftwerk_net::background;
+use raftwerk_net::budget::reading::Reading;
+use raftwerk_net::budget::{BODIES, EVENTS, share};
+use raftwerk_net::grpc::errors::BUSY;
+use raftwerk_net::grpc::{Messages, Outgoing, Status};
+use raftwerk_net::limits::{BUDGET_SMALL, GRPC_STALL, SLOW_TIME_SHORT};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Caller;
-use raftwerk_wire::client::HEADER_FORWARDED;
-use raftwerk_wire::ranges::HEADER_RANGE;
-use std::future::pending;
-use tokio::time::timeout;
+use raftwerk_wire::problem::ErrorKind;
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 
-/// The answer of such a node to a watch or a backup.
-pub async fn get(group: &Group, node: u64, call: &ApiCall) -> Attempt<Answer> {
-    let limits = Limits {
-        connect: CONNECT,
-        total: WATCH_SILENCE,
-        ..Limits::default()
-    };
-    let url = group.node.url(node).ok_or_else(Failure::unreachable)? + &call.target;
-    let (client, headers) = (&group.node.peers.client, group.forwarded_headers(call));
-    let begun = stream::begin(client, &url, headers, limits).await;
-    Ok(match begun.map_err(|_| Failure::unreachable())? {
-        Ok(answer) => {
-            let mut headers = answer.headers.clone();
-            headers.remove(header::TRANSFER_ENCODING);
-            let mut response = Response::new(answer.into_body());
-            *response.headers_mut() = headers;
-            Ok(response)
-        }
-        Err(refusal) => Err(serde_json::from_slice(&refusal.body)
-            .map_or_else(|_| ApiError::no_leader(), ApiError::from_problem)),
-    })
+/// Streams that a node serves for another at the same time.
+const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
+/// Bytes of a forwarded stream that its client has not read yet, beside those whose memory is counted.
+const STREAM_PIECE_BYTES: usize = 64 << 10;
+/// Bytes of a longer response that come with one reply.
+const STREAM_LONG_PIECE_BYTES: usize = 1 << 20;
+/// The streams of a node that has not even sent a ping for this long are ended.
+const STREAMS_SILENCE: Duration = Duration::from_secs(60);
+
+/// Why a stream ended early.
+pub enum StreamError {
+    Problem(ApiError),
+    Status(Status),
+    /// The outcome is unknown.
+    Broken,
 }
 
-/// Begins a call of the etcd API at such a node.
-pub async fn call(
-    group: &Group,
-    node: u64,
-    caller: &Caller,
-    call: EtcdCall,
-) -> Attempt<(channel::Requests, channel::Responses)> {
-    let token = Logins::proxy_token(&group.node.settings().access, caller);
-    let mut head = Request::post(format!("http://node{}", call.path))
-        .header(HEADER_RANGE, call.range)
-        .header(HEADER_FORWARDED, group.node.id)
-        .header("hasleader", call.needs_leader.to_string())
-        .header("token", token.unwrap_or(call.token));
-    if let Some(left) = call.timeout {
-        head = head.header(deadline::HEADER, left);
-    }
-    let (Ok(head), Some(url)) = (head.body(()), group.node.address(node)) else {
-        return Err(Failure::unreachable());
-    };
-    let connections = group.node.connections_to(node);
-    let begun = timeout(CONNECT, connections.older.channel.call(&url, head)).await;
-    begun
-        .ok()
-        .and_then(Result::ok)
-        .ok_or_else(Failure::unreachable)
-}
-
-/// Passes the client's messages on. Returns only if one cannot be read.
-pub async fn send(mut requests: Messages, mut theirs: channel::Requests) -> Status {
-    loop {
-        match requests.next().await {
-            Some(Ok(message)) => theirs.send(&message).await,
-            Some(Err(status)) => return status,
-            None => break theirs.finish(None),
-        }
-    }
-    pending().await
-}
-
-/// The responses, each as soon as there is memory for it. Until then, the other node cannot send it.
-pub fn receive(responses: channel::Responses, may_write: bool) -> Responses {
-    let next = move |mut responses: channel::Responses| async move {
-        let Some(length) = responses.next_length().await.map_err(status)? else {
-            return Ok(None);
+impl StreamError {
+    fn into_reply(self) -> Reply {
+        let (problem, grpc_code) = match self {
+            StreamError::Problem(error) => (error.json(), None),
+            StreamError::Status(status) => (status.message.into(), Some(status.code as u32)),
+            StreamError::Broken => (String::new(), None),
         };
-        let part = ANSWERS.wait(length).await.of_write(may_write);
-        Ok(responses.next().await.map_err(status)?.map(|message| {
-            let mut outgoing = Outgoing::from(message);
-            outgoing.part = part;
-            (outgoing, responses)
-        }))
-    };
-    try_unfold(responses, next).boxed()
+        Reply {
+            problem: Some(problem),
+            grpc_code,
+            ..Reply::default()
+        }
+    }
 }
 
-fn status(error: CallError) -> Status {
-    match error {
-        CallError::Refused(status) => status,
-        CallError::Unknown(_) => TIMED_OUT,
+/// The responses of a handler. An error ends them.
+pub type Source = BoxStream<'static, Result<Outgoing, StreamError>>;
+
+/// A handler that has begun.
+pub struct Opened {
+    pub source: Source,
+    /// Its responses are the texts of events, which hold their memory themselves.
+    pub has_events: bool,
+}
+
+/// The node whose handlers serve the streams.
+pub trait Handlers {
+    /// The responses to the request that opens a stream, and to the messages that follow it.
+    fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened;
+
+    /// Returns when it takes no more streams.
+    fn closed(&self) -> impl Future<Output = ()> + Send;
+}
+
+/// What a step brings, and where its reply goes.
+type Step<T> = (T, oneshot::Sender<Reply>);
+
+/// The streams of one connection. They end with it.
+#[derive(Default)]
+struct Streams {
+    open: BTreeMap<u64, OpenStream>,
+    /// Each returns the number of its stream.
+    tasks: JoinSet<u64>,
+    /// The sender was told that this node stops.
+    is_stopping: bool,
+}
+
+/// The ways into the task of a stream.
+struct OpenStream {
+    /// The most bytes of the next piece.
+    asks: mpsc::Sender<Step<usize>>,
+    messages: Option<mpsc::Sender<Step<Bytes>>>,
+}
+
+/// The replies to these requests, until the sender is silent, or this node stops and its streams have ended.
+pub fn replies(
+    handlers: &impl Handlers,
+    requests: impl Stream<Item = ForwardedRequest> + Unpin,
+) -> impl Stream<Item = Reply> {
+    let steps = stream::unfold(
+        (Streams::default(), requests),
+        move |(mut streams, mut requests)| async move {
+            let request = loop {
+                let is_idle = streams.tasks.is_empty();
+                tokio::select! {
+                    biased;
+                    Some(Ok(ended)) = streams.tasks.join_next() => drop(streams.open.remove(&ended)),
+                    () = handlers.closed(), if is_idle || !streams.is_stopping => {
+                        if is_idle {
+                            return None;
+                        }
+                        streams.is_stopping = true;
+                        let notice = Reply { id: Reply::STOPPING, ..Reply::default() };
+                        return Some((ready(notice).left_future(), (streams, requests)));
+                    }
+                    request = timeout(STREAMS_SILENCE, requests.next()) => break request.ok()??,
+                }
+            };
+            let (id, (waiter, reply)) = (request.id, oneshot::channel());
+            streams.take(handlers, request, waiter);
+            let reply = reply.map(move |reply| Reply {
+                id,
+                ..reply.unwrap_or_else(|_| StreamError::Broken.into_reply())
+            });
+            Some((reply.right_future(), (streams, requests)))
+        },
+    );
+    // A stream may wait for a piece and for its handler, and there must still be room to close it.
+    steps.buffer_unordered(3 * FORWARDED_STREAMS)
+}
+
+impl Streams {
+    /// Takes a step. One that is out of turn, or whose stream has ended, loses its waiter.
+    fn take(
+        &mut self,
+        handlers: &impl Handlers,
+        request: ForwardedRequest,
+        waiter: oneshot::Sender<Reply>,
+    ) {
+        let (number, step, most) = (request.stream, request.step(), request.most_bytes as usize);
+        let payload = request.payload.clone();
+        if !request.head.is_empty()
+            && let Err(why) = self.begin(handlers, request)
+        {
+            return drop(waiter.send(StreamError::Problem(why).into_reply()));
+        }
+        match (step, self.open.get_mut(&number)) {
+            (StreamStep::Next, Some(open)) => {
+                let _ = open
+                    .asks
+                    .try_send((most.min(STREAM_LONG_PIECE_BYTES), waiter));
+            }
+            (
+                StreamStep::Send,
+                Some(OpenStream {
+                    messages: Some(messages),
+                    ..
+                }),
+            ) => {
+                let _ = messages.try_send((payload, waiter));
+            }
+            (StreamStep::Finish, Some(open)) => open.messages = None,
+            (StreamStep::Close, _) => drop(self.open.remove(&number)),
+            _ => {}
+        }
+    }
+
+    fn begin(
+        &mut self,
+        handlers: &impl Handlers,
+        request: ForwardedRequest,
+    ) -> Result<(), ApiError> {
+        if self.is_stopping {
+            return Err(ApiError::stopping());
+        }
+        if self.tasks.len() >= FORWARDED_STREAMS {
+            let why = format!(
+                "the limit of {FORWARDED_STREAMS} forwarded streams is reached. Nothing was done; \
+                 use a node that hosts a replica"
+            );
+            return Err(ApiError::new(ErrorKind::Overloaded, why));
+        }
+        let ((asks, asked), (messages, sent)) = (mpsc::channel(1), mpsc::channel(1));
+        let (number, messages) = (request.stream, Some(messages));
+        let opened = handlers.open(request, counted(sent));
+        let task = background::serve(share::inherit(answer(opened, asked).map(drop)));
+        self.tasks.spawn(task.map(move |()| number));
+        self.open.insert(number, OpenStream { asks, messages });
+        Ok(())
+    }
+}
+
+/// The client's messages. The sender counts the memory of each until this node does.
+fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
+    let next = |mut sent: mpsc::Receiver<Step<Bytes>>| async move {
+        let (message, waiter) = sent.recv().await?;
+        let part = BODIES.take(message.len()).await.ok_or(BUSY);
+        let _ = waiter.send(Reply::default());
+        Some((part.map(|part| part.hold(message)), sent))
+    };
+    stream::unfold(sent, next).boxed()
+}
+
+/// Hands out the responses in pieces, until they end or the stream is closed.
+async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option<()> {
+    let Opened {
+        mut source,
+        has_events,
+    } = opened;
+    let (mut unsent, mut ask, mut last) = (Unsent::default(), None, None);
+    loop {
+        let has_room = last.is_none() && unsent.has_room(ask.is_some());
+        let has_news = !unsent.short.is_empty() || unsent.long.is_some() || last.is_some();
+        let reading = unsent.long.as_mut().map(|long| &long.reading);
+        tokio::select! {
+            biased;
+            // Before the source: a handler must not take a stream that is closed for one that is finished.
+            asked = asks.recv() => ask = Some(asked?),
+            response = source.next(), if has_room => match response {
+                Some(Ok(response)) => unsent.add(response),
+                Some(Err(why)) => last = Some(why.into_reply()),
+                None => last = Some(Reply::default()),
+            },
+            Some((most, waiter)) = async { ask.take() }, if has_news => {
+                let answer = unsent.piece(most)?;
+                if let Some(last) = last.take_if(|_| unsent.short.is_empty()) {
+                    return waiter.send(Reply { answer, ..last }).ok();
+                }
+                let more = true;
+                waiter.send(Reply { answer, more, ..Reply::default() }).ok()?;
+            }
+            () = stalled(reading, has_events) => return None,
+        }
+    }
+}
+
+/// Responses that wait for the sender, each behind its length.
+#[derive(Default)]
+struct Unsent {
+    short: BytesMut,
+    /// It follows the short ones, and is made while it is sent.
+    long: Option<Long>,
+}
+
+struct Long {
+    response: Outgoing,
+    /// What is left of its current piece, and of all of it.
+    piece: Bytes,
+    left: usize,
+    reading: Reading,
+}
+
+impl Unsent {
+    /// The memory of short responses is not counted, so few of them wait unless they are about to leave.
+    fn has_room(&self, is_asked_for: bool) -> bool {
+        let most = if is_asked_for {
+            STREAM_PIECE_BYTES
+        } else {
+            BUDGET_SMALL
+        };
+        self.long.is_none() && self.short.len() < most
+    }
+
+    fn add(&mut self, response: Outgoing) {
+        let left = response.length();
+        self.short.put_u32(left as u32);
+        if left <= BUDGET_SMALL {
+            return self.short.extend(response);
+        }
+        self.long = Some(Long {
+            reading: Reading::new(response.part.clone(), Instant::now()),
+            response,
+            piece: Bytes::new(),
+            left,
+        });
+    }
+
+    /// The next bytes. `None`: they were read too slowly, and others wait for their memory.
+    fn piece(&mut self, most: usize) -> Option<Bytes> {
+        let mut piece = std::mem::take(&mut self.short);
+        self.short = piece.split_off(most.min(piece.len()));
+        while let Some(long) = self.long.as_mut().filter(|_| piece.len() < most) {
+            if long.reading.is_overdue() {
+                return None;
+            }
+            background::note(long.response.length());
+            if long.piece.is_empty() {
+                long.piece = long.response.next()?;
+            }
+            let length = long.piece.len().min(most - piece.len());
+            piece.extend_from_slice(&long.piece.split_to(length));
+            long.reading.advance(length);
+            long.left -= length;
+            self.long.take_if(|long| long.left == 0);
+        }
+        if self.short.is_empty() {
+            // A stream that waits keeps no buffer.
+            self.short = BytesMut::new();
+        }
+        Some(piece.freeze())
+    }
+}
+
+/// Returns when the long response, if there is one, has not been asked for in time. That is soon if others
+/// wait for memory.
+async fn stalled(reading: Option<&Reading>, has_events: bool) {
+    let Some(reading) = reading else {
+        return std::future::pending().await;
+    };
+    let began = Instant::now();
+    while began.elapsed() < GRPC_STALL {
+        sleep(SLOW_TIME_SHORT).await;
+        if reading.is_urgent() || reading.is_overdue() || (has_events && EVENTS.is_short()) {
+            return;
+        }
     }
 }

@@ -34,16 +34,6 @@ pub fn key_of(text: &[u8]) -> Cow<'_, [u8]> {
     key.map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
-/// The text that [`key_of`] turns into this key: the key itself if possible, as earlier versions
-/// need it.
-#[must_use]
-pub fn after(key: &[u8]) -> Cow<'_, [u8]> {
-    if *key_of(key) == *key {
-        return Cow::Borrowed(key);
-    }
-    Cow::Owned(key_text(key).into_owned().into_bytes())
-}
-
 /// The bytes in base64, if this text is not the same bytes.
 #[must_use]
 pub fn unless_text(bytes: &[u8], text: &str) -> Option<String> {
@@ -159,9 +149,8 @@ mod tests {
             ], 0..8),
         ) {
             let key = parts.concat();
-            let (text, after) = (key_text(&key), after(&key));
+            let text = key_text(&key);
             prop_assert_eq!(&*key_of(text.as_bytes()), &*key);
-            prop_assert_eq!(&*key_of(&after), &*key);
             prop_assert_eq!(last_key(cursor(&key).as_bytes()), Some(key));
         }
     }

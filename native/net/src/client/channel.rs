@@ -1,4 +1,4 @@
-//! gRPC calls to one node, all on one connection, which is opened again after it has ended.
+//! gRPC calls and streaming `GET`s to one node, over one HTTP/2 connection that is reopened when it ends.
 //!
 //! A call is never repeated. The `h2` crate is used without hyper, which would cost each call a task.
 
@@ -8,10 +8,12 @@ use crate::grpc::{Code, Status};
 use crate::http2::frames::FRAME_BYTES;
 use crate::limits::{BUDGET_SMALL, FORWARD_LIVE, FORWARD_SILENCE, HTTP2_BUFFER_BYTES};
 use crate::percent;
+use axum::body::Body;
 use bytes::{Buf, Bytes, BytesMut};
+use futures_util::stream::try_unfold;
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use h2::{Ping, PingPong, RecvStream, SendStream};
-use hyper::http::{HeaderMap, HeaderValue, Request, header};
+use hyper::http::{HeaderMap, HeaderValue, Method, Request, Response, header};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::future::{pending, poll_fn};
 use tokio::io::BufWriter;
@@ -86,12 +88,52 @@ impl Channel {
         node: &PeerUrl,
         mut head: Request<()>,
     ) -> Result<(Requests, Responses), ClientError> {
+        *head.method_mut() = Method::POST;
         let headers = head.headers_mut();
         headers.insert(
             header::CONTENT_TYPE,
             HeaderValue::from_static("application/grpc"),
         );
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
+        let (head, requests) = self.start(node, head, false).await?;
+        let responses = Responses {
+            head,
+            begun: None,
+            input: BytesMut::new(),
+        };
+        Ok((Requests(requests), responses))
+    }
+
+    /// Sends a request without a body, and returns once the response headers have arrived.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn get(
+        &self,
+        node: &PeerUrl,
+        head: Request<()>,
+    ) -> Result<Response<Body>, ClientError> {
+        let started = timeout(self.options.limits.total, self.start(node, head, true)).await;
+        let (response, _) = started.map_err(|why| unreachable(node, why))??;
+        let response = response
+            .await
+            .map_err(|why| ClientError::Unknown(why.to_string()))?;
+        let next = |mut body: RecvStream| async move {
+            let Some(data) = body.data().await.transpose()? else {
+                return Ok::<_, h2::Error>(None);
+            };
+            body.flow_control().release_capacity(data.len())?;
+            Ok(Some((data, body)))
+        };
+        Ok(response.map(|body| Body::from_stream(try_unfold(body, next))))
+    }
+
+    async fn start(
+        &self,
+        node: &PeerUrl,
+        head: Request<()>,
+        end_of_stream: bool,
+    ) -> Result<(ResponseFuture, SendStream<Bytes>), ClientError> {
         let mut kept = self.sender.lock().await;
         let usable = match kept.take() {
             Some(sender) => sender.ready().await.ok(),
@@ -101,16 +143,11 @@ impl Channel {
             Some(sender) => sender,
             None => Box::pin(self.connect(node)).await?,
         };
-        let begun = sender.send_request(head, false);
-        let (head, requests) = begun.map_err(|why| unreachable(node, why))?;
+        let begun = sender.send_request(head, end_of_stream);
+        let stream = begun.map_err(|why| unreachable(node, why))?;
         // The original would make the next call wait until this one has left.
         *kept = Some(sender.clone());
-        let responses = Responses {
-            head,
-            begun: None,
-            input: BytesMut::new(),
-        };
-        Ok((Requests(requests), responses))
+        Ok(stream)
     }
 
     async fn connect(&self, node: &PeerUrl) -> Result<SendRequest<Bytes>, ClientError> {
@@ -118,11 +155,20 @@ impl Channel {
         let (sender, mut driver) = Builder::new()
             .initial_window_size(self.options.window_bytes)
             .initial_connection_window_size(u32::MAX >> 1)
+            // Data that races with a cancellation must not close the connection for all other streams.
+            .max_local_error_reset_streams(None)
             // The library writes each longer message by itself.
             .handshake(BufWriter::with_capacity(HTTP2_BUFFER_BYTES, stream))
             .await
             .map_err(|why| unreachable(node, why))?;
-        let pings = self.options.pings.then(|| driver.ping_pong()).flatten();
+        let mut pings = self.options.pings.then(|| driver.ping_pong()).flatten();
+        // A frozen node still accepts connections. Detect it while the call can go to another node.
+        if let Some(pings) = &mut pings {
+            tokio::select! {
+                _ = &mut driver => return Err(unreachable(node, "connection closed")),
+                pong = pings.ping(Ping::opaque()) => pong.map_err(|why| unreachable(node, why))?,
+            };
+        }
         tokio::spawn(async move {
             tokio::select! {
                 _ = driver => {}
@@ -151,15 +197,23 @@ async fn silence(pings: Option<PingPong>) {
 
 // If a call has ended, nothing is sent, and its responses say why.
 impl Requests {
-    /// Sends a message as soon as the other side has room for a part of it.
+    /// Sends a message as flow control permits, so at most one window of it is copied at a time.
     pub async fn send(&mut self, message: &[u8]) {
-        self.0.reserve_capacity(1);
-        while self.0.capacity() == 0 {
-            let Some(Ok(_)) = poll_fn(|context| self.0.poll_capacity(context)).await else {
+        let prefix = (message.len() as u64).to_be_bytes();
+        let mut unsent = Buf::chain(&prefix[3..], message);
+        while unsent.has_remaining() {
+            self.0
+                .reserve_capacity(unsent.remaining().min(HTTP2_BUFFER_BYTES));
+            while self.0.capacity() == 0 {
+                let Some(Ok(_)) = poll_fn(|context| self.0.poll_capacity(context)).await else {
+                    return;
+                };
+            }
+            let chunk = unsent.copy_to_bytes(self.0.capacity().min(unsent.remaining()));
+            if self.0.send_data(chunk, false).is_err() {
                 return;
-            };
+            }
         }
-        let _ = self.0.send_data(framed(message), false);
     }
 
     /// Ends the requests, with a last one or without.

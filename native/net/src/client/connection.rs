@@ -41,7 +41,7 @@ impl Client {
         })
     }
 
-    /// Opens a connection, and switches it to another protocol. `None`: that node does not know the path.
+    /// Opens a connection, and switches it to another protocol.
     ///
     /// # Errors
     /// Why there is none; nothing was sent in that protocol.
@@ -51,7 +51,7 @@ impl Client {
         path: &str,
         protocol: &str,
         limits: Limits,
-    ) -> Result<Option<Upgraded>, ClientError> {
+    ) -> Result<Upgraded, ClientError> {
         let mut connection = self.connect(node, limits).await?;
         let ask = async {
             let request = Request::get(path)
@@ -61,8 +61,7 @@ impl Client {
                 .body(Full::default())?;
             let answer = connection.send(request).await?;
             match answer.status() {
-                StatusCode::SWITCHING_PROTOCOLS => Ok(Some(hyper::upgrade::on(answer).await?)),
-                StatusCode::NOT_FOUND => Ok(None),
+                StatusCode::SWITCHING_PROTOCOLS => Ok(hyper::upgrade::on(answer).await?),
                 status => Err(format!("it returned {status}").into()),
             }
         };

@@ -46,7 +46,7 @@ use tokio_util::either::Either;
 const LEAVE: Duration = Duration::from_millis(100);
 
 /// Paths of the cluster itself, of probes and of operators.
-const RESERVED: [&str; 12] = [
+const RESERVED: [&str; 11] = [
     "/health",
     "/healthz",
     "/livez",
@@ -55,7 +55,6 @@ const RESERVED: [&str; 12] = [
     "/v1/chaos",
     "/v1/cluster",
     "/v1/figures",
-    "/v1/forward",
     "/v1/peer",
     "/v1/propose",
     "/v1/ranges",
@@ -86,7 +85,7 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 fn is_for_nodes<T>(request: &Request<T>) -> bool {
     matches!(
         request.uri().path(),
-        "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
+        "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/peer" | "/v1/propose"
     ) || request.headers().contains_key(HEADER_FORWARDED)
 }
 

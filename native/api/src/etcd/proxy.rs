@@ -1,0 +1,111 @@
+//! Proxies an etcd call, message by message, to a node that hosts a replica of its range. A call is never
+//! repeated. Writes take this path too, so that a client's serializable reads include them.
+
+use super::errors::{TIMED_OUT, TOO_LARGE};
+use super::methods::{self, interruptible, until};
+use super::{Call, Etcd};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use futures_util::StreamExt;
+use futures_util::stream::try_unfold;
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::client::channel::{self, CallError};
+use raftwerk_net::grpc::{Head, Messages, Outgoing, Responses, Status, deadline};
+use raftwerk_node::access::Caller;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use std::future::pending;
+use std::sync::Arc;
+
+/// The methods that may write and return large responses.
+const WRITES: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
+
+/// Returns the replica's responses.
+pub(super) async fn forward(
+    call: Call,
+    path: &str,
+    requests: Messages,
+) -> Result<Responses, Status> {
+    call.group.holder(call.head.forwarded)?;
+    let headers = metadata(&call);
+    let opened = call.group.proxy_call(call.origin(), path, &headers).await;
+    let (upstream, responses) = opened.map_err(|error| call.status(error))?;
+    let may_write = WRITES.iter().any(|name| path.ends_with(name));
+    let sending = send(requests, upstream, call.etcd.limits.value_bytes);
+    let responses = until(sending, receive(responses, may_write));
+    // A stopping node finishes the calls that end by themselves.
+    Ok(if path.contains(".KV/") {
+        responses
+    } else {
+        interruptible(call, responses)
+    })
+}
+
+/// Serves a call whose caller a d4c2f89d node has already identified.
+pub(crate) fn call_as(
+    etcd: Arc<Etcd>,
+    caller: Caller,
+    head: Head,
+    requests: Messages,
+) -> Responses {
+    let call = Call {
+        caller,
+        ..Call::new(etcd, head, None)
+    };
+    methods::run(call, requests)
+}
+
+fn metadata(call: &Call) -> HeaderMap {
+    let (head, value) = (&call.head, |bytes: &[u8]| {
+        HeaderValue::from_bytes(bytes).ok()
+    });
+    // A watch stream is admitted with an invalid token, which the replica has to report.
+    let token = call.group.proxy_token(&call.caller);
+    let timeout = head.deadline.map(deadline::header);
+    [
+        (HEADER_RANGE, value(&head.range)),
+        ("token", token.or_else(|| value(&head.token))),
+        ("hasleader", value(b"true").filter(|_| head.needs_leader)),
+        (
+            deadline::HEADER,
+            timeout.and_then(|it| value(it.as_bytes())),
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(name, value)| Some((HeaderName::from_static(name), value?)))
+    .collect()
+}
+
+/// Sends the client's messages. Returns only if one is invalid.
+async fn send(mut requests: Messages, mut upstream: channel::Requests, max_bytes: usize) -> Status {
+    while let Some(message) = requests.next().await {
+        match message {
+            Ok(message) if message.len() > max_bytes => return TOO_LARGE,
+            Ok(message) => upstream.send(&message).await,
+            Err(status) => return status,
+        }
+    }
+    upstream.finish(None);
+    pending().await
+}
+
+/// Reserves memory for each response before reading it. Until then, flow control keeps it at the replica.
+fn receive(responses: channel::Responses, may_write: bool) -> Responses {
+    let next = move |mut responses: channel::Responses| async move {
+        let Some(length) = responses.next_length().await.map_err(status)? else {
+            return Ok(None);
+        };
+        let part = ANSWERS.wait(length).await.of_write(may_write);
+        Ok(responses.next().await.map_err(status)?.map(|message| {
+            let mut outgoing = Outgoing::from(message);
+            outgoing.part = part;
+            (outgoing, responses)
+        }))
+    };
+    try_unfold(responses, next).boxed()
+}
+
+fn status(error: CallError) -> Status {
+    match error {
+        CallError::Refused(status) => status,
+        CallError::Unknown(_) => TIMED_OUT,
+    }
+}

@@ -1,0 +1,158 @@
+//! Proxies watches, backups and etcd calls to a node that hosts a replica. They share one HTTP/2
+//! connection per node, whose flow control keeps a slow client from delaying the others.
+
+use super::{Failure, Group, Kind, Origin};
+use crate::groups::{HEADER_ROUTED, address};
+use crate::limits::CONNECT;
+use crate::login::Logins;
+use crate::{Answer, ApiCall};
+use axum::http::{HeaderMap, HeaderValue, Request, header};
+use raftwerk_net::client::channel::{Requests, Responses};
+use raftwerk_net::limits::REQUEST_HEAD_BYTES;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::watch::HEADER_LAST_EVENT;
+use std::future::pending;
+use tokio::time::timeout;
+
+/// Largest error response that is read from a replica.
+const PROBLEM_BYTES: usize = 256 << 10;
+
+impl Group {
+    /// The best node for a request that any replica can serve, unless it was forwarded once already.
+    pub fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
+        let (settings, leader) = (self.node.settings(), self.leader.borrow().leader);
+        let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
+        let answers = |node| node == self.node.id || self.node.peers.state(node).0;
+        let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, answers));
+        let none = || self.with_advice(ApiError::no_leader());
+        best.ok_or_else(none)
+    }
+
+    /// Proxies a `GET` with a streaming response, retrying until a replica responds.
+    pub async fn proxy_get(&self, call: &ApiCall) -> Answer {
+        self.holder(call.forwarded())?;
+        check_size(&call.target, &self.proxy_headers(call))?;
+        let attempt = |node| async move {
+            self.get_at(node, call)
+                .await
+                .ok_or_else(Failure::unreachable)
+        };
+        Box::pin(self.retry(Origin::NODE, Kind::Read, |_| pending(), attempt)).await?
+    }
+
+    /// Opens a gRPC call at a replica. Retrying is safe, because no message has been sent yet.
+    pub async fn proxy_call(
+        &self,
+        origin: Origin<'_>,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Result<(Requests, Responses), ApiError> {
+        check_size(path, headers)?;
+        let attempt = |node| async move {
+            self.call_at(node, path, headers)
+                .await
+                .ok_or_else(Failure::unreachable)
+        };
+        Box::pin(self.retry(origin, Kind::Read, |_| pending(), attempt)).await
+    }
+
+    /// A fresh token for `caller`. The request's own token may have expired when a watch reconnects.
+    pub fn proxy_token(&self, caller: &Caller) -> Option<HeaderValue> {
+        let token = Logins::proxy_token(&self.node.settings().access, caller);
+        token.ok()?.try_into().ok()
+    }
+
+    async fn call_at(
+        &self,
+        node: u64,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Option<(Requests, Responses)> {
+        let (url, request) = self.proxy_request(node, path, headers.clone())?;
+        let connections = self.node.connections_to(node);
+        let opened = timeout(CONNECT, connections.proxy.call(&url, request)).await;
+        opened.ok()?.ok()
+    }
+
+    /// Returns `None` if the node is unreachable or stopping.
+    async fn get_at(&self, node: u64, call: &ApiCall) -> Option<Answer> {
+        let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
+        let connections = self.node.connections_to(node);
+        let response = connections.proxy.get(&url, request).await.ok()?;
+        if response.status().is_success() {
+            return Some(Ok(response));
+        }
+        let body = axum::body::to_bytes(response.into_body(), PROBLEM_BYTES).await;
+        let error = ApiError::from_problem(serde_json::from_slice(&body.ok()?).ok()?);
+        (error.kind() != ErrorKind::Stopping).then_some(Err(error))
+    }
+
+    fn proxy_request(
+        &self,
+        node: u64,
+        target: &str,
+        mut headers: HeaderMap,
+    ) -> Option<(PeerUrl, Request<()>)> {
+        let url = self.node.address(node)?;
+        headers.insert(HEADER_FORWARDED, self.node.id.into());
+        let mut request = Request::new(());
+        *request.uri_mut() = format!("http://{}{target}", url.authority).parse().ok()?;
+        *request.headers_mut() = headers;
+        Some((url, request))
+    }
+
+    fn proxy_headers(&self, call: &ApiCall) -> HeaderMap {
+        let token = self.proxy_token(&call.caller);
+        let mut headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
+        for name in [HEADER_LAST_EVENT, HEADER_RANGE, HEADER_ROUTED, "accept"] {
+            if let Some(value) = call.headers.get(name) {
+                headers.insert(name, value.clone());
+            }
+        }
+        if let Some(range) = &self.range
+            && !call.names_range()
+        {
+            address(&mut headers, &range.name);
+        }
+        if let Some(routed) = headers.get_mut(HEADER_ROUTED) {
+            *routed = self.node.settings().ranges.generation.into();
+        }
+        headers
+    }
+}
+
+/// Oversized headers are a connection error in HTTP/2, which would end the streams of all other clients.
+fn check_size(target: &str, headers: &HeaderMap) -> Result<(), ApiError> {
+    /// For header names and the headers that are added later.
+    const OVERHEAD_BYTES: usize = 2 << 10;
+    // HPACK's Huffman code expands uncommon bytes to as many as 30 bits.
+    let is_common = |byte: &u8| byte.is_ascii_alphanumeric() || b"%&,-./:=_".contains(byte);
+    let values = headers.values().flat_map(HeaderValue::as_bytes);
+    let sizes = values
+        .chain(target.as_bytes())
+        .map(|byte| if is_common(byte) { 1 } else { 4 });
+    if sizes.sum::<usize>() + OVERHEAD_BYTES > REQUEST_HEAD_BYTES {
+        let why = "the URL and headers are too large to proxy. Nothing was done; use a node that \
+                   hosts a replica of the range";
+        return Err(ApiError::new(ErrorKind::BadRequest, why));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_key_fits_but_headers_that_expand_do_not() {
+        let target = format!("/v1/watch?key={}", "%FF".repeat(16 << 10));
+        assert!(check_size(&target, &HeaderMap::new()).is_ok());
+        let value = HeaderValue::from_bytes(&[0xff; 20_000]).unwrap();
+        assert!(check_size("/", &HeaderMap::from_iter([(header::ACCEPT, value)])).is_err());
+    }
+}
