@@ -264,12 +264,6 @@ impl<F: Files> Wal<F> {
         state.expect("the group has a replica")
     }
 
-    /// The format in which the next record is written.
-    #[must_use]
-    pub fn format(&self) -> u16 {
-        self.opening.format
-    }
-
     /// Performs writes, each for its group, and syncs once. When this returns, all of it is on disk.
     ///
     /// # Errors
@@ -361,9 +355,6 @@ impl<F: Files> Wal<F> {
     /// Adds to the batch the entries of one group that keeps too many old files. A copy that does not
     /// fit on the disk is put off, since a write that fails would end the node.
     fn copy_if_due(&mut self) {
-        if !self.encoder.is_sealed_format() {
-            return;
-        }
         let spare = if self.low { 0 } else { SPARE_SEGMENTS };
         let slack = self.sizes.segment.saturating_mul(spare);
         let Some((group, ..=COPY_BYTES)) = self.encoder.content.in_the_way(slack) else {

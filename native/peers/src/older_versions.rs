@@ -1,7 +1,7 @@
 //! Fills in the peer records that a data directory of 698b3da lacks.
 
 use crate::records::PeerDisks;
-use raftwerk_disk::identity::{FORMAT, Levels};
+use raftwerk_disk::identity::Levels;
 use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
 
 impl PeerDisks {
@@ -20,15 +20,6 @@ impl PeerDisks {
         // If this fails, the next start does it again.
         let _ = self.keep_used(|| used.clone());
         used
-    }
-
-    /// Keeps 698b3da from opening the data directory, before a range raises the format of the log.
-    /// Entries have done that already, unless the map came in a snapshot.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub fn note_ranges(&self) -> std::io::Result<()> {
-        self.raise_layout(FORMAT).map(drop)
     }
 }
 

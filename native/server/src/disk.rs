@@ -22,7 +22,7 @@ use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, 
 use raftwerk_node::admission::Start;
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::record::{FORMAT, Opening, SHARED_FORMAT};
+use raftwerk_wire::record::{FORMAT, Opening};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -71,11 +71,9 @@ impl Disk {
         let log = wal.group(MAIN).clone();
         let repair = |how| wal.repair(MAIN, how);
         let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
-        // Also if the start ends here, since a repair may have raised the format. It only decides how
-        // the first release words its refusal, so a full disk must not keep the node from starting.
-        if wal.format() >= SHARED_FORMAT
-            && let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT)
-        {
+        // The layout only decides how the first release words its refusal, so a full disk must not keep
+        // the node from starting.
+        if let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT) {
             warn!("cannot record the log format in identity.json: {error}");
         }
         let main = main?;
@@ -148,9 +146,7 @@ fn open_log(
     let path = dir.log_path();
     let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
     let opening = Opening {
-        format: found
-            .as_ref()
-            .map_or(FORMAT, |found| older_versions::log_format(dir, found)),
+        format: FORMAT,
         cluster: options.cluster,
         node: NodeId(options.id),
     };

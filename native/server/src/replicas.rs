@@ -77,8 +77,6 @@ impl Replicas {
         replica: Replica,
         entries: Vec<Entry>,
     ) -> Result<(), NodeError> {
-        let noted = self.peers.disks.note_ranges();
-        noted.map_err(|why| NodeError::disk(&why.to_string()))?;
         let log = &self.writers.log;
         let set = log.call(move |wal| wal.set_replica(group, replica, entries));
         set.map_err(|why| NodeError::disk(&why.to_string()))

@@ -12,7 +12,7 @@ use raftwerk_wire::record::{self, Change, Head, Opening, Start};
 pub const FORMAT: u16 = 2;
 
 /// The body of the first record of a file of format 2: its owner, term and vote, and the last index.
-pub type StartBody = (Opening, HardState, Index);
+type StartBody = (Opening, HardState, Index);
 
 /// Reads the first record of a file, whose number this is. In format 1 it has no heads.
 #[must_use]
@@ -52,16 +52,6 @@ pub(crate) fn head_after(number: u64, change: &Change) -> Option<Head> {
     Some(main_head(number, change.hard_state?, end_after(change)?))
 }
 
-/// Adds to a change what every record of format 2 repeats: the state after it.
-pub(crate) fn complete(mut change: Change, hard_state: HardState, end: Index) -> Change {
-    change.hard_state = Some(hard_state);
-    // A record without entries marks the end of the log by cutting there.
-    if change.append.is_empty() {
-        change.cut_from = Some(end.next());
-    }
-    change
-}
-
 fn main_head(record: u64, hard_state: HardState, end: Index) -> Head {
     Head {
         group: MAIN,
@@ -70,4 +60,51 @@ fn main_head(record: u64, hard_state: HardState, end: Index) -> Head {
         record,
         ..Head::default()
     }
+}
+
+/// A log in format 2, as those releases wrote it.
+#[cfg(test)]
+pub(crate) fn fixture(
+    owner: Opening,
+    writes: &[raftwerk_core::Write],
+) -> crate::wal::faulty::MemFiles {
+    use crate::wal::{Files, Sizes, Wal, faulty::MemFiles, segment_name};
+    let opening = Opening {
+        format: FORMAT,
+        ..owner
+    };
+    let (files, mut number) = (MemFiles::default(), 1);
+    let (mut hard_state, mut end) = (HardState::default(), Index(0));
+    for segment in writes.chunks(5) {
+        let (name, mut bytes) = (segment_name(number), Vec::new());
+        let start: StartBody = (opening, hard_state, end);
+        record::push(&mut bytes, record::Kind::Open, number, number - 1, &start);
+        number += 1;
+        for write in segment {
+            hard_state = write.hard_state.unwrap_or(hard_state);
+            let change = Change {
+                hard_state: Some(hard_state),
+                after: None,
+                // A record without entries marks the end of the log by truncating there.
+                cut_from: write
+                    .cut_from
+                    .or(write.append.is_empty().then(|| end.next())),
+                append: write.append.to_vec(),
+            };
+            end = end_after(&change).unwrap();
+            record::push(
+                &mut bytes,
+                record::Kind::Change,
+                number,
+                number - 1,
+                &change,
+            );
+            number += 1;
+        }
+        files.create(&name).unwrap();
+        files.set_bytes(&name, bytes);
+    }
+    // Opening only adds the watermark.
+    Wal::open(files.clone(), owner, Sizes::default()).unwrap();
+    files
 }

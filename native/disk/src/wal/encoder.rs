@@ -1,8 +1,6 @@
 //! Turns writes into the bytes of records. It touches no file.
 
-use super::MAIN;
 use super::content::Content;
-use crate::older_versions;
 use raftwerk_core::Entry;
 use raftwerk_wire::record::{self, Change, Head, Kind, Opening, Record, Start};
 use serde::Serialize;
@@ -55,14 +53,7 @@ impl Encoder {
     /// Adds the first record of a file.
     pub fn start(&mut self, name: &str, start: &Start) {
         self.format = start.opening.format;
-        if self.is_sealed_format() {
-            self.push(Kind::Open, start);
-        } else {
-            let main = start.heads[0];
-            let body: older_versions::records::StartBody =
-                (start.opening, main.hard_state, main.end);
-            self.push(Kind::Open, &body);
-        }
+        self.push(Kind::Open, start);
         assert!(
             self.content.begin(name, &start.heads),
             "these are its heads"
@@ -114,36 +105,14 @@ impl Encoder {
     /// Adds a record.
     pub fn record(&mut self, record: Record) {
         let number = self.next;
-        let follows = if self.is_sealed_format() {
-            self.push(Kind::Record, &record);
-            self.content.apply(number, record)
-        } else {
-            self.record_of_format_2(record)
-        };
+        self.push(Kind::Record, &record);
+        let follows = self.content.apply(number, record);
         assert!(follows, "the core writes a log without holes");
-    }
-
-    fn record_of_format_2(&mut self, record: Record) -> bool {
-        let Record::Change {
-            group: MAIN,
-            change,
-        } = record.clone()
-        else {
-            unreachable!("the format is raised before anything else is written");
-        };
-        let follows = self.content.apply(self.next, record);
-        let main = self.content.state(MAIN).expect("it is always there");
-        let change = older_versions::records::complete(change, main.hard_state, main.end());
-        self.push(Kind::Change, &change);
-        follows
     }
 
     /// Ends the batch, which is written at `offset`: pads it to a multiple of `block`, and seals it.
     /// Returns the last record that no later write will touch.
     pub fn seal(&mut self, offset: u64, block: u64) -> u64 {
-        if !self.is_sealed_format() {
-            return self.next - 1;
-        }
         if self.buffer.is_empty() {
             // Something has to carry the padding.
             self.record(self.heads_from(0));

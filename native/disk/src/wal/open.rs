@@ -13,7 +13,7 @@ use raftwerk_wire::record::Opening;
 
 impl<F: Files> Wal<F> {
     /// Opens the log in a directory, or begins one if there is none. Also returns the torn tail that
-    /// was cut off. Records are written in the format of `opening`, unless the log has a newer one.
+    /// was cut off. A log in an older format continues in a new file at the first write.
     pub fn open(
         files: F,
         opening: Opening,
@@ -42,7 +42,7 @@ impl<F: Files> Wal<F> {
 
     fn resume(
         files: F,
-        mut opening: Opening,
+        opening: Opening,
         sizes: Sizes,
         found: Reading<F::File>,
     ) -> Result<Wal<F>, WalError> {
@@ -81,7 +81,6 @@ impl<F: Files> Wal<F> {
         }
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
-                opening.format = opening.format.max(scan.format);
                 let length = settle(&mut last, &end)?;
                 (last.name, last.file, end.offset as u64, length)
             }

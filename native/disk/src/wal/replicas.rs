@@ -7,7 +7,7 @@ use super::segment::{keep_copy, segment_number};
 use super::{Files, LogFile, State, Wal, WalError, io_error, names, sync_dir};
 use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
 use raftwerk_wire::entries;
-use raftwerk_wire::record::{Change, FORMAT, Record, Replica};
+use raftwerk_wire::record::{Change, Record, Replica};
 
 /// How a start makes the log of a group fit its snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,8 +86,6 @@ impl<F: Files> Wal<F> {
         suspicion: Option<Suspicion>,
         change: Change,
     ) -> Result<(), WalError> {
-        // No older format has such a record.
-        self.opening.format = FORMAT;
         self.batch(true, |encoder| {
             encoder.record(Record::Replica {
                 group,

@@ -8,7 +8,7 @@ use raftwerk_core::{ClusterId, Entry, NodeId, Term, Write, WriteSeq};
 use raftwerk_wire::record::{HEADER_BYTES, Header, Kind};
 
 const OPENING: Opening = Opening {
-    format: records::FORMAT,
+    format: record::FORMAT,
     cluster: ClusterId(77),
     node: NodeId(1),
 };
@@ -63,8 +63,6 @@ fn copy(group: u32, state: &State) -> [Item; 2] {
 }
 
 fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
-    let files = MemFiles::default();
-    let (mut wal, _) = Wal::open(files.clone(), OPENING, SIZES).expect("a new log");
     let write = Write {
         seq: WriteSeq(0),
         install: None,
@@ -74,8 +72,7 @@ fn log_of(hard_state: HardState, entries: Vec<Entry>) -> MemFiles {
         trim_to: None,
         must_sync: true,
     };
-    wal.append(&[(MAIN, write)]).expect("no fault");
-    files
+    records::fixture(OPENING, &[write])
 }
 
 /// The data directory, `log` and `ranges/log` of a node, and the groups in them. The nested log ends with

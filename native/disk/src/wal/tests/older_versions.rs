@@ -1,25 +1,14 @@
-//! The logs of older versions: they go on in their format until it is raised, and are repaired like
-//! any other.
+//! Logs in older formats are read and repaired like any other.
 
 use super::*;
 use crate::older_versions::note::{NOTE, Note};
 use crate::wal::inspect::{Ending, inspect_log};
 use crate::wal::segment_name;
 use raftwerk_core::Suspicion;
-use raftwerk_wire::record::{self, Header, Kind, Replica};
-
-const OLDER: Opening = Opening {
-    format: crate::older_versions::records::FORMAT,
-    ..OPENING
-};
+use raftwerk_wire::record::{self, Header, Kind};
 
 fn written(writes: &[Write]) -> MemFiles {
-    let files = MemFiles::default();
-    let (mut wal, _) = Wal::open(files.clone(), OLDER, SMALL).expect("a new log");
-    for batch in writes.chunks(2) {
-        append(&mut wal, batch).expect("no fault");
-    }
-    files
+    crate::older_versions::records::fixture(OPENING, writes)
 }
 
 fn formats(files: &MemFiles) -> Vec<u16> {
@@ -39,26 +28,15 @@ fn put(files: &MemFiles, name: &str, bytes: &[u8]) {
 }
 
 #[test]
-fn format_2_is_kept_until_a_start_or_a_range_raises_it_for_good() {
+fn a_log_of_format_2_continues_in_the_current_format() {
     let writes = script(30);
-    for by_a_range in [false, true] {
-        let files = written(&writes[..20]);
-        assert_eq!(formats(&files), [2]);
-        let opening = if by_a_range { OLDER } else { OPENING };
-        let (mut wal, _) = Wal::open(files.clone(), opening, SMALL).expect("a good log");
-        if by_a_range {
-            let made = wal.set_replica(1, Replica::default(), Vec::new());
-            made.expect("no fault");
-        }
-        append(&mut wal, &writes[20..22]).expect("no fault");
-        let (mut wal, _) = Wal::open(files.clone(), OLDER, SMALL).expect("a good log");
-        for batch in writes[22..].chunks(1) {
-            append(&mut wal, batch).expect("no fault");
-        }
-        assert_eq!(formats(&files), [2, FORMAT]);
-        let (_, found) = open(&files, SMALL).expect("a good log");
-        assert_eq!(Some(&found.state), states(&writes).last());
-    }
+    let files = written(&writes[..20]);
+    let (mut wal, _) = open(&files, SMALL).expect("a good log");
+    assert_eq!(formats(&files), [2]);
+    append(&mut wal, &writes[20..]).expect("no fault");
+    assert_eq!(formats(&files), [2, FORMAT]);
+    let (_, found) = open(&files, SMALL).expect("a good log");
+    assert_eq!(Some(&found.state), states(&writes).last());
 }
 
 /// Without a seal, nothing stands in for the last record.
