@@ -39,7 +39,7 @@ mod words;
 
 // What reads text from outside is public for `tests/decoders`.
 #[doc(hidden)]
-pub use node::{cluster_id, member};
+pub use {node::cluster_id, raftwerk_server::options::urls::member};
 
 use crate::play::{self, DEFAULT_PORT, PlayFlags};
 use clap::error::ErrorKind;
@@ -99,7 +99,7 @@ enum Verb {
     Check(check::CheckFlags),
     /// Run a cluster node.
     #[command(after_help = config::HELP)]
-    Node(Box<node::NodeFlags>),
+    Node(Box<node::NodeCommand>),
     /// Show the effective node configuration and the source of each value.
     #[command(after_help = config::HELP)]
     Config(config::ConfigFlags),

@@ -36,10 +36,10 @@ pub mod proto {
 
 pub(super) use profile::{Profile, keep_member_list};
 
-use super::ApiOptions;
 use super::checks::Users;
 use super::group::{Group, Origin, Rerouting, Served, store_of};
 use super::groups::Groups;
+use super::{ApiOptions, NodeInfo};
 use crate::limits::{LEADERLESS, LOCK_CALLS};
 use errors::RequestError;
 use proto::etcdserverpb as pb;
@@ -92,19 +92,24 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    pub fn new(groups: Arc<Groups>, users: Arc<Users>, options: &ApiOptions) -> Etcd {
+    pub fn new(
+        groups: Arc<Groups>,
+        users: Arc<Users>,
+        options: &ApiOptions,
+        info: &NodeInfo,
+    ) -> Etcd {
         let most_streams = options
             .max_concurrent_streams
             .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
         Etcd {
             groups,
             users,
-            cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
+            cluster_id: (info.cluster.0 ^ (info.cluster.0 >> 64)) as u64,
             version: options.etcd_version.clone().unwrap_or(VERSION.into()),
-            range_ports: options.range_ports.clone(),
-            scales: options.scales,
+            range_ports: options.etcd_range.clone(),
+            scales: info.scales,
             most_streams,
-            limits: options.request_limits,
+            limits: options.bounds.request_limits(),
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
             lock_calls: Arc::new(Semaphore::new(LOCK_CALLS as usize)),
             last_lock_call: AtomicU64::new(0),

@@ -4,7 +4,7 @@
 use super::checks::Users;
 use super::group::Group;
 use super::local_node::LocalNode;
-use super::{Answer, ApiOptions, PageFn};
+use super::{Answer, ApiOptions, NodeInfo, PageFn};
 use super::{accepted, chosen, cors, figures};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_OF_CONNECTION};
 use crate::login::supervisor;
@@ -196,15 +196,15 @@ async fn route(front: &Front, mut request: Request<Body>, next: Next) -> Answer 
 }
 
 impl Front {
-    pub fn new(main: &Group, users: Arc<Users>, options: ApiOptions) -> Front {
+    pub fn new(main: &Group, users: Arc<Users>, options: &ApiOptions, info: NodeInfo) -> Front {
         Front {
             node: Arc::clone(&main.node),
             users,
             metrics: Arc::clone(&main.local().metrics),
-            guard: options.guard,
+            guard: info.guard,
             requests: Semaphore::new(HTTP_REQUESTS),
             reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
-            page: options.page,
+            page: info.page,
             lease_reads: options.lease_reads,
         }
     }

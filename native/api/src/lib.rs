@@ -67,7 +67,7 @@ mod memory_alarm;
 mod observe;
 mod older_versions;
 mod openapi;
-mod options;
+pub mod options;
 pub mod past;
 mod pieces;
 pub mod poll;
@@ -91,7 +91,7 @@ pub use kv::session;
 
 pub use backup::BackupSchedule;
 pub use groups::old_map;
-pub use options::{ApiOptions, PageFn};
+pub use options::{ApiOptions, NodeInfo, PageFn};
 pub use ranges::Ranges;
 pub use restore::users_of;
 
@@ -251,8 +251,8 @@ pub fn paths() -> Vec<&'static str> {
 impl Api {
     /// Prepares the routes.
     #[must_use]
-    pub fn new(options: ApiOptions, shared: Shared) -> Api {
-        let node = Arc::new(LocalNode::new(&options, &shared));
+    pub fn new(options: &ApiOptions, info: NodeInfo, shared: Shared) -> Api {
+        let node = Arc::new(LocalNode::new(options, &info, &shared));
         let Shared {
             inbox,
             observer,
@@ -260,7 +260,7 @@ impl Api {
             leader,
             ..
         } = shared;
-        let profile = etcd::Profile::new(&options);
+        let profile = etcd::Profile::new(options, &info);
         let replica = Replica {
             id: node.id,
             inbox,
@@ -272,15 +272,15 @@ impl Api {
         let groups = Arc::new(Groups::new(Arc::clone(&main)));
         let users = Arc::new(Users::new(&main, options.token_seconds));
         Api {
-            etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
-            console: Arc::new(Console::new(&options)),
+            etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), options, &info)),
+            console: Arc::new(Console::new(options)),
             ranges: Arc::new(Ranges::new(&groups)),
             sampler: Arc::new(Sampler::new(
                 groups.clone(),
                 users.clone(),
-                options.data.clone(),
+                info.data.clone(),
             )),
-            front: Arc::new(Front::new(&main, users.clone(), options)),
+            front: Arc::new(Front::new(&main, users.clone(), options, info)),
             groups,
             users,
             profile,

@@ -1,7 +1,7 @@
 //! This node among the others: what all of its groups share.
 
 use super::connection_pool::{ConnectionPool, Connections};
-use super::{ApiOptions, Shared};
+use super::{ApiOptions, NodeInfo, Shared};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
 use raftwerk_channels::figures::Activity;
@@ -59,31 +59,33 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    pub fn new(options: &ApiOptions, shared: &Shared) -> LocalNode {
+    pub fn new(options: &ApiOptions, info: &NodeInfo, shared: &Shared) -> LocalNode {
         LocalNode {
-            id: options.id,
-            cluster: options.cluster.to_string(),
-            backups: options.backups.clone().map(|schedule| {
+            id: info.id,
+            cluster: info.cluster.to_string(),
+            backups: options.backup_schedule().map(|schedule| {
                 Arc::new(Backups::new(
                     schedule,
-                    &options.cluster.to_string(),
-                    options.id,
-                    &options.data,
+                    &info.cluster.to_string(),
+                    info.id,
+                    &info.data,
                 ))
             }),
             pins: Arc::default(),
             problems: watch::Sender::default(),
-            watch_progress_ms: options.watch_progress_ms,
+            watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             history_time: options
-                .history_time
+                .bounds
+                .retention()
+                .time
                 .map_or(Duration::MAX, |time| Duration::from_micros(time.0)),
-            quota_bytes: options.quota_bytes,
-            memory_bytes: options.memory_bytes,
-            memory_limit: watch::Sender::new(memory_limit(options.memory_bytes)),
+            quota_bytes: options.bounds.quota(),
+            memory_bytes: options.bounds.memory_bytes,
+            memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),
             memory_full: AtomicBool::new(false),
-            unguarded: options.unguarded.clone(),
+            unguarded: info.unguarded.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),
-            own_url: options.own_url.clone(),
+            own_url: info.own_url.clone(),
             peers: Arc::clone(&shared.peers),
             local_settings: Arc::clone(&shared.settings),
             machine: Arc::clone(&shared.node),

@@ -1,18 +1,82 @@
-//! What the flags of a node mean for its API.
+//! The flags that request handlers use. `raftwerk node` includes them unchanged.
 
+mod bounds;
+pub mod units;
+
+pub use bounds::BoundOptions;
+
+use crate::BackupSchedule;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use raftwerk_core::{ClusterId, Span};
+use raftwerk_core::ClusterId;
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::ranges::check_name;
 use std::path::PathBuf;
 
 /// Serves one file of the embedded page: called with the path of the URL (such as `/` or
 /// `/app.js`) and the headers of the request. `None`: there is no such file.
 pub type PageFn = fn(path: &str, headers: &HeaderMap) -> Option<Response>;
 
-/// See the module.
+/// Client API flags. `None` selects the default.
+#[derive(Clone, Debug, clap::Args)]
 pub struct ApiOptions {
+    /// Enable fault injection at /v1/chaos, which lets HTTP clients cut links and trigger
+    /// elections.
+    #[arg(long)]
+    pub enable_chaos: bool,
+    /// Let the leader serve ?read=lease without contacting a quorum. Set it on all nodes or none,
+    /// with the same --election-ms-min. Unsafe if clocks can stop: a leader in a paused, suspended
+    /// or live-migrated VM may return stale values after a new leader is elected.
+    #[arg(long)]
+    pub lease_reads: bool,
+    /// Node name in the etcd member list.
+    #[arg(long, value_name = "NAME", overrides_with = "name")]
+    pub name: Option<String>,
+    /// Version reported to etcd clients [default: 3.5.24].
+    #[arg(long, value_name = "VERSION", value_parser = version)]
+    pub etcd_version: Option<String>,
+    /// Assign --etcd-listen ports to ranges, such as 2380=users [default: main].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = port)]
+    pub etcd_range: Vec<(u16, String)>,
+    /// Directory for scheduled backups, preferably on a different disk than --data.
+    #[arg(long, value_name = "DIR")]
+    pub backup_dir: Option<PathBuf>,
+    /// Interval between scheduled backups [default: 3600].
+    #[arg(long, value_name = "SECONDS", requires = "backup_dir")]
+    #[arg(value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
+    pub backup_interval: Option<u64>,
+    /// Number of scheduled backups to retain [default: 24].
+    #[arg(long, value_name = "FILES", requires = "backup_dir", value_parser = clap::value_parser!(u16).range(1..))]
+    pub backup_keep: Option<u16>,
+    /// Maximum concurrent calls per gRPC connection, and across the JSON gateway. Additional calls
+    /// wait [default: 32768, the maximum].
+    #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_concurrent_streams: Option<u32>,
+    /// Interval between progress notifications for idle etcd watches that request them. Clamped to between
+    /// 100ms and 10s; 0 selects the default [default: 10s].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
+    pub watch_progress_notify_interval: Option<u64>,
+    /// Authentication token TTL [default: 300].
+    #[arg(long, value_name = "SECONDS", value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
+    pub token_seconds: Option<u64>,
+    /// Resource limits.
+    #[command(flatten)]
+    pub bounds: BoundOptions,
+}
+
+impl ApiOptions {
+    pub(crate) fn backup_schedule(&self) -> Option<BackupSchedule> {
+        Some(BackupSchedule {
+            dir: self.backup_dir.clone()?,
+            interval: self.backup_interval.unwrap_or(3_600),
+            keep: self.backup_keep.unwrap_or(24).into(),
+        })
+    }
+}
+
+/// The identity and addresses of a node, known once it has joined and bound its listeners.
+pub struct NodeInfo {
     /// The id of this node.
     pub id: u64,
     /// The id of its cluster.
@@ -27,34 +91,27 @@ pub struct ApiOptions {
     pub unguarded: [Option<String>; 2],
     /// The embedded page, served for paths outside `/v1/`.
     pub page: Option<PageFn>,
-    /// `--lease-reads`.
-    pub lease_reads: bool,
-    /// `--enable-chaos`.
-    pub enable_chaos: bool,
-    /// `--quota-bytes`.
-    pub quota_bytes: Option<u64>,
-    /// `--memory-bytes`.
-    pub memory_bytes: Option<u64>,
-    /// The backups that the node writes by itself.
-    pub backups: Option<crate::BackupSchedule>,
-    /// `--max-request-bytes` and `--max-txn-ops`.
-    pub request_limits: raftwerk_kv::Limits,
-    /// `--token-seconds`.
-    pub token_seconds: Option<u64>,
-    /// `--watch-progress-notify-interval`.
-    pub watch_progress_ms: Option<u64>,
-    /// How long the history is kept, if it has a time limit.
-    pub history_time: Option<Span>,
-    /// `--name`.
-    pub name: Option<String>,
     /// The client URLs in etcd's member list. Empty: `own_url`.
     pub client_urls: Vec<String>,
-    /// `--etcd-version`.
-    pub etcd_version: Option<String>,
-    /// `--max-concurrent-streams`.
-    pub max_concurrent_streams: Option<u32>,
-    /// The ports of `--etcd-range`, with their ranges.
-    pub range_ports: Vec<(u16, String)>,
     /// `--expect` is given: the cluster chooses its learners by itself.
     pub scales: bool,
+}
+
+/// Clients such as Patroni fail on any other form.
+fn version(text: &str) -> Result<String, &'static str> {
+    let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
+    match numbers.as_deref() {
+        Ok([major, minor, patch]) => Ok(format!("{major}.{minor}.{patch}")),
+        _ => Err("expected three numbers, such as 3.5.24"),
+    }
+}
+
+fn port(text: &str) -> Result<(u16, String), String> {
+    let pair = text
+        .trim()
+        .split_once('=')
+        .and_then(|(port, range)| Some((port.parse().ok()?, range)));
+    let (port, range) = pair.ok_or("expected the form PORT=NAME")?;
+    check_name(range)?;
+    Ok((port, range.to_string()))
 }

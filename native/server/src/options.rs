@@ -4,19 +4,20 @@
 //! describes each in one sentence that names the flag.
 
 mod api;
-pub mod bounds;
 mod early;
 mod listen;
 pub mod names;
 pub mod paths;
 pub mod placement;
 mod tls;
-pub mod units;
+pub mod urls;
 
 pub use listen::ListenUrl;
+pub use raftwerk_api::options::units;
 
-use raftwerk_api::PageFn;
+use clap::{Args, Command, FromArgMatches};
 use raftwerk_api::limits::MAX_NODE_ID;
+use raftwerk_api::{ApiOptions, PageFn};
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{ClusterId, Config, Limits, NodeId, Span, Timing};
 use raftwerk_disk::limits::{RESERVE_BYTES, RESERVE_RECORDS};
@@ -26,96 +27,120 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use urls::{member, url};
 
-/// The options of a node, as `raftwerk node` takes them.
-#[derive(Clone, Debug)]
+/// The options of a node. Fields that clap skips are resolved during startup.
+#[derive(Clone, Debug, Args)]
 pub struct NodeOptions {
-    /// `--id`: this node, one of `initial_cluster`; from 1.
-    pub id: u64,
-    /// `--data`: directory of its log and identity; created if missing.
+    /// TOML configuration file.
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// Data directory. Created if missing.
+    #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// `--config`: the file from which some of these options have come.
-    pub config_file: Option<PathBuf>,
-    /// `--listen`: where clients, peers and browsers connect. Default [`DEFAULT_LISTEN`].
-    pub listen: SocketAddr,
-    /// `--listen https://`: that port speaks only TLS, and so does this node to all others.
-    pub listen_tls: bool,
-    /// The files with certificates.
-    pub tls: TlsOptions,
-    /// `--advertise`: URL at which others reach it; `None`: what `initial_cluster` says.
+    /// URL that peers use to reach this node [default: from --initial-cluster or --listen; for
+    /// 0.0.0.0, the local address that routes to --join].
+    #[arg(long, value_name = "URL", value_parser = url)]
     pub advertise: Option<String>,
-    /// `--cluster`: the cluster's id. Nodes of another cluster are refused.
-    pub cluster: ClusterId,
-    /// `--initial-cluster`: every first member with the URL at which it is reached, in any
-    /// order, such as `(1, "http://127.0.0.1:7901")`.
+    /// Initial members, such as 1=host:port,2=host:port. Not needed on restart.
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = member)]
     pub initial_cluster: Vec<(u64, String)>,
-    /// `--join`: nodes of a running cluster, which are asked to add this one as a learner. Then
-    /// `initial_cluster` must be empty, and `advertise` is needed.
+    /// Join a running cluster as a learner through these nodes. A host name expands to all its
+    /// addresses; srv://DOMAIN or srv://DOMAIN@NAMESERVER expands to its SRV targets.
+    #[arg(
+        long,
+        value_name = "URLS",
+        value_delimiter = ',',
+        value_parser = url,
+        conflicts_with = "initial_cluster"
+    )]
     pub join: Vec<String>,
-    /// The cluster as its nodes describe it, if this node joins (see `join`); or as the data
-    /// directory describes it, if this node is restarted without `join` and `initial_cluster`.
-    pub cluster_info: Option<ClusterInfo>,
-    /// `--autopilot`: the leader keeps this number of voters by itself, 3, 5 or 7.
+    /// Maintain this many voters (3, 5 or 7) by promoting stable learners and replacing dead
+    /// voters. Must be the same on all nodes.
+    #[arg(long, value_name = "VOTERS")]
     pub autopilot: Option<u64>,
-    /// `--autopilot-stable-ms`: for how long a learner must be steady; `None`: 10,000.
+    /// How long a node must be connected and up to date before it is promoted or assigned replicas.
+    /// Applies to --autopilot, --expect and ranges [default: 10000].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub autopilot_stable_ms: Option<u64>,
-    /// `--autopilot-dead-ms`: for how long a dead voter was silent; `None`: 30,000.
+    /// How long a node must be unresponsive before it is replaced. Applies to --autopilot, --expect
+    /// and ranges [default: 30000].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub autopilot_dead_ms: Option<u64>,
-    /// Joining by name, and DNS.
-    pub names: names::NameOptions,
-    /// Ranges and scaling.
-    pub placement: placement::PlacementOptions,
-    /// `--allowed-hosts`: further names by which browsers may open this node.
+    /// Additional host names that browsers may use for this node. IP addresses, localhost and
+    /// member host names are always allowed.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub allowed_hosts: Vec<String>,
-    /// `--enable-chaos`: open `POST /v1/chaos`.
-    pub enable_chaos: bool,
-    /// `--heartbeat-ms`: how long a leader is silent at most; `None`: the default, 50.
+    /// Leader heartbeat interval [default: 50].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub heartbeat_ms: Option<u64>,
-    /// `--election-ms-min`: shortest election timeout; `None`: the default, 500.
+    /// Minimum election timeout [default: 500].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub election_ms_min: Option<u64>,
-    /// `--election-ms-max`: longest election timeout; `None`: the default, 1,000, or twice the
-    /// shortest when only that is given.
+    /// Maximum election timeout [default: twice the minimum].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     pub election_ms_max: Option<u64>,
-    /// `--lease-reads`: a leader serves `?read=lease` without asking the others. On at all nodes
-    /// of a cluster or at none: it rests on votes that all of them withhold, for `election_ms_min`.
-    pub lease_reads: bool,
-    /// `--clock-drift-ppm`: how wrong a clock may run, in parts of a million, where leases are on;
-    /// `None`: [`CLOCK_DRIFT_PPM`].
+    /// Maximum clock drift for --lease-reads, in parts per million. The default covers any rate
+    /// correction by a Linux time service [default: 100000].
+    #[arg(long, value_name = "PPM", requires = "lease_reads")]
     pub clock_drift_ppm: Option<u64>,
-    /// `--snapshot-entries`: a snapshot is taken after so many entries; `None`: 100,000.
+    /// Take a snapshot after this many log entries. Stores larger than 64 MiB take snapshots less
+    /// often [default: 100000].
+    #[arg(long, value_name = "ENTRIES")]
     pub snapshot_entries: Option<u64>,
-    /// `--snapshot-bytes`: or after so many bytes of them; `None`: 64 MiB.
+    /// Also take a snapshot after this many bytes of log entries [default: 67108864].
+    #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     pub snapshot_bytes: Option<u64>,
-    /// `--snapshot-keep`: entries kept from before a snapshot's end, for peers a little behind;
-    /// `None`: 10,000, and no more than a tenth of `--snapshot-entries`.
+    /// Log entries to retain after a snapshot so that slow followers can catch up [default: 1/10 of
+    /// --snapshot-entries, at most 10000].
+    #[arg(long, value_name = "ENTRIES")]
     pub snapshot_keep: Option<u64>,
-    /// `--disk-reserve`: bytes kept for a disk that runs full; 0: none; `None`: 24 MiB.
+    /// Disk space reserved to keep the node running when the disk fills up. A leader rejects client
+    /// writes while using the reserve. 0 disables it [default: 25165824; minimum: 20971520].
+    #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     pub disk_reserve: Option<u64>,
-    /// `--etcd-listen`: further addresses for clients. They do not serve the routes for nodes.
-    pub etcd_listen: Vec<ListenUrl>,
-    /// `--listen-metrics-urls`: addresses that serve nothing but probes and metrics.
-    pub listen_metrics_urls: Vec<ListenUrl>,
-    /// `--etcd-advertise`: the client URLs of this node in etcd's member list.
+    /// Client URLs to advertise in the etcd member list.
+    #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
     pub etcd_advertise: Vec<String>,
-    /// `--name`: its name in that list.
-    pub name: Option<String>,
-    /// `--etcd-version`: the version that is reported to etcd's clients.
-    pub etcd_version: Option<String>,
-    /// `--quota-bytes`: the size of the store above which it takes no more data.
-    pub quota_bytes: Option<u64>,
-    /// `--backup-dir` and its companions.
-    pub backups: Option<raftwerk_api::BackupSchedule>,
-    /// `--max-concurrent-streams`: calls in progress on one connection of the etcd API.
-    pub max_concurrent_streams: Option<u32>,
-    /// The bounds of the history and of requests.
-    pub bounds: bounds::BoundOptions,
-    /// `--token-seconds`: how long the token of a user is valid.
-    pub token_seconds: Option<u64>,
-    /// `--watch-progress-notify-interval`.
-    pub watch_progress_ms: Option<u64>,
-    /// The embedded page, served for paths outside `/v1/`; `None`: there is none.
+    /// Flags that request handlers use.
+    #[command(flatten)]
+    pub api: ApiOptions,
+    /// Ranges and scaling.
+    #[command(flatten)]
+    pub placement: placement::PlacementOptions,
+    /// Certificates.
+    #[command(flatten)]
+    pub tls: TlsOptions,
+
+    /// From `--id`, the data directory or the cluster. 0 until it is known.
+    #[arg(skip)]
+    pub id: u64,
+    /// From `--cluster`, the data directory or the cluster.
+    #[arg(skip = ClusterId(0))]
+    pub cluster: ClusterId,
+    /// From the cluster when joining, or from the data directory on restart.
+    #[arg(skip)]
+    pub cluster_info: Option<ClusterInfo>,
+    /// The address of `--listen`.
+    #[arg(skip = DEFAULT_LISTEN)]
+    pub listen: SocketAddr,
+    /// Whether that address and all peer connections use TLS.
+    #[arg(skip)]
+    pub listen_tls: bool,
+    /// The addresses of `--etcd-listen`.
+    #[arg(skip)]
+    pub etcd_listen: Vec<ListenUrl>,
+    /// The addresses of `--listen-metrics-urls`.
+    #[arg(skip)]
+    pub listen_metrics_urls: Vec<ListenUrl>,
+    /// Discovery and DNS.
+    #[arg(skip)]
+    pub names: names::NameOptions,
+    /// The embedded web UI, if any.
+    #[arg(skip)]
     pub page: Option<PageFn>,
     /// The version reported in the node's status.
+    #[arg(skip = env!("CARGO_PKG_VERSION"))]
     pub version: &'static str,
 }
 
@@ -146,47 +171,14 @@ impl NodeOptions {
     /// Options with defaults for everything that has one.
     #[must_use]
     pub fn new(id: u64, data: PathBuf, cluster: ClusterId, members: Vec<(u64, String)>) -> Self {
+        let defaults =
+            Self::augment_args(Command::new("node")).get_matches_from(["node", "--data=."]);
         NodeOptions {
             id,
             data,
-            config_file: None,
-            listen: DEFAULT_LISTEN,
-            listen_tls: false,
-            tls: TlsOptions::default(),
-            advertise: None,
             cluster,
             initial_cluster: members,
-            join: Vec::new(),
-            cluster_info: None,
-            autopilot: None,
-            autopilot_stable_ms: None,
-            autopilot_dead_ms: None,
-            names: names::NameOptions::default(),
-            placement: placement::PlacementOptions::default(),
-            allowed_hosts: Vec::new(),
-            enable_chaos: false,
-            heartbeat_ms: None,
-            election_ms_min: None,
-            election_ms_max: None,
-            lease_reads: false,
-            clock_drift_ppm: None,
-            snapshot_entries: None,
-            snapshot_bytes: None,
-            snapshot_keep: None,
-            disk_reserve: None,
-            etcd_listen: Vec::new(),
-            listen_metrics_urls: Vec::new(),
-            etcd_advertise: Vec::new(),
-            name: None,
-            etcd_version: None,
-            quota_bytes: None,
-            backups: None,
-            max_concurrent_streams: None,
-            bounds: bounds::BoundOptions::default(),
-            token_seconds: None,
-            watch_progress_ms: None,
-            page: None,
-            version: env!("CARGO_PKG_VERSION"),
+            ..Self::from_arg_matches(&defaults).expect("only --data is required")
         }
     }
 
@@ -340,7 +332,7 @@ impl NodeOptions {
         // Whatever this node's flags, it may lead one that takes larger requests.
         config.limits.command_bytes = MAX_COMMAND_BYTES as u64;
         let timing = &mut config.timing;
-        config.switches.lease_reads = self.lease_reads;
+        config.switches.lease_reads = self.api.lease_reads;
         config.switches.snapshots = true;
         if let Some(ms) = self.heartbeat_ms {
             timing.heartbeat = millis(ms);
@@ -473,7 +465,7 @@ mod tests {
         }
         assert!(wrong(keeping).contains("at least 20971520 bytes, or 0"));
         let mut leasing = options(1, &[(1, "http://a:1")]);
-        leasing.lease_reads = true;
+        leasing.api.lease_reads = true;
         let drift = leasing.check().expect("good").config.timing.drift_ppm;
         assert!(
             drift > 83_333,

@@ -97,7 +97,7 @@ impl Replicas {
         Ok(Parts {
             group: range.group,
             booted: disk.boot(config, &self.writers, &inbox, &self.peers, &self.settings)?,
-            retention: self.options.bounds.retention(self.options.quota_bytes),
+            retention: self.options.api.bounds.retention(),
             inbox,
             observer: Arc::new(Observer::new(id, self.boot, Arc::clone(&metrics)).without_past()),
             metrics,

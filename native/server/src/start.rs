@@ -135,7 +135,7 @@ impl Node {
         let (event_loop, end) = start_loop(EventLoop::new(machine, parts, ranges, channels));
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let shared = common.shared(&peers, leaderships, phases);
-        let api = Arc::new(Api::new(options.for_api(&checked), shared));
+        let api = Arc::new(Api::new(&options.api, options.node_info(&checked), shared));
         let helper = helper::run(to_do, replicas, api.ranges(), Arc::clone(&common.node));
         let helper = tokio::spawn(helper.in_current_span());
         let server = tokio::spawn(serve(api, listeners, dns).in_current_span());
@@ -213,7 +213,7 @@ impl Common {
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
             activity: Arc::default(),
-            retention: options.bounds.retention(options.quota_bytes),
+            retention: options.api.bounds.retention(),
         }
     }
 

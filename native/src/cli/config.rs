@@ -6,7 +6,7 @@
 mod etcd;
 mod file;
 
-use super::node::NodeFlags;
+use super::node::NodeCommand;
 use super::output::{Failure, Output, warn};
 use super::{Verb, variables};
 use clap::parser::ValueSource;
@@ -75,7 +75,7 @@ enum Source {
 
 /// The documented flags of `node`, none of them required.
 pub fn flags() -> Vec<Arg> {
-    let node = NodeFlags::augment_args(Command::new("node"));
+    let node = NodeCommand::augment_args(Command::new("node"));
     let shown = node.get_arguments().filter(|flag| !flag.is_hide_set());
     shown.map(|flag| flag.clone().required(false)).collect()
 }

@@ -19,11 +19,11 @@ use raftwerk_api::limits::LEADERLESS;
 use raftwerk_net::client::stream::{ResponseStream, begin};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_net::tls::ClientTlsOptions;
+use raftwerk_server::options::urls::complete;
 use raftwerk_wire::client::{HEADER_CLUSTER, Problem};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::io::IsTerminal;
 use std::sync::{Arc, OnceLock};
@@ -368,25 +368,6 @@ impl Endpoints {
             self.cluster.get_or_init(|| cluster.clone());
         }
     }
-}
-
-/// Completes a URL: `host:port` and `:port` are enough.
-pub fn complete(text: &str) -> String {
-    let is_end = |letter: char| letter == '/' || letter.is_whitespace();
-    let text = text.trim_start().trim_end_matches(is_end);
-    match text {
-        _ if text.is_empty() || text.contains("://") => text.to_string(),
-        _ if text.starts_with(':') => format!("http://127.0.0.1{text}"),
-        _ => format!("http://{text}"),
-    }
-}
-
-/// [`complete`] as the parser of a flag.
-///
-/// # Errors
-/// None: the URL is checked when it is used.
-pub fn url(text: &str) -> Result<String, Infallible> {
-    Ok(complete(text))
 }
 
 /// Statuses that prove that a node did nothing, so that another one may be asked.

@@ -1,11 +1,12 @@
 //! `member` and `transfer`: the members of the cluster, and its leader.
 
-use super::endpoints::{Endpoints, read, url};
+use super::endpoints::{Endpoints, read};
 use super::output::{Failure, Output, table};
 use super::{ClientFlags, older_versions};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
+use raftwerk_server::options::urls::url;
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;

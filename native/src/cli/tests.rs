@@ -74,7 +74,7 @@ fn a_node_is_described_by_its_flags() {
     let options = flags.options().unwrap();
     assert_eq!((options.id, options.cluster.0), (2, 255));
     assert_eq!(options.initial_cluster[1], (2, "http://h:7902".to_string()));
-    assert!(options.enable_chaos && options.page.is_some());
+    assert!(options.api.enable_chaos && options.page.is_some());
     assert_eq!(options.election_ms_max, Some(400));
     for bad in ["1=http://h:1,2", "x=http://h:1", "1http"] {
         let line = format!("node --id 1 --data d --cluster 1 --initial-cluster {bad}");

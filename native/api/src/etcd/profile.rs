@@ -3,9 +3,9 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
 
-use crate::ApiOptions;
 use crate::group::Group;
 use crate::members::change_members;
+use crate::{ApiOptions, NodeInfo};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{FollowUp, Member, Settings};
 use raftwerk_wire::client::MemberChange;
@@ -24,11 +24,11 @@ pub struct Profile {
 }
 
 impl Profile {
-    pub fn new(options: &ApiOptions) -> Profile {
+    pub fn new(options: &ApiOptions, info: &NodeInfo) -> Profile {
         let name = options.name.clone().filter(|name| !name.is_empty());
         Profile {
-            name: name.unwrap_or_else(|| Member::plain(options.id).name),
-            client_urls: options.client_urls.clone(),
+            name: name.unwrap_or_else(|| Member::plain(info.id).name),
+            client_urls: info.client_urls.clone(),
         }
     }
 

@@ -1,15 +1,15 @@
-//! The part of a node's options that its API needs.
+//! Derives the host names and client URLs of a node from its listeners.
 
 use super::{ListenUrl, NodeOptions, ValidOptions};
-use raftwerk_api::ApiOptions;
+use raftwerk_api::NodeInfo;
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
 
 impl NodeOptions {
-    /// See the module. The listeners must have their ports by now.
-    pub(crate) fn for_api(&self, checked: &ValidOptions) -> ApiOptions {
+    /// The listeners must have their ports by now.
+    pub(crate) fn node_info(&self, checked: &ValidOptions) -> NodeInfo {
         let own_url = checked.urls[&self.id].clone();
-        ApiOptions {
+        NodeInfo {
             id: self.id,
             cluster: self.cluster,
             client_urls: self.client_urls(&own_url),
@@ -18,19 +18,6 @@ impl NodeOptions {
             guard: self.guard(checked),
             unguarded: [false, true].map(|users| self.unguarded(users)),
             page: self.page,
-            watch_progress_ms: self.watch_progress_ms,
-            history_time: self.bounds.retention(None).time,
-            lease_reads: self.lease_reads,
-            enable_chaos: self.enable_chaos,
-            quota_bytes: self.quota_bytes,
-            memory_bytes: self.bounds.memory_bytes,
-            backups: self.backups.clone(),
-            request_limits: self.bounds.request_limits(),
-            token_seconds: self.token_seconds,
-            name: self.name.clone(),
-            etcd_version: self.etcd_version.clone(),
-            max_concurrent_streams: self.max_concurrent_streams,
-            range_ports: self.placement.etcd_range.clone(),
             scales: self.placement.expect.is_some(),
         }
     }
@@ -47,7 +34,7 @@ impl NodeOptions {
     fn client_urls(&self, own: &PeerUrl) -> Vec<String> {
         let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
             (_, 0) => None,
-            (_, port) if self.placement.etcd_range.iter().any(|(at, _)| *at == port) => None,
+            (_, port) if self.api.etcd_range.iter().any(|(at, _)| *at == port) => None,
             (ip, _) if ip.is_loopback() && !self.listen.ip().is_loopback() => None,
             (ip, port) if ip.is_unspecified() => {
                 let scheme = if url.tls { "https" } else { "http" };

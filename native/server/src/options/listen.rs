@@ -41,7 +41,7 @@ impl NodeOptions {
     /// The clients of a port that `--etcd-range` has missed would work on `main`.
     pub(super) fn check_range_ports(&self, wrong: &mut Vec<String>) {
         let mut seen = BTreeSet::new();
-        for (port, _) in &self.placement.etcd_range {
+        for (port, _) in &self.api.etcd_range {
             if !seen.insert(port) {
                 wrong.push(format!("--etcd-range lists port {port} twice"));
             } else if self.listen_urls().all(|url| url.address.port() != *port) {

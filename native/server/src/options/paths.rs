@@ -11,7 +11,7 @@ impl NodeOptions {
     pub fn named_files(&self) -> Vec<&PathBuf> {
         let tls = &self.tls;
         let named = [
-            &self.config_file,
+            &self.config,
             &tls.tls_dir,
             &tls.tls_cert,
             &tls.tls_key,

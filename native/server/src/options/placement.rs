@@ -32,9 +32,6 @@ pub struct PlacementOptions {
     /// Ranges to create if they do not exist, such as `low=a..n,high=n..`.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = range)]
     pub ranges: Vec<RangeChange>,
-    /// Assign --etcd-listen ports to ranges, such as 2380=users [default: main].
-    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = port)]
-    pub etcd_range: Vec<(u16, String)>,
 }
 
 impl NodeOptions {
@@ -112,13 +109,4 @@ fn range(text: &str) -> Result<RangeChange, String> {
         .ok_or("expected the form NAME=FROM..TO")?;
     let (name, (from, to)) = (name(range)?, bounds(keys)?);
     Ok(RangeChange::Add { name, from, to })
-}
-
-fn port(text: &str) -> Result<(u16, String), String> {
-    let pair = text
-        .trim()
-        .split_once('=')
-        .and_then(|(port, range)| Some((port.parse().ok()?, range)));
-    let (port, range) = pair.ok_or("expected the form PORT=NAME")?;
-    Ok((port, name(range)?))
 }

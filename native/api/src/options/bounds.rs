@@ -9,6 +9,10 @@ use raftwerk_node::Retention;
 /// Resource limit flags. `None` selects the default.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct BoundOptions {
+    /// Storage quota per Raft group, including history. New data is rejected above it
+    /// [default: 0, no limit].
+    #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
+    quota_bytes: Option<u64>,
     /// Memory limit. When this node reaches 80% of it, the cluster rejects new data. 0 disables the
     /// limit [default: the cgroup limit, or the host's memory].
     #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
@@ -33,9 +37,15 @@ pub struct BoundOptions {
 }
 
 impl BoundOptions {
+    /// The storage quota in bytes, if there is one.
+    #[must_use]
+    pub fn quota(&self) -> Option<u64> {
+        self.quota_bytes.filter(|bytes| *bytes > 0)
+    }
+
     /// How much history this node keeps when it leads.
     #[must_use]
-    pub fn retention(&self, quota_bytes: Option<u64>) -> Retention {
+    pub fn retention(&self) -> Retention {
         let usual = Retention::default();
         Retention {
             time: match self.history_seconds {
@@ -45,7 +55,9 @@ impl BoundOptions {
             },
             bytes: self.history_bytes.unwrap_or(usual.bytes),
             // The history counts towards both, and must neither raise an alarm nor prevent snapshots.
-            ceiling: quota_bytes.map_or(SNAPSHOT_BYTES, |quota| quota.min(SNAPSHOT_BYTES)),
+            ceiling: self
+                .quota()
+                .map_or(SNAPSHOT_BYTES, |quota| quota.min(SNAPSHOT_BYTES)),
         }
     }
 
@@ -68,13 +80,16 @@ mod tests {
     #[test]
     fn the_ceiling_of_the_history_is_the_lower_of_quota_and_snapshot_limit() {
         let mut options = BoundOptions::default();
-        let quotas = [None, Some(9 << 30), Some(2 << 30)];
-        let ceilings = quotas.map(|quota| options.retention(quota).ceiling >> 30);
-        assert_eq!(ceilings, [8, 8, 2]);
+        let quotas = [None, Some(0), Some(9 << 30), Some(2 << 30)];
+        let ceilings = quotas.map(|quota| {
+            options.quota_bytes = quota;
+            options.retention().ceiling >> 30
+        });
+        assert_eq!(ceilings, [8, 8, 8, 2]);
         (options.history_seconds, options.history_bytes) = (Some(0), Some(7));
-        let (time, bytes, ceiling) = (None, 7, 1 << 30);
+        let (time, bytes, ceiling) = (None, 7, 2 << 30);
         assert_eq!(
-            options.retention(Some(ceiling)),
+            options.retention(),
             Retention {
                 time,
                 bytes,

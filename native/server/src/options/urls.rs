@@ -1,0 +1,33 @@
+//! Parsers for flags that name a node.
+
+use std::convert::Infallible;
+
+/// Completes a URL: `host:port` and `:port` are enough.
+#[must_use]
+pub fn complete(text: &str) -> String {
+    let is_end = |letter: char| letter == '/' || letter.is_whitespace();
+    let text = text.trim_start().trim_end_matches(is_end);
+    match text {
+        _ if text.is_empty() || text.contains("://") => text.to_string(),
+        _ if text.starts_with(':') => format!("http://127.0.0.1{text}"),
+        _ => format!("http://{text}"),
+    }
+}
+
+/// [`complete`] as the parser of a flag.
+///
+/// # Errors
+/// None: the URL is checked when it is used.
+pub fn url(text: &str) -> Result<String, Infallible> {
+    Ok(complete(text))
+}
+
+/// A member with the URL at which it is reached.
+///
+/// # Errors
+/// What it must look like.
+pub fn member(text: &str) -> Result<(u64, String), String> {
+    let member = text.split_once('=');
+    let member = member.and_then(|(id, url)| Some((id.trim().parse().ok()?, complete(url))));
+    member.ok_or_else(|| "a member must look like 1=http://host:port".to_string())
+}
