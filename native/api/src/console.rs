@@ -1,8 +1,16 @@
-//! What the routes share with which a page watches a cluster and breaks it: `observe`, `past` and `chaos`.
+//! State shared by the console routes, and the collector with which they query other nodes.
 
 use super::ApiOptions;
+use crate::group::Group;
+use crate::limits::{COLLECTED_BYTES, CONNECT};
+use axum::http::{HeaderMap, Method, header};
+use futures_util::future::join_all;
+use raftwerk_net::background;
+use raftwerk_net::client::Limits;
 use raftwerk_net::open_files::Shares;
+use raftwerk_node::access::Caller;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// See the module.
@@ -20,4 +28,39 @@ impl Console {
             relays: Arc::new(Semaphore::new(Shares::now().relays)),
         }
     }
+}
+
+/// The headers that identify `caller` to another node.
+pub fn credentials(group: &Group, caller: &Caller) -> HeaderMap {
+    let token = match caller {
+        // Only this node knows that the supervisor is root.
+        Caller::Supervisor => group.proxy_token(&group.node.settings().access.root()),
+        caller => group.proxy_token(caller),
+    };
+    HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
+}
+
+/// Fetches `target` from all `nodes` concurrently, and decodes each response as soon as it arrives.
+/// A node that fails or exceeds `timeout` yields `None`.
+pub async fn collect<T: Send + 'static>(
+    main: &Group,
+    caller: &Caller,
+    nodes: &[u64],
+    target: &str,
+    timeout: Duration,
+    decode: fn(&[u8]) -> Option<T>,
+) -> Vec<Option<T>> {
+    let limits = Limits {
+        connect: CONNECT,
+        total: timeout,
+        body: COLLECTED_BYTES,
+    };
+    let fetch = |node| async move {
+        let (url, headers) = (main.node.url(node)? + target, credentials(main, caller));
+        let client = &main.node.peers.client;
+        let response = client.request(Method::GET, &url, headers, "", limits).await;
+        let body = response.ok().filter(|it| it.status.is_success())?.body;
+        background::run(move || decode(&body)).await.ok()?
+    };
+    join_all(nodes.iter().copied().map(fetch)).await
 }

@@ -1,4 +1,4 @@
-//! `GET /v1/figures`: curves, nodes, ranges, leases, watchers, users and alarms, for a console.
+//! `GET /v1/figures`: charts, nodes, ranges, leases, watchers, users and alarms, for a console.
 //!
 //! The node asked collects the part of every member (`part`) and adds them up. Every node takes a
 //! sample each second (`sampler`). Names of keys and users are only for a caller with the role `root`:
@@ -8,22 +8,21 @@ mod part;
 mod sampler;
 
 pub use part::{Part, part};
-pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
+pub(super) use sampler::{Sampler, is_request_of_client};
 
 use super::checks::Need;
+use super::console::collect;
 use super::ranges::leader_of;
 use super::{Answer, ApiCall, large_json};
-use crate::limits::{FIGURES_ANSWERS, FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
-use crate::login::{Credentials, Logins};
-use axum::body::{Body, Bytes};
+use crate::limits::{FIGURES_ANSWERS, FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::login::Credentials;
+use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
-use futures_util::future::{join, join_all};
+use axum::http::{HeaderValue, Request, header};
+use futures_util::future::join;
 use raftwerk_channels::figures::{GroupSample, Sample, by_second, groups, seconds, total};
 use raftwerk_channels::past::End;
 use raftwerk_disk::limits::SNAPSHOT_BYTES;
-use raftwerk_net::background;
-use raftwerk_net::client::Limits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::settings::{Alarm, Settings};
@@ -55,16 +54,16 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let end = End::now().date.saturating_sub(SETTLE) / 1_000;
     let status = sampler.groups.main.status().await?;
     let settings = sampler.node.settings();
-    let token = viewer.as_ref();
-    let token = token.and_then(|viewer| Logins::proxy_token(&settings.access, viewer).ok());
-    let token = token.and_then(|token| HeaderValue::try_from(token).ok());
-    let headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
-    let others = status
-        .members
-        .iter()
-        .filter(|one| one.id != sampler.node.id);
-    let others = others.map(|one| sampler.part_of(one.id, asked, headers.clone()));
-    let (own, mut parts) = join(sampler.part(asked, viewer.is_some()), join_all(others)).await;
+    let members = status.members.iter().map(|member| member.id);
+    let others = Vec::from_iter(members.filter(|id| *id != sampler.node.id));
+    let (main, caller) = (&sampler.groups.main, viewer.clone().unwrap_or_default());
+    let target = format!("{BETWEEN_NODES}?seconds={asked}");
+    let collected = collect(main, &caller, &others, &target, FIGURES_WAIT, Part::decode);
+    let (own, collected) = join(sampler.part(asked, viewer.is_some()), collected).await;
+    let mut parts = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));
+    for (part, id) in parts.iter_mut().zip(others) {
+        part.node.id = id;
+    }
     let mut own = own?;
     // Every node has `main`, whose leader may be gone.
     if viewer.is_some() {
@@ -96,7 +95,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.machine.view());
     figures.advise(&view, SNAPSHOT_BYTES);
     let samples = samples.split_off(&end.saturating_sub(wanted));
-    figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
+    figures.seconds = seconds(&samples);
     large_json(figures).await
 }
 
@@ -157,45 +156,6 @@ impl Sampler {
         let shown = call.headers.get(header::AUTHORIZATION);
         let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None, None);
         self.users.identify(shown, Need::Root).await.ok()
-    }
-
-    /// The part of another node: only its id if it does not answer, and what its status and its metrics
-    /// say if its version has no figures.
-    async fn part_of(&self, id: u64, seconds: u64, headers: HeaderMap) -> Part {
-        let path = format!("{BETWEEN_NODES}?seconds={seconds}");
-        let mut part = match self.ask_member(id, Method::GET, &path, headers, "").await {
-            Some((StatusCode::OK, body)) => {
-                let read = background::run(move || serde_json::from_slice::<Part>(&body).ok());
-                read.await.ok().flatten().unwrap_or_default()
-            }
-            _ => Part::default(),
-        };
-        part.node.id = id;
-        part.set_to_own_clock();
-        part
-    }
-
-    /// Status and body of the answer of another node, if it comes soon.
-    pub(super) async fn ask_member(
-        &self,
-        id: u64,
-        method: Method,
-        path: &str,
-        headers: HeaderMap,
-        body: impl Into<Bytes>,
-    ) -> Option<(StatusCode, Bytes)> {
-        let limits = Limits {
-            connect: FIGURES_WAIT,
-            total: FIGURES_WAIT,
-            body: FIGURES_BYTES,
-        };
-        let url = self.node.url(id)? + path;
-        let answer = self
-            .node
-            .peers
-            .client
-            .request(method, &url, headers, body.into(), limits);
-        answer.await.ok().map(|answer| (answer.status, answer.body))
     }
 
     fn range_figures(

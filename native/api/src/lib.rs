@@ -324,10 +324,7 @@ impl Api {
         }
         routes
             .route("/v1/cluster/ids", post(members::ids::reserve))
-            .route(
-                figures::BETWEEN_NODES,
-                get(figures::part).post(figures::keep_copy),
-            )
+            .route(figures::BETWEEN_NODES, get(figures::part))
             .route("/v3/{*method}", any(etcd::gateway::serve))
             .route("/v3beta/{*method}", any(etcd::gateway::serve))
             .route("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve))

@@ -100,8 +100,8 @@ pub(crate) const FIGURES_ANSWERS: usize = 16;
 /// Answers with its own figures that a node makes for other nodes at the same time.
 pub(crate) const FIGURES_PARTS: usize = 64;
 
-/// Longest answer with the figures of one node.
-pub(crate) const FIGURES_BYTES: usize = 16 << 20;
+/// Largest statistics or recording that is collected from one node.
+pub(crate) const COLLECTED_BYTES: usize = 16 << 20;
 
 /// `/healthz` waits this long for the loop.
 pub(crate) const HEALTH: Duration = Duration::from_secs(1);

@@ -16,10 +16,7 @@ use super::relay::{Position, relay};
 use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
 use crate::limits::OBSERVE_INCOMING_BYTES;
-use crate::login::Logins;
 use axum::extract::{Extension, RawQuery, State};
-use axum::http::HeaderMap;
-use axum::http::header::AUTHORIZATION;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::observe::{After, Observer};
 use raftwerk_net::problem::ApiError;
@@ -38,11 +35,13 @@ pub async fn observe(
     State(console): State<Arc<Console>>,
     RawQuery(query): RawQuery,
     caller: Option<Extension<Caller>>,
-    headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Answer {
     let Extension(caller) = caller.unwrap_or_default();
-    let upgrade = websocket::open(upgrade)?;
+    let upgrade = websocket::open(upgrade)?
+        .read_buffer_size(OBSERVE_INCOMING_BYTES)
+        .max_message_size(OBSERVE_INCOMING_BYTES)
+        .max_frame_size(OBSERVE_INCOMING_BYTES);
     let query = Query::parse(
         query.as_deref().unwrap_or(""),
         &["after", "boot", "node", "range"],
@@ -63,24 +62,13 @@ pub async fn observe(
     let group = groups.named(name, true).await?;
     let node = observed_node(&group, member)?;
     if node != group.node.id {
-        let mut headers = headers;
-        // Only this node knows that the supervisor is root.
-        if caller == Caller::Supervisor {
-            let access = &group.node.settings().access;
-            let token = Logins::proxy_token(access, &access.root()).ok();
-            headers.extend(token.and_then(|token| Some((AUTHORIZATION, token.parse().ok()?))));
-        }
-        return relay(group, &console, node, position, &headers, upgrade).await;
+        return relay(group, &console, node, position, &caller, upgrade).await;
     }
     // Numbers of an earlier run mean nothing in this one.
     let own = position
         .0
         .filter(|(boot, _)| *boot == group.local().observer.boot());
     let after = own.map(|(_, after)| after);
-    let upgrade = upgrade
-        .read_buffer_size(OBSERVE_INCOMING_BYTES)
-        .max_message_size(OBSERVE_INCOMING_BYTES)
-        .max_frame_size(OBSERVE_INCOMING_BYTES);
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let end = tokio::select! {
             end = stream(&group, &console, Subscriber::new(&mut socket), after) => end,

@@ -1,27 +1,24 @@
 //! `GET /v1/past`: the last minutes of the cluster, as its nodes kept them.
 //!
 //! The node asked collects what the others kept; `?own` returns only its own, which is what it asks
-//! them for. A node that does not answer in time, or runs a version without this route, is left out.
+//! them for. A node that does not answer in time is left out.
 
-use super::checks::proxy_headers;
-use super::console::Console;
+use super::console::{Console, collect};
 use super::group::Group;
 use super::{Answer, ApiCall, room};
-use crate::limits::{HEALTH, JSON_BODY_BYTES, OBSERVE_ITEM_BYTES, PAST_WAIT, PASTS};
+use crate::limits::{JSON_BODY_BYTES, PAST_WAIT, PASTS};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use raftwerk_channels::limits::PAST_BYTES;
+use axum::http::{HeaderValue, Request, Response, header};
+use futures_util::future::join;
 use raftwerk_channels::past::{End, in_order};
 use raftwerk_net::background;
-use raftwerk_net::client::Limits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::FromSupervisor;
 use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 
 /// Answers under way that hold the past of all nodes.
 static PERMITS: Semaphore = Semaphore::const_new(PASTS);
@@ -34,24 +31,31 @@ pub(super) async fn past(
 ) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let own = call.parameters()?.flag("own")?;
-    let (mut others, mut permit) = (JoinSet::new(), None);
+    let (mut others, mut permit) = (Vec::new(), None);
     if !own {
         let why = "too many concurrent recording requests; try again shortly";
         let taken = PERMITS.try_acquire();
         permit = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
-        others = ask_others(&main, &call);
+        others.extend(main.node.peers.links.ids());
     }
     let end = End::now();
     let mut kept = main.local().observer.kept(end.clock);
-    // The state of now is the end of it.
-    for kind in super::observe::opening(&main, &console).await {
+    let decode = |body: &[u8]| serde_json::from_slice::<ClusterPast>(body).ok();
+    let others = collect(
+        &main,
+        &call.caller,
+        &others,
+        "/v1/past?own",
+        PAST_WAIT,
+        decode,
+    );
+    let (others, current) = join(others, super::observe::opening(&main, &console)).await;
+    // A recording ends with the current state.
+    for kind in current {
         let report = Box::new(main.local().observer.report(0, kind));
         kept.push((0, Arc::new(FromSupervisor::Node(report))));
     }
-    let mut items = Vec::new();
-    while let Some(theirs) = others.join_next().await {
-        items.extend(theirs.ok().flatten().unwrap_or_default());
-    }
+    let mut items = Vec::from_iter(others.into_iter().flatten().flat_map(|past| past.items));
     let cluster = main.node.cluster.clone();
     let text = background::run(move || {
         items.extend(in_order(kept));
@@ -84,32 +88,4 @@ pub async fn answer(text: Vec<u8>) -> Answer {
     let form = HeaderValue::from_static("application/json");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
     Ok(response)
-}
-
-/// Asks every other node that is known for what it kept.
-fn ask_others(main: &Arc<Group>, call: &ApiCall) -> JoinSet<Option<Vec<PastItem>>> {
-    let mut asked = JoinSet::new();
-    for node in main.node.peers.links.ids() {
-        let Some(url) = main.node.url(node) else {
-            continue;
-        };
-        let (client, headers) = (main.node.peers.client.clone(), proxy_headers(&call.headers));
-        let limits = Limits {
-            connect: HEALTH,
-            total: PAST_WAIT,
-            body: PAST_BYTES + OBSERVE_ITEM_BYTES,
-        };
-        asked.spawn(async move {
-            let url = format!("{url}/v1/past?own");
-            let answer = client.request(Method::GET, &url, headers, "", limits);
-            let answer = answer.await.ok()?;
-            if answer.status != StatusCode::OK {
-                return None;
-            }
-            let read = background::run(move || serde_json::from_slice(&answer.body).ok());
-            let past: ClusterPast = read.await.ok()??;
-            Some(past.items)
-        });
-    }
-    asked
 }

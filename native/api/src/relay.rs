@@ -7,38 +7,48 @@
 //! Guarantees: this node connects only to nodes that it knows, and sends them nothing but the
 //! user and the position. What they send is limited in size and relayed word for word, including
 //! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
-//! Batches are made here, so they also work with nodes of a version that knows none.
 
 use super::Answer;
-use super::console::Console;
+use super::console::{Console, credentials};
 use super::group::Group;
 use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{GOING, hang_up};
-use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST};
+use crate::limits::{HEALTH, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST};
 use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::http::HeaderMap;
 use futures_util::{FutureExt, StreamExt};
 use raftwerk_channels::clock;
-use raftwerk_net::client::Stream;
 use raftwerk_net::client::connect::Patience;
+use raftwerk_net::client::{Client, Stream};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
 use raftwerk_peers::limits::PEER_CONNECT;
 use raftwerk_wire::observe::Report;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-type Theirs = WebSocketStream<Stream>;
+/// The event stream of another node.
+pub type Upstream = WebSocketStream<Stream>;
 
 /// Where a stream continues: a run of the process, and the number of its last item that is known.
 #[derive(Clone, Copy, Debug)]
 pub struct Position(pub Option<(u64, u64)>);
+
+impl Position {
+    /// The query parameters that resume a stream here.
+    #[must_use]
+    pub fn query(self) -> Option<String> {
+        self.0
+            .map(|(boot, after)| format!("boot={boot}&after={after}"))
+    }
+}
 
 /// Opens the stream of another node, and passes it on.
 pub(super) async fn relay(
@@ -46,25 +56,21 @@ pub(super) async fn relay(
     console: &Console,
     node: u64,
     position: Position,
-    headers: &HeaderMap,
+    caller: &Caller,
     upgrade: WebSocketUpgrade,
 ) -> Answer {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
         let why = "too many relayed streams on this node; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, why));
     };
-    let mut theirs = dial(&group, node, position, headers).await?;
-    let upgrade = upgrade
-        .read_buffer_size(OBSERVE_INCOMING_BYTES)
-        .max_message_size(OBSERVE_INCOMING_BYTES)
-        .max_frame_size(OBSERVE_INCOMING_BYTES);
+    let mut upstream = dial(&group, node, position, caller).await?;
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let _permit = permit;
         let end = tokio::select! {
-            end = pass_on(&mut theirs, &mut socket) => end,
+            end = pass_on(&mut upstream, &mut socket) => end,
             () = group.closed() => reason(GOING, "the node is stopping"),
         };
-        let _ = timeout(HEALTH, theirs.close(None)).await;
+        let _ = timeout(HEALTH, upstream.close(None)).await;
         hang_up(&mut socket, end).await;
     }))
 }
@@ -73,8 +79,8 @@ async fn dial(
     group: &Group,
     node: u64,
     position: Position,
-    headers: &HeaderMap,
-) -> Result<Theirs, ApiError> {
+    caller: &Caller,
+) -> Result<Upstream, ApiError> {
     let Some(url) = group.node.peers.links.url(node) else {
         let known: Vec<String> = group
             .node
@@ -88,16 +94,37 @@ async fn dial(
         );
         return Err(ApiError::new(ErrorKind::NoSuchNode, why));
     };
-    let mut query = Vec::from_iter(
-        position
-            .0
-            .map(|(boot, after)| format!("boot={boot}&after={after}")),
-    );
+    let mut query = Vec::from_iter(position.query());
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
         let replica = range.on(node).map_or(0, |replica| replica.id);
         query.push(format!("range={}&node={replica}", range.name));
     }
-    let address = format!("ws://{}/v1/observe?{}", url.authority, query.join("&"));
+    let opened = subscribe(
+        &group.node.peers.client,
+        &url,
+        &query.join("&"),
+        credentials(group, caller),
+    )
+    .await;
+    opened.map_err(|why| {
+        let why = format!("cannot reach node {node} at {url}: {why}");
+        ApiError::new(ErrorKind::RelayFailed, why)
+    })
+}
+
+/// Opens the event stream of the node at `url`.
+///
+/// # Errors
+/// The connection or the WebSocket handshake failed.
+pub async fn subscribe(
+    client: &Client,
+    url: &PeerUrl,
+    query: &str,
+    credentials: HeaderMap,
+) -> Result<Upstream, String> {
+    let request = format!("ws://{}/v1/observe?{query}", url.authority).into_client_request();
+    let mut request = request.map_err(|why| why.to_string())?;
+    request.headers_mut().extend(credentials);
     let config = WebSocketConfig::default()
         .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
@@ -106,48 +133,37 @@ async fn dial(
         name: REQUEST,
         connect: PEER_CONNECT,
     };
-    let why = match group.node.peers.client.dial(&url, patience).await {
-        Err(why) => why,
-        Ok(stream) => {
-            let dialling = async {
-                let mut request = address.into_client_request()?;
-                request
-                    .headers_mut()
-                    .extend(super::checks::proxy_headers(headers));
-                client_async_with_config(request, stream, Some(config)).await
-            };
-            match timeout(PEER_CONNECT, dialling).await {
-                Ok(Ok((theirs, _))) => return Ok(theirs),
-                Ok(Err(why)) => why.to_string(),
-                Err(_) => "timed out".to_string(),
-            }
-        }
-    };
-    let why = format!("cannot reach node {node} at {url}: {why}");
-    Err(ApiError::new(ErrorKind::RelayFailed, why))
+    let stream = client.dial(url, patience).await?;
+    match timeout(
+        PEER_CONNECT,
+        client_async_with_config(request, stream, Some(config)),
+    )
+    .await
+    {
+        Ok(Ok((upstream, _))) => Ok(upstream),
+        Ok(Err(why)) => Err(why.to_string()),
+        Err(_) => Err("timed out".to_string()),
+    }
 }
 
 /// Relays everything until one of the two is gone. The reason is the other node's if it gave one.
-pub async fn pass_on(
-    theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
-    socket: &mut WebSocket,
-) -> End {
-    copy(theirs, Subscriber::new(socket)).await.err().flatten()
+pub async fn pass_on(upstream: &mut Upstream, socket: &mut WebSocket) -> End {
+    copy(upstream, Subscriber::new(socket))
+        .await
+        .err()
+        .flatten()
 }
 
-async fn copy(
-    theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
-    mut to: Subscriber<'_>,
-) -> Result<(), End> {
-    let mut theirs = pin!(theirs.peekable());
+async fn copy(upstream: &mut Upstream, mut to: Subscriber<'_>) -> Result<(), End> {
+    let mut upstream = pin!(upstream.peekable());
     let mut clocks = Clocks::default();
     loop {
         tokio::select! {
-            item = theirs.next() => match item {
+            item = upstream.next() => match item {
                 Some(Ok(Message::Text(text))) => {
                     to.feed(|| clocks.label(&text), || text.as_str().into()).await?;
                     // What has arrived together leaves together.
-                    let next = theirs.as_mut().peek().now_or_never();
+                    let next = upstream.as_mut().peek().now_or_never();
                     if matches!(next, Some(Some(Ok(Message::Text(_))))) {
                         continue;
                     }

@@ -1,7 +1,6 @@
-//! The numbers of a node, second by second, for the curves of a console.
+//! Per-second statistics for the console's charts.
 //!
-//! A node keeps the last ten minutes of its own samples, and copies of those that two other nodes
-//! send it, so that the curves outlive a node. [`seconds`] adds the samples of all nodes up.
+//! Each node keeps its own samples for ten minutes. [`seconds`] sums the samples of all nodes.
 
 pub mod machine;
 
@@ -10,9 +9,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
-
-/// Most nodes whose samples one node keeps.
-const NODES: usize = 16;
 
 /// What a node has done since its last [`Sample`], which resets it.
 #[derive(Debug, Default)]
@@ -123,43 +119,28 @@ pub struct GroupSample {
     pub reads: u64,
 }
 
-/// The samples that a node keeps, by node and oldest first.
+/// The samples that a node keeps, oldest first.
 #[derive(Debug, Default)]
-pub struct History(BTreeMap<u64, VecDeque<Sample>>);
+pub struct History(VecDeque<Sample>);
 
 impl History {
     /// Keeps a sample. It replaces those that are not older: a clock may have been set back.
     pub fn keep(&mut self, sample: Sample) {
-        if self.0.len() >= NODES && !self.0.contains_key(&sample.node) {
-            return;
-        }
-        let kept = self.0.entry(sample.node).or_default();
+        let (kept, oldest) = (&mut self.0, sample.at.saturating_sub(SECONDS));
         while kept.pop_back_if(|last| last.at >= sample.at).is_some() {}
-        if kept.len() as u64 > SECONDS {
-            kept.pop_front();
-        }
+        while kept.pop_front_if(|first| first.at < oldest).is_some() {}
         kept.push_back(sample);
-    }
-
-    /// Drops what is older than ten minutes.
-    pub fn forget(&mut self, now: u64) {
-        let limit = now.saturating_sub(SECONDS);
-        self.0.retain(|_, kept| {
-            while kept.pop_front_if(|first| first.at < limit).is_some() {}
-            !kept.is_empty()
-        });
     }
 
     /// The samples from this second on.
     #[must_use]
     pub fn since(&self, first: u64) -> Vec<Sample> {
-        let nodes = self.0.values();
-        let newer = nodes.flat_map(|kept| kept.iter().rev().take_while(|one| one.at >= first));
+        let newer = self.0.iter().rev().take_while(|one| one.at >= first);
         newer.cloned().collect()
     }
 }
 
-/// The samples of each second, one for each node, however many copies there were.
+/// Groups samples by second. Drops duplicates, because d4c2f89d also reports its peers' samples.
 #[must_use]
 pub fn by_second(samples: Vec<Sample>) -> BTreeMap<u64, Vec<Sample>> {
     let mut all: BTreeMap<u64, Vec<Sample>> = BTreeMap::new();
@@ -192,18 +173,16 @@ pub fn groups(second: &[Sample]) -> Vec<GroupSample> {
     all.chunk_by(|a, b| a.group == b.group).map(group).collect()
 }
 
-/// The seconds of the whole cluster. If `incomplete`, some nodes count no requests, and every write
-/// counts as one.
+/// The seconds of the whole cluster.
 #[must_use]
-pub fn seconds(samples: &BTreeMap<u64, Vec<Sample>>, incomplete: bool) -> Vec<Second> {
+pub fn seconds(samples: &BTreeMap<u64, Vec<Sample>>) -> Vec<Second> {
     let second = |(at, all): (&u64, &Vec<Sample>)| {
         let times =
             |of: fn(&Sample) -> Times| all.iter().map(of).fold(Times::default(), Times::plus);
         let (requests, groups) = (times(|one| one.requests), groups(all));
-        let writes = total(groups.iter().map(|group| group.writes));
         Second {
             at: *at,
-            requests: requests.count.max(if incomplete { writes } else { 0 }),
+            requests: requests.count,
             failed: total(all.iter().map(|one| one.failed)),
             latency: requests.mean_and_longest(),
             sync: times(|one| one.syncs).mean_and_longest(),
@@ -259,19 +238,19 @@ mod tests {
             bytes: 1_003,
             ..Second::default()
         };
-        assert_eq!(seconds(&all, false), [expected]);
-        assert_eq!(seconds(&all, true)[0].requests, 50);
+        assert_eq!(seconds(&all), [expected]);
+        assert_eq!(groups(&all[&7])[0].writes, 50);
     }
 
     #[test]
     fn the_history_has_limits_and_follows_a_clock_that_is_set_back() {
         let mut history = History::default();
         for at in 0..2 * SECONDS {
-            (0..40).for_each(|node| history.keep(sample(node, at, (0, 0), 0)));
+            history.keep(sample(1, at, (0, 0), 0));
         }
-        assert_eq!(history.since(0).len(), NODES * (SECONDS as usize + 1));
-        history.forget(3 * SECONDS);
-        assert_eq!(history.since(0), []);
+        assert_eq!(history.since(0).len(), SECONDS as usize + 1);
+        history.keep(sample(1, 3 * SECONDS, (0, 0), 0));
+        assert_eq!(history.since(0).len(), 1);
         for at in [5, 6, 7, 6] {
             history.keep(sample(1, at, (0, 0), 0));
         }

@@ -6,26 +6,21 @@
 
 use super::board::Board;
 use super::fleet::Fleet;
+use axum::http::HeaderMap;
 use futures_util::StreamExt;
-use raftwerk_api::limits::{OBSERVE_ITEM_BYTES, PEER_READ_BYTES};
+use raftwerk_api::relay::{Position, Upstream, subscribe};
+use raftwerk_net::client::Client;
 use raftwerk_wire::observe::Report;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
-use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
-/// Longest wait for a connection.
-const CONNECT: Duration = Duration::from_secs(2);
 /// First and longest pause between two tries.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(1_000));
-
-type Stream = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
 /// Starts the listeners; they end with the runtime.
 pub fn start(board: &Arc<Board>) {
@@ -50,7 +45,8 @@ async fn follow(board: &Board, node: u64) {
     let mut pause = PAUSES.0;
     loop {
         until_up(board.fleet(), node, &mut changes).await;
-        if let Some(stream) = connect(board, node).await {
+        let query = Position(board.position(node)).query().unwrap_or_default();
+        if let Some(stream) = dial(board, node, &query).await {
             board.stream(node, true);
             let received = listen(board, node, stream).await;
             board.stream(node, false);
@@ -72,37 +68,24 @@ async fn until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) 
     }
 }
 
-async fn connect(board: &Board, node: u64) -> Option<Stream> {
-    let after = board.position(node);
-    let query = after.map_or_else(String::new, |(boot, number)| {
-        format!("?boot={boot}&after={number}")
-    });
-    dial(board, node, &query).await
-}
-
 /// Opens the stream of a range at a node that runs, which relays it if it has to.
-pub async fn dial_range(board: &Board, query: &str) -> Option<Stream> {
+pub async fn dial_range(board: &Board, query: &str) -> Option<Upstream> {
     let is_up = |node: &u64| matches!(board.fleet().condition(*node), Some((NodeCondition::Up, _)));
     let node = board.fleet().ids().into_iter().find(is_up)?;
-    dial(board, node, &format!("?{query}")).await
+    dial(board, node, query).await
 }
 
-async fn dial(board: &Board, node: u64, query: &str) -> Option<Stream> {
-    let port = board.fleet().port(node)?;
-    let url = format!("ws://127.0.0.1:{port}/v1/observe{query}");
-    let mut request = url.into_client_request().ok()?;
-    raftwerk_api::login::supervisor::sign(request.headers_mut());
-    let config = WebSocketConfig::default()
-        .read_buffer_size(PEER_READ_BYTES)
-        .max_message_size(Some(OBSERVE_ITEM_BYTES))
-        .max_frame_size(Some(OBSERVE_ITEM_BYTES));
-    let connecting = tokio_tungstenite::connect_async_with_config(request, Some(config), true);
-    let (stream, _) = timeout(CONNECT, connecting).await.ok()?.ok()?;
-    Some(stream)
+async fn dial(board: &Board, node: u64, query: &str) -> Option<Upstream> {
+    let url = PeerUrl::parse(&board.fleet().condition(node)?.1).ok()?;
+    let mut credentials = HeaderMap::new();
+    raftwerk_api::login::supervisor::sign(&mut credentials);
+    subscribe(&Client::default(), &url, query, credentials)
+        .await
+        .ok()
 }
 
 /// Puts all items on the board until the stream ends; `true` if there were any.
-async fn listen(board: &Board, node: u64, mut stream: Stream) -> bool {
+async fn listen(board: &Board, node: u64, mut stream: Upstream) -> bool {
     let mut received = false;
     while let Some(Ok(message)) = stream.next().await {
         let text = match message {

@@ -36,7 +36,6 @@ static PERMITS: Semaphore = Semaphore::const_new(FIGURES_PARTS);
 pub struct Part {
     /// When it was sent, in milliseconds since 1970 by the clock of the sender.
     pub sent: u64,
-    /// Its own samples, and the copies that it keeps.
     pub samples: Vec<Sample>,
     pub node: NodeFigures,
     /// The leases of the ranges that it leads.
@@ -46,6 +45,13 @@ pub struct Part {
 }
 
 impl Part {
+    /// Decodes a response that has just arrived.
+    pub fn decode(body: &[u8]) -> Option<Part> {
+        let mut part: Part = serde_json::from_slice(body).ok()?;
+        part.set_to_own_clock();
+        Some(part)
+    }
+
     fn add_leases(&mut self, store: &Store, range: Option<&str>) {
         self.lease_count += store.leases().take(COUNTED).count() as u64;
         let range = range.map_or_else(String::new, |name| format!("{name}:"));
@@ -61,7 +67,7 @@ impl Part {
     }
 
     /// Dates the samples by the clock of this node, if that of the sender is set differently.
-    pub fn set_to_own_clock(&mut self) {
+    fn set_to_own_clock(&mut self) {
         let now = End::now().date;
         if now.abs_diff(self.sent) > SAME_TIME {
             let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;

@@ -1,38 +1,24 @@
-//! Takes a sample of the node each second, and sends it to two other nodes if it has requests of
-//! clients: those are known to no other node. An idle cluster sends nothing.
+//! Samples this node's activity once per second, for the console's charts.
 
-use super::BETWEEN_NODES;
-use super::part::Part;
 use crate::checks::Users;
+use crate::chosen;
 use crate::groups::Groups;
-use crate::limits::JSON_BODY_BYTES;
 use crate::local_node::LocalNode;
-use crate::{Answer, ApiCall, chosen};
-use axum::body::{Body, Bytes};
-use axum::extract::State;
-use axum::http::{HeaderMap, Method, Request, StatusCode};
-use axum::response::IntoResponse;
-use futures_util::future::join3;
+use axum::body::Body;
+use axum::http::Request;
+use futures_util::future::join;
 use raftwerk_channels::figures::machine::Usage;
 use raftwerk_channels::figures::{GroupSample, History, Sample};
 use raftwerk_channels::past::End;
-use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_FORWARDED;
-use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::MAX_RANGES;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// So many other nodes get a sample, of so many that are tried.
-const COPIES: (usize, usize) = (2, 4);
-/// So many samples wait to be sent; more are dropped.
-const UNSENT: usize = 8;
 /// Time between two measurements of disk and memory.
 const MEASURE: Duration = Duration::from_secs(5);
 
@@ -79,7 +65,7 @@ impl Sampler {
     }
 }
 
-/// Whether a request counts in the curves of this node: it is about keys or leases, and no other node
+/// Whether a request counts in the charts of this node: it is about keys or leases, and no other node
 /// counts it.
 pub fn is_request_of_client(node: &LocalNode, request: &Request<Body>) -> bool {
     let path = request.uri().path();
@@ -89,44 +75,18 @@ pub fn is_request_of_client(node: &LocalNode, request: &Request<Body>) -> bool {
         && !matches!(chosen::other_node(node, request), Ok(Some(_)))
 }
 
-/// `POST /v1/cluster/figures`, which only nodes send.
-pub async fn keep_copy(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let mut part: Part = serde_json::from_slice(&call.body).map_err(|error| {
-        ApiError::new(ErrorKind::BadParameter, format!("invalid samples: {error}"))
-    })?;
-    part.set_to_own_clock();
-    let is_of_peer = |sample: &Sample| sampler.node.peers.links.ids().any(|id| id == sample.node);
-    for mut sample in part.samples.into_iter().filter(is_of_peer) {
-        sample.groups.truncate(MAX_RANGES + 1);
-        sampler.history().keep(sample);
-    }
-    Ok(StatusCode::NO_CONTENT.into_response())
-}
-
 impl Sampler {
     /// Runs as long as the node does.
     pub(crate) async fn keep_figures(&self) {
-        let (unsent, mut to_send) = mpsc::channel(UNSENT);
         let take = async {
             let mut counters = BTreeMap::new();
             loop {
                 sleep(Duration::from_millis(1_000 - End::now().date % 1_000)).await;
                 let sample = self.sample(&mut counters);
-                if sample.requests.count + sample.failed > 0 {
-                    let _ = unsent.try_send(sample.clone());
-                }
-                let mut history = self.history();
-                history.forget(sample.at);
-                history.keep(sample);
+                self.history().keep(sample);
             }
         };
-        let send = async {
-            while let Some(sample) = to_send.recv().await {
-                self.send_copies(sample).await;
-            }
-        };
-        join3(take, send, self.keep_measuring()).await;
+        join(take, self.keep_measuring()).await;
     }
 
     /// The second that has just ended. `counters` has the revision, the applied index and the reads of each
@@ -173,33 +133,6 @@ impl Sampler {
             failed: self.node.activity.failed.swap(0, Relaxed),
             syncs: self.node.activity.syncs.take(),
             groups: groups.collect(),
-        }
-    }
-
-    /// Sends a sample to the next nodes in the order of ids that take it.
-    async fn send_copies(&self, sample: Sample) {
-        let mut others = Vec::from_iter(
-            self.node
-                .peers
-                .links
-                .ids()
-                .filter(|id| self.node.peers.state(*id).0),
-        );
-        others.sort_by_key(|id| id.wrapping_sub(self.node.id));
-        let part = Part {
-            sent: End::now().date,
-            samples: vec![sample],
-            ..Part::default()
-        };
-        let body = Bytes::from(serde_json::to_vec(&part).unwrap_or_default());
-        let mut copies = 0;
-        for id in others.into_iter().take(COPIES.1) {
-            let headers = HeaderMap::new();
-            let sent = self.ask_member(id, Method::POST, BETWEEN_NODES, headers, body.clone());
-            copies += usize::from(matches!(sent.await, Some((StatusCode::NO_CONTENT, _))));
-            if copies == COPIES.0 {
-                return;
-            }
         }
     }
 }
