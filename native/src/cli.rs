@@ -52,6 +52,7 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::newer::LEVEL;
 use std::env::VarError;
 use std::ffi::OsString;
+use std::pin::{Pin, pin};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 use tokio::runtime::{Builder, Runtime};
@@ -256,6 +257,13 @@ struct ClientFlags {
 }
 
 impl ClientFlags {
+    /// The endpoints, with TLS, credentials and the selected range.
+    fn connect(&self) -> Result<Endpoints, Failure> {
+        let mut endpoints = self.named()?.secured(&self.tls)?;
+        endpoints.credentials = access::credentials(self.login.as_deref())?;
+        Ok(endpoints.in_range(self.range.as_ref().and_then(|name| name.parse().ok())))
+    }
+
     /// The endpoints from the flag or the environment, or the default.
     fn named(&self) -> Result<Endpoints, Failure> {
         let named = match std::env::var(ENDPOINT) {
@@ -492,12 +500,18 @@ fn answer<T>(
     reach: &ClientFlags,
     work: impl AsyncFnOnce(&Endpoints) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let mut endpoints = reach.named()?.secured(&reach.tls)?;
-    endpoints.credentials = access::credentials(reach.login.as_deref())?;
-    let endpoints = endpoints.in_range(reach.range.as_ref().and_then(|name| name.parse().ok()));
-    runtime(Builder::new_current_thread())
+    let (endpoints, mut result) = (reach.connect()?, None);
+    block_on(pin!(async { result = Some(work(&endpoints).await) }))?;
+    result.expect("the future has completed")
+}
+
+/// Not generic, so that the scheduler is compiled once instead of for every subcommand.
+fn block_on(work: Pin<&mut dyn Future<Output = ()>>) -> Result<(), Failure> {
+    let runtime = runtime(Builder::new_current_thread());
+    runtime
         .map_err(|why| Failure::new("runtime", why))?
-        .block_on(work(&endpoints))
+        .block_on(work);
+    Ok(())
 }
 
 fn runtime(mut builder: Builder) -> Result<Runtime, String> {

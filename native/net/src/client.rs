@@ -23,6 +23,7 @@ pub mod stream;
 pub use connection::Connection;
 pub use dial::{Stream, address};
 
+use futures_util::future::BoxFuture;
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::http::uri::{Authority, PathAndQuery, Uri};
@@ -171,22 +172,34 @@ impl Client {
         limits: Limits,
     ) -> Result<Response, ClientError> {
         let (node, request) = build(method, url, headers, body.into())?;
-        let end = Instant::now() + limits.total;
-        loop {
-            let (mut connection, was_idle) = match self.take_idle(&node) {
-                Some(connection) => (connection, true),
-                None => (self.connect(&node, limits.until(end)).await?, false),
-            };
-            match connection.exchange(request.clone(), end, limits).await {
-                // The server had closed it meanwhile, so another connection is tried.
-                Err(ClientError::NotSent(_)) if was_idle => {}
-                Err(error) => return Err(error),
-                Ok(response) => {
-                    self.keep(node, connection);
-                    return Ok(response);
+        self.send(node, request, limits).await
+    }
+
+    /// Boxed and not generic, so that it is compiled once instead of into every caller.
+    fn send(
+        &self,
+        node: PeerUrl,
+        request: Request<Full<Bytes>>,
+        limits: Limits,
+    ) -> BoxFuture<'_, Result<Response, ClientError>> {
+        Box::pin(async move {
+            let end = Instant::now() + limits.total;
+            loop {
+                let (mut connection, was_idle) = match self.take_idle(&node) {
+                    Some(connection) => (connection, true),
+                    None => (self.connect(&node, limits.until(end)).await?, false),
+                };
+                match connection.exchange(request.clone(), end, limits).await {
+                    // The server had closed it meanwhile, so another connection is tried.
+                    Err(ClientError::NotSent(_)) if was_idle => {}
+                    Err(error) => return Err(error),
+                    Ok(response) => {
+                        self.keep(node, connection);
+                        return Ok(response);
+                    }
                 }
             }
-        }
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Idle> {

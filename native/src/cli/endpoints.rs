@@ -13,6 +13,7 @@ mod probe;
 
 use super::output::{Failure, complain};
 use failures::Failures;
+use futures_util::future::BoxFuture;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use raftwerk_api::limits::LEADERLESS;
@@ -203,91 +204,99 @@ impl Endpoints {
     ///
     /// # Errors
     /// It was refused, its outcome is not known, or nothing could be done within the time limit.
-    pub async fn ask(
-        &self,
+    pub fn ask<'a: 'b, 'b>(
+        &'a self,
         method: Method,
-        path: &str,
+        path: &'b str,
         body: Bytes,
-    ) -> Result<(&str, Response), Failure> {
-        let (start, total) = (Instant::now(), self.limits.total);
-        // The outcome of a write that is sent at the last moment would only be unknown.
-        let last_start = start + total.saturating_sub(LAST.min(total / 2));
-        let (mut failures, mut reported) = (Failures::new(self, path), false);
-        loop {
-            let url = match (&self.urls[..], &self.first) {
-                ([only], _) => only,
-                (_, Some(first)) if failures.last_url.is_none() => first,
-                _ => match probe::choose(self, failures.last_url, last_start).await {
-                    Ok(url) => url,
-                    Err(reasons) => return Err(failures.timed_out(Some(reasons))),
-                },
-            };
-            let full = format!("{url}{path}");
-            let left = total.saturating_sub(start.elapsed());
-            let failure = match self.attempt(&method, &full, body.clone(), left).await {
-                Attempt::Answered(answer) => return Ok((url, answer)),
-                Attempt::Failed(failure) => return Err(failures.conclude(failure)),
-                Attempt::Retry(failure) => failure,
-            };
-            let is_last = Instant::now() + PAUSE >= last_start;
-            if !reported && !is_last && start.elapsed() > SILENCE && std::io::stderr().is_terminal()
-            {
-                complain(&format!("still trying: {}", failure.detail));
-                reported = true;
+    ) -> BoxFuture<'b, Result<(&'a str, Response), Failure>> {
+        // Boxed, so that this state machine is compiled once instead of into every caller.
+        Box::pin(async move {
+            let (start, total) = (Instant::now(), self.limits.total);
+            // The outcome of a write that is sent at the last moment would only be unknown.
+            let last_start = start + total.saturating_sub(LAST.min(total / 2));
+            let (mut failures, mut reported) = (Failures::new(self, path), false);
+            loop {
+                let url = match (&self.urls[..], &self.first) {
+                    ([only], _) => only,
+                    (_, Some(first)) if failures.last_url.is_none() => first,
+                    _ => match probe::choose(self, failures.last_url, last_start).await {
+                        Ok(url) => url,
+                        Err(reasons) => return Err(failures.timed_out(Some(reasons))),
+                    },
+                };
+                let full = format!("{url}{path}");
+                let left = total.saturating_sub(start.elapsed());
+                let failure = match self.attempt(&method, &full, body.clone(), left).await {
+                    Attempt::Answered(answer) => return Ok((url, answer)),
+                    Attempt::Failed(failure) => return Err(failures.conclude(failure)),
+                    Attempt::Retry(failure) => failure,
+                };
+                let is_last = Instant::now() + PAUSE >= last_start;
+                if !reported
+                    && !is_last
+                    && start.elapsed() > SILENCE
+                    && std::io::stderr().is_terminal()
+                {
+                    complain(&format!("still trying: {}", failure.detail));
+                    reported = true;
+                }
+                failures.add(url, failure);
+                if is_last {
+                    return Err(failures.timed_out(None));
+                }
+                sleep(PAUSE).await;
             }
-            failures.add(url, failure);
-            if is_last {
-                return Err(failures.timed_out(None));
-            }
-            sleep(PAUSE).await;
-        }
+        })
     }
 
     /// Requests a path whose answer is too long for memory, and returns it as soon as it begins.
     ///
     /// # Errors
     /// No endpoint answers within the time limit, or the request was refused for good.
-    pub async fn open(&self, path: &str) -> Result<ResponseStream, Failure> {
-        let until = Instant::now() + self.limits.total;
-        let mut failures = Failures::new(self, path);
-        loop {
-            let url = match &self.urls[..] {
-                [only] => only.as_str(),
-                _ => match probe::choose(self, failures.last_url, until).await {
-                    Ok(url) => url,
-                    Err(reasons) => return Err(failures.timed_out(Some(reasons))),
-                },
-            };
-            let failure = match begin(
-                &self.client,
-                &format!("{url}{path}"),
-                self.headers(),
-                self.limits,
-            )
-            .await
-            {
-                Ok(Ok(answer)) => {
-                    self.note_cluster(&answer.headers);
-                    return Ok(answer);
-                }
-                Ok(Err(answer))
-                    if nothing_done(answer.status)
-                        || answer.status == StatusCode::GATEWAY_TIMEOUT =>
+    pub fn open<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Result<ResponseStream, Failure>> {
+        Box::pin(async move {
+            let until = Instant::now() + self.limits.total;
+            let mut failures = Failures::new(self, path);
+            loop {
+                let url = match &self.urls[..] {
+                    [only] => only.as_str(),
+                    _ => match probe::choose(self, failures.last_url, until).await {
+                        Ok(url) => url,
+                        Err(reasons) => return Err(failures.timed_out(Some(reasons))),
+                    },
+                };
+                let failure = match begin(
+                    &self.client,
+                    &format!("{url}{path}"),
+                    self.headers(),
+                    self.limits,
+                )
+                .await
                 {
-                    refusal(&answer)
+                    Ok(Ok(answer)) => {
+                        self.note_cluster(&answer.headers);
+                        return Ok(answer);
+                    }
+                    Ok(Err(answer))
+                        if nothing_done(answer.status)
+                            || answer.status == StatusCode::GATEWAY_TIMEOUT =>
+                    {
+                        refusal(&answer)
+                    }
+                    Ok(Err(answer)) => return Err(refusal(&answer)),
+                    Err(ClientError::Invalid(why)) if self.urls.len() == 1 => {
+                        return Err(Failure::new("bad_endpoint", why));
+                    }
+                    Err(why) => Failure::new("unreachable", why.to_string()),
+                };
+                failures.add(url, failure);
+                if Instant::now() + PAUSE >= until {
+                    return Err(failures.timed_out(None));
                 }
-                Ok(Err(answer)) => return Err(refusal(&answer)),
-                Err(ClientError::Invalid(why)) if self.urls.len() == 1 => {
-                    return Err(Failure::new("bad_endpoint", why));
-                }
-                Err(why) => Failure::new("unreachable", why.to_string()),
-            };
-            failures.add(url, failure);
-            if Instant::now() + PAUSE >= until {
-                return Err(failures.timed_out(None));
+                sleep(PAUSE).await;
             }
-            sleep(PAUSE).await;
-        }
+        })
     }
 
     /// One attempt at one node.

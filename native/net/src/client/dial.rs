@@ -4,6 +4,7 @@ use super::connect::{Patience, connect, distrust};
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
 use crate::tls::{ClientTlsOptions, Tls, client_config};
+use futures_util::future::BoxFuture;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::error::Error;
 use std::io;
@@ -101,31 +102,38 @@ impl Client {
     }
 
     /// Fails with [`ClientError::Invalid`] where another attempt would not help.
-    async fn try_dial(&self, url: &PeerUrl, patience: Patience) -> Result<Stream, ClientError> {
-        let not_sent = |why: io::Error| ClientError::NotSent(why.to_string());
-        let config = self.config(url)?;
-        let pin = self.pin.map(|address| address.to_string());
-        let stream = connect(pin.as_ref().unwrap_or(&url.authority), patience).await;
-        let stream = stream.map_err(ClientError::NotSent)?;
-        // Somebody waits for each request: sending at once matters more than full packets.
-        stream.set_nodelay(true).map_err(not_sent)?;
-        let Some(config) = config else {
-            return Ok(Either::Left(stream));
-        };
-        let place = stream.peer_addr().map_err(not_sent)?;
-        let name = ServerName::try_from(url.host().trim_matches(['[', ']']).to_string());
-        let name = name.map_err(|why| ClientError::Invalid(why.to_string()))?;
-        let handshake = Box::pin(TlsConnector::from(config).connect(name, stream));
-        let error = match timeout(patience.connect, handshake).await {
-            Ok(Ok(stream)) => return Ok(Either::Right(Box::new(stream))),
-            Ok(Err(why)) => match tls_error(&why) {
-                Some(why) => ClientError::Invalid(self.explain(why)),
-                None => not_sent(why),
-            },
-            Err(_) => ClientError::NotSent("TLS handshake timed out".to_string()),
-        };
-        distrust(&url.authority, place);
-        Err(error)
+    fn try_dial<'a>(
+        &'a self,
+        url: &'a PeerUrl,
+        patience: Patience,
+    ) -> BoxFuture<'a, Result<Stream, ClientError>> {
+        // Boxed, so that the TLS handshake is not compiled into every caller.
+        Box::pin(async move {
+            let not_sent = |why: io::Error| ClientError::NotSent(why.to_string());
+            let config = self.config(url)?;
+            let pin = self.pin.map(|address| address.to_string());
+            let stream = connect(pin.as_ref().unwrap_or(&url.authority), patience).await;
+            let stream = stream.map_err(ClientError::NotSent)?;
+            // Somebody waits for each request: sending at once matters more than full packets.
+            stream.set_nodelay(true).map_err(not_sent)?;
+            let Some(config) = config else {
+                return Ok(Either::Left(stream));
+            };
+            let place = stream.peer_addr().map_err(not_sent)?;
+            let name = ServerName::try_from(url.host().trim_matches(['[', ']']).to_string());
+            let name = name.map_err(|why| ClientError::Invalid(why.to_string()))?;
+            let handshake = Box::pin(TlsConnector::from(config).connect(name, stream));
+            let error = match timeout(patience.connect, handshake).await {
+                Ok(Ok(stream)) => return Ok(Either::Right(Box::new(stream))),
+                Ok(Err(why)) => match tls_error(&why) {
+                    Some(why) => ClientError::Invalid(self.explain(why)),
+                    None => not_sent(why),
+                },
+                Err(_) => ClientError::NotSent("TLS handshake timed out".to_string()),
+            };
+            distrust(&url.authority, place);
+            Err(error)
+        })
     }
 
     /// `None`: without TLS.
