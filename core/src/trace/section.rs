@@ -2,8 +2,8 @@
 //! one of the few that tell the story of a run.
 
 use super::{
-    CommitReason, ElectionReason, FallBack, FollowerReason, IgnoreReason, Kind, Pace, ReadProof, Role,
-    Step, VoteRefusal,
+    CommitReason, ElectionReason, FallBack, FollowerReason, IgnoreReason, Kind, Pace, ReadProof,
+    Role, Step, VoteRefusal,
 };
 use crate::io::ReadPath;
 
@@ -17,7 +17,9 @@ impl Kind {
                 FollowerReason::QuorumSilent { .. } => "T6.2",
                 FollowerReason::DiskStalled { .. } => "T6.2",
                 FollowerReason::Removed => "T4.2.2",
-                FollowerReason::Started | FollowerReason::LeaderSpoke { .. } | FollowerReason::VoteLost => "P5.2",
+                FollowerReason::Started
+                | FollowerReason::LeaderSpoke { .. }
+                | FollowerReason::VoteLost => "P5.2",
                 FollowerReason::Voted { .. } => "T6.4.1, T9.6",
                 FollowerReason::InstallsSnapshot => "P7",
                 _ => "P5.1",
@@ -29,13 +31,13 @@ impl Kind {
             Kind::ElectionTimedOut { .. } | Kind::StartedElection { .. } => "P5.2",
             Kind::StartedPreVote { .. } => "T9.6",
             Kind::GrantedVote { pre: true, .. } | Kind::CountedVote { pre: true, .. } => "T9.6",
-Kind::GrantedVote { .. } => "P5.2, P5.4.1",
-Kind::CountedVote { .. } => "P5.2",
+            Kind::GrantedVote { .. } => "P5.2, P5.4.1",
+            Kind::CountedVote { .. } => "P5.2",
             Kind::RefusedVote { reason, .. } => match reason {
                 VoteRefusal::LeaderAlive { .. } => "T4.2.3",
                 VoteRefusal::LogBehind { .. } => "P5.4.1",
                 VoteRefusal::OlderTerm { .. } => "P5.1",
-VoteRefusal::NoMembership => "T4.4",
+                VoteRefusal::NoMembership => "T4.4",
                 VoteRefusal::Silent { .. } => "T6.4.1",
                 VoteRefusal::Suspect => "FAST 2018",
                 _ => "P5.2",
@@ -106,14 +108,16 @@ VoteRefusal::NoMembership => "T4.4",
             | Kind::PeerTrusted { .. } => "FAST 2018",
             Kind::Ignored { .. } => "P5.1",
             Kind::Fenced { .. } => "T3.8",
-Kind::ChangedPace { pace: Pace::Snapshot, .. } => "P7",
-Kind::ChangedPace { .. } => "P5.3, T10.2.2",
+            Kind::ChangedPace {
+                pace: Pace::Snapshot,
+                ..
+            } => "P7",
+            Kind::ChangedPace { .. } => "P5.3, T10.2.2",
             Kind::AppendedCommand { .. }
             | Kind::AcceptedAppend { .. }
             | Kind::RefusedAppend { .. }
             | Kind::CutLog { .. }
             | Kind::Backtracked { .. }
-            
             | Kind::Matched { .. }
             | Kind::Applying { .. } => "P5.3",
             Kind::SnapshotTaken { .. } | Kind::SnapshotDue { .. } | Kind::Trimmed { .. } => {

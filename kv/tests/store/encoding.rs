@@ -73,7 +73,7 @@ proptest! {
             let sealed = Request::sealed(content.to_vec());
             check_request(&sealed);
             // Some versions are one bit apart, and a request may be raised from one to the other.
-            let is_raised = [5, 6].iter().any(|to| Request::raised(&bytes, *to).as_ref() == Some(&sealed));
+            let is_raised = (5..=REQUEST_VERSION).any(|to| Request::raised(&bytes, to).as_ref() == Some(&sealed));
             let is_same = Request::decode_with_detail(&sealed) == Ok((request.clone(), detail));
             assert_eq!(is_same, is_raised);
         });
