@@ -338,7 +338,7 @@ async fn lease_reads_are_served_by_the_leader_where_they_are_switched_on() {
     let mut cluster = Cluster::new(3);
     for id in [1, 2, 3] {
         let mut options = cluster.options(id);
-        options.lease_reads = true;
+        options.api.lease_reads = true;
         (options.election_ms_min, options.election_ms_max) = (Some(1_000), Some(1_500));
         cluster.start_with(options);
     }

@@ -1,4 +1,4 @@
-//! The figures of a console: added up over all nodes, kept beyond the death of one, and guarded.
+//! The figures of a console: added up over all nodes, and guarded.
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_wire::figures::{Figures, LEASE_KEYS, LISTED};
@@ -28,7 +28,7 @@ fn requests(figures: &Figures) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_request_counts_once_and_outlives_the_node_that_served_it() {
+async fn each_request_counts_once_at_the_node_that_served_it() {
     let mut cluster = Cluster::started(3).await;
     let first = cluster.leader().await;
     let other = first % 3 + 1;
@@ -48,7 +48,7 @@ async fn each_request_counts_once_and_outlives_the_node_that_served_it() {
     .await;
     let all = until(&cluster, (other, &[]), |all| requests(all) >= 21).await;
     let last = all.seconds.last().expect("a second").at;
-    // By the next second, the copies of this one have been sent.
+    // By the next second, a duplicate would have been counted.
     let is_later = |all: &Figures| all.seconds.last().is_some_and(|second| second.at > last);
     let all = until(&cluster, (other, &[]), is_later).await;
     assert_eq!(requests(&all), 21);

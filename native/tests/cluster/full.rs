@@ -34,7 +34,7 @@ async fn a_node_without_memory_makes_all_refuse_data_but_not_deletions() {
     let is_written = async || cluster.put(1, "key", b"value").await.status == 200;
     wait_for("a key is written", is_written).await;
     let mut full = cluster.options(3);
-    full.bounds.memory_bytes = Some(1 << 20);
+    full.api.bounds.memory_bytes = Some(1 << 20);
     cluster.start_with(full);
     let is_raised = async || cluster.metric(1, "alarms").await == 1;
     wait_for("the alarm is raised", is_raised).await;

@@ -85,7 +85,7 @@ impl Launcher {
         options.listen = self.urls[id as usize - 1].1["http://".len()..]
             .parse()
             .expect("good");
-        options.enable_chaos = true;
+        options.api.enable_chaos = true;
         options.heartbeat_ms = Some(30);
         options.election_ms_min = Some(150);
         options.election_ms_max = Some(300);

@@ -5,20 +5,20 @@ use crate::common::{Cluster, problem};
 use futures_util::{SinkExt, StreamExt};
 use raftwerk_core::{Body, ClusterId, Message, NodeId, Term};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PROTOCOL, PeerHello, founders_sum};
+use raftwerk_wire::newer::LEVEL;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message as Ws;
-use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
-type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
+type Socket = WebSocketStream<TcpStream>;
 
 const CLUSTER: ClusterId = ClusterId(0xfeed);
 
 async fn open(cluster: &Cluster, path: &str) -> Socket {
-    let url = format!("{}{path}", cluster.url(1).replace("http://", "ws://"));
-    let (socket, _) = tokio_tungstenite::connect_async(url).await.expect("open");
-    socket
+    let client = cluster.client(1).with_headers(&[("raftwerk-level", LEVEL)]);
+    client.websocket(path).await
 }
 
 fn hello() -> PeerHello {
@@ -151,7 +151,7 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
 async fn faults_are_refused_unless_they_were_allowed() {
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
-    options.enable_chaos = false;
+    options.api.enable_chaos = false;
     cluster.start_with(options);
     for fault in [
         "{\"fault\":\"heal\"}",

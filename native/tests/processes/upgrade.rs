@@ -1,7 +1,8 @@
-//! A cluster of the released program becomes one of this build, node by node, while clients write.
+//! Upgrades a cluster from a release to this build while clients write.
 //!
-//! The released program is built by `cargo xtask test upgrade`, which names it in
-//! `RAFTWERK_RELEASED` and runs these tests.
+//! `cargo xtask test upgrade` builds the release and sets `RAFTWERK_RELEASED`. The `with_` tests are rolling
+//! upgrades from the previous release. The `older_` tests start from earlier ones, and find the previous
+//! release in `RAFTWERK_PREVIOUS`.
 
 use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
 use raftwerk_kv::IMPORT_VERSION;
@@ -108,14 +109,13 @@ impl Upgrade {
         }
     }
 
-    /// Whether the leader says that a node must be upgraded.
-    async fn is_named(&self, id: u64) -> bool {
-        let leader = self.cluster.leader_of(&[1, 2, 3]).await;
-        let said = self.cluster.status(leader).await;
-        let mut members = said.members.into_iter();
+    /// Whether `observer` reports the upgrade path for node `id`.
+    async fn refuses(&self, observer: u64, id: u64) -> bool {
+        let status = self.cluster.try_status(observer).await;
+        let mut members = status.into_iter().flat_map(|status| status.members);
         let member = members.find(|member| member.id == id);
         let trouble = member.and_then(|member| member.trouble);
-        trouble.is_some_and(|why| why.contains(&format!("upgrade node {id}")))
+        trouble.is_some_and(|why| why.contains(&format!("node {id} is too old: upgrade all")))
     }
 
     async fn followers(&self) -> Vec<u64> {
@@ -165,15 +165,44 @@ async fn with_a_new_leader_from_the_start() {
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
-/// Once all nodes are upgraded, the first write uses format 6. Then the released program
-/// neither opens a data directory nor takes part as a new node: it would skip those entries.
+/// A node that skipped the previous release is refused, and can still take the rolling path. The previous
+/// release gets no second restart, so the other nodes' WALs are still in the old format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
-async fn after_the_upgrade_the_released_program_stays_out() {
+async fn older_releases_upgrade_through_the_previous_one() {
+    let mut upgrade = Upgrade::start().await;
+    upgrade.stop(1).await;
+    upgrade.cluster.programs.remove(&1);
+    upgrade.cluster.restart(1);
+    wait_for("node 2 is refused", async || upgrade.refuses(1, 2).await).await;
+    upgrade.writers.wait_for_writes(BETWEEN).await;
+    assert_eq!(upgrade.cluster.status(1).await.leader, None);
+
+    upgrade.released =
+        std::env::var("RAFTWERK_PREVIOUS").expect("set by `cargo xtask test upgrade`");
+    for new in [false, true] {
+        for id in upgrade.cluster.ids() {
+            upgrade.restart_as(id, new).await;
+        }
+    }
+    upgrade.level_is(LEVEL).await;
+    upgrade.writers.finish(&upgrade.cluster).await;
+}
+
+/// Afterward, the old release can neither open a data directory nor join as a new node.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+async fn older_releases_upgrade_with_a_full_restart() {
     let mut upgrade = Upgrade::start().await;
     for id in upgrade.cluster.ids() {
-        upgrade.restart_as(id, true).await;
+        upgrade.cluster.kill(id);
     }
+    upgrade.cluster.programs.clear();
+    // A majority is enough, although the third node's old level is still on record.
+    upgrade.cluster.restart(1);
+    upgrade.cluster.restart(2);
+    upgrade.writers.wait_for_writes(BETWEEN).await;
+    upgrade.start_as(3, true).await;
     upgrade.level_is(LEVEL).await;
     upgrade.writers.wait_for_writes(BETWEEN).await;
 
@@ -188,7 +217,7 @@ async fn after_the_upgrade_the_released_program_stays_out() {
 
     upgrade.cluster.programs.insert(4, released);
     assert_eq!(upgrade.cluster.join(1), 4);
-    wait_for("node 4 is refused", async || upgrade.is_named(4).await).await;
+    wait_for("node 4 is refused", async || upgrade.refuses(1, 4).await).await;
     upgrade.cluster.kill(4);
     upgrade.start_as(4, true).await;
     upgrade.level_is(LEVEL).await;

@@ -78,7 +78,7 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
     browser.wait_for(on_one_screen).await?;
     browser.screenshot(&artifact("console-phone.png")).await?;
 
-    // A page that opens now has the curves of what the dead node served, and the marks.
+    // A newly opened console has the charts of the surviving nodes, and the event markers.
     browser.resize(Viewport::DESK).await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
     browser

@@ -6,22 +6,25 @@ use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-/// The released commits, and the tests for each. Their nodes work together with those of this build,
-/// and this build reads their data. Only one of a lower feature level must stay out afterwards.
+/// The release that supports a rolling upgrade to this build.
+const PREVIOUS: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
+
+/// The released commits, newest first, and the tests for each.
 const RELEASED: [(&str, &[&str]); 3] = [
-    ("698b3daa5077c1258e4ca4f50ab603b2c02a97ef", &["upgrade::"]),
+    (PREVIOUS, &["upgrade::with_", "ranges::released::"]),
     (
         "e3c4c09bea57fccdaaec41e63361d4394ac9f176",
-        &["upgrade::", "ranges::released::"],
+        &["upgrade::older_", "ranges::released::a_stopped_"],
     ),
     (
-        "d4c2f89dd7bca64c62f29473169902489c6e8aa5",
-        &["upgrade::with_", "ranges::released::"],
+        "698b3daa5077c1258e4ca4f50ab603b2c02a97ef",
+        &["upgrade::older_"],
     ),
 ];
 
-/// Upgrades a cluster from each released program, node by node and under load.
+/// Upgrades a cluster from each release, under load.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
+    let mut previous = PathBuf::new();
     for (commit, filters) in RELEASED {
         if !has_commit(workspace, commit)? {
             let why = format!(
@@ -34,11 +37,15 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
             }
         }
         let released = build(workspace, commit)?;
+        if commit == PREVIOUS {
+            previous.clone_from(&released);
+        }
         let mut tests = workspace.cargo();
         tests.arg("test").args(CRATES.split(' '));
         tests
             .args(["--test", "processes", "--", "--ignored"])
             .args(filters);
+        tests.env("RAFTWERK_PREVIOUS", &previous);
         must(tests.env("RAFTWERK_RELEASED", released))?;
     }
     Ok(Outcome::Passed)

@@ -55,7 +55,7 @@ async fn schemathesis_finds_nothing() {
     let program = std::env::var("RAFTWERK_SCHEMATHESIS").expect("the path of `st`");
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
-    options.enable_chaos = false;
+    options.api.enable_chaos = false;
     cluster.start_with(options);
     cluster.leader().await;
     assert_eq!(cluster.put(1, "city", b"Basel").await.status, 200);

@@ -134,7 +134,7 @@ async fn a_large_revision_is_one_event_and_a_stopping_node_ends_the_stream() {
 async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
     let mut cluster = Cluster::new(1);
     let mut options = cluster.options(1);
-    options.bounds.history_bytes = Some(4 << 20);
+    options.api.bounds.history_bytes = Some(4 << 20);
     cluster.start_with(options);
     cluster.leader().await;
     let mut slow = Watch::open(&cluster, 1, "key=large").await;

@@ -158,9 +158,6 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
             assert!(is_right, "{method}: {status}");
         }
     }
-    // A node of e3c4c09 asks for this without a user, and sends its requests one by one after a 404.
-    let line = cluster.client(node).get("/v1/forward").await;
-    assert_eq!(line.status, 404);
 }
 
 #[tokio::test]

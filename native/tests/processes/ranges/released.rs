@@ -31,28 +31,33 @@ async fn upgrade_node(cluster: &mut Cluster, id: u64) {
     cluster.settled(id, cluster.ids().len()).await;
 }
 
-/// Each node converts its log when it starts, and then serves its ranges beside older nodes.
-async fn upgrade(leader_first: bool) {
+enum Order {
+    LeaderFirst,
+    LeaderLast,
+    AllAtOnce,
+}
+
+async fn upgrade(order: Order) {
     let mut cluster = released(3, &FLAGS);
-    let view = cluster.until(1, |view| view.reports.len() == 4).await;
+    cluster.until(1, |view| view.reports.len() == 4).await;
     cluster.settled(1, 3).await;
     let writers = Writers::start(&cluster);
     writers.wait_for_writes(BETWEEN).await;
 
     let leader = cluster.leader().await;
-    // Key migration needs feature level 6 on every node.
-    let can_migrate = cluster.status(leader).await.level >= 6;
-    let mut order = cluster.ids();
-    order.sort_by_key(|id| (*id == leader) != leader_first);
-    for (id, is_first) in order.into_iter().zip([true, false, false]) {
-        upgrade_node(&mut cluster, id).await;
-        if is_first && !can_migrate {
-            let name = &view.map.ranges[0].name;
-            let refusal = cluster
-                .run(id, &format!("range remove {name}"))
-                .unwrap_err();
-            assert!(refusal.contains("upgrade it first"), "{refusal}");
+    let mut ids = cluster.ids();
+    match order {
+        Order::LeaderFirst => ids.sort_by_key(|id| *id != leader),
+        Order::LeaderLast => ids.sort_by_key(|id| *id == leader),
+        Order::AllAtOnce => {
+            ids.drain(..).for_each(|id| cluster.kill(id));
+            cluster.programs.clear();
+            cluster.ids().into_iter().for_each(|id| cluster.restart(id));
+            writers.wait_for_writes(BETWEEN).await;
         }
+    }
+    for id in ids {
+        upgrade_node(&mut cluster, id).await;
         writers.wait_for_writes(BETWEEN).await;
     }
     // The converted logs open again.
@@ -71,13 +76,19 @@ async fn upgrade(leader_first: bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn the_leader_of_main_is_upgraded_first() {
-    upgrade(true).await;
+    upgrade(Order::LeaderFirst).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn the_leader_of_main_is_upgraded_last() {
-    upgrade(false).await;
+    upgrade(Order::LeaderLast).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+async fn a_stopped_cluster_starts_on_this_build() {
+    upgrade(Order::AllAtOnce).await;
 }
 
 #[tokio::test]
@@ -104,11 +115,7 @@ async fn a_node_without_a_replica_gets_its_streams_from_nodes_of_the_other_versi
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
     let mut cluster = released(3, &PARTITIONED);
-    let leader = cluster.leader().await;
-    // Earlier releases cannot split a range.
-    if cluster.status(leader).await.level < 6 {
-        return;
-    }
+    cluster.leader().await;
     cluster.run_all(&[
         "lease grant 3600 --id 7",
         "put n leased --lease 7",

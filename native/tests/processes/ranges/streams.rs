@@ -5,7 +5,7 @@ use crate::common::Cluster;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-/// Longer than the first piece of a stream.
+/// Larger than the flow control window of a proxied stream.
 const VALUE_BYTES: usize = 300_000;
 
 impl Cluster {
