@@ -10,12 +10,13 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::Answer;
+use raftwerk_kv::{Answer, Request};
 use raftwerk_net::client::{ClientError, Limits};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
+use raftwerk_node::admission::MIN_PEER_LEVEL;
 use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
@@ -33,6 +34,15 @@ impl Group {
         origin: Origin<'_>,
         command: Payload,
     ) -> Attempt<AppliedWrite> {
+        // An older leader would report a request format that it does not know as corruption.
+        let level = self.node.peers.levels.of(leader).unwrap_or_default();
+        if Request::version_of(&command) > level.max(MIN_PEER_LEVEL) {
+            let why = format!(
+                "node {leader} runs an older version that does not support this request. Nothing \
+                 was done: upgrade it first"
+            );
+            return Err(ApiError::new(ErrorKind::TooOld, why).into());
+        }
         let request = ForwardedRequest {
             command: Bytes::from_owner(command),
             anonymous: origin.caller.is_anonymous(),
