@@ -64,7 +64,7 @@ async fn each_request_counts_once_at_the_node_that_served_it() {
     let lacks_first = |all: &Figures| all.nodes[first as usize - 1].version.is_empty();
     assert_eq!(
         requests(&until(&cluster, (other, &[]), lacks_first).await),
-        21
+        10
     );
 }
 

@@ -16,9 +16,9 @@ type Socket = WebSocketStream<TcpStream>;
 
 const CLUSTER: ClusterId = ClusterId(0xfeed);
 
-async fn open(cluster: &Cluster, path: &str) -> Socket {
+async fn open(cluster: &Cluster) -> Socket {
     let client = cluster.client(1).with_headers(&[("raftwerk-level", LEVEL)]);
-    client.websocket(path).await
+    client.websocket("/v1/peer").await
 }
 
 fn hello() -> PeerHello {
@@ -35,7 +35,7 @@ fn hello() -> PeerHello {
 
 /// A socket on which node 1 has greeted back.
 async fn greeted(cluster: &Cluster) -> Socket {
-    let mut socket = open(cluster, "/v1/peer").await;
+    let mut socket = open(cluster).await;
     socket
         .send(Ws::binary(hello().encode()))
         .await
@@ -100,12 +100,12 @@ async fn a_bad_greeting_is_refused_with_a_reason() {
         (Ws::binary(vec![PROTOCOL, 2, 3]), "truncated"),
         (Ws::text("hello"), "no handshake"),
     ] {
-        let reported = refused(open(&cluster, "/v1/peer").await, what).await;
+        let reported = refused(open(&cluster).await, what).await;
         let (code, reason) = reported.expect("a reason");
         assert!(code == 4_001 && reason.contains(why), "{code} {reason}");
     }
     let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
-    refused(open(&cluster, "/v1/peer").await, long).await;
+    refused(open(&cluster).await, long).await;
     let health = cluster.client(1).get("/healthz").await;
     assert_eq!(health.status, 200);
 }
@@ -139,7 +139,7 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
     refused(greeted(&cluster).await, long).await;
     // Subscribers have nothing to say, and not much of it.
     refused(
-        open(&cluster, "/v1/observe").await,
+        cluster.client(1).websocket("/v1/observe").await,
         Ws::binary(vec![0; 4_097]),
     )
     .await;
