@@ -12,7 +12,7 @@ mod ready;
 mod transactions;
 mod watch;
 
-use super::rig::{Rig, number, problem};
+use crate::common::{Cluster, number, problem};
 use axum::http::Method;
 use raftwerk_wire::client::{ListPage, SessionOpened, WriteResult};
 
@@ -23,10 +23,12 @@ fn written(response: &raftwerk_net::client::Response) -> WriteResult {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_node_serves_any_client() {
-    let rig = Rig::started(3).await;
-    let leader = rig.leader().await;
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
     for (at, id) in [1, 2, 3].into_iter().enumerate() {
-        let answer = rig.put(id, "colour", format!("blue{id}").as_bytes()).await;
+        let answer = cluster
+            .put(id, "colour", format!("blue{id}").as_bytes())
+            .await;
         assert_eq!(written(&answer).revision, at as u64 + 2);
         assert_eq!(
             number(&answer, "raftwerk-node"),
@@ -36,23 +38,26 @@ async fn any_node_serves_any_client() {
         assert_eq!(number(&answer, "raftwerk-revision"), at as u64 + 2);
         assert!(number(&answer, "raftwerk-term") > 0);
         for reader in [1, 2, 3] {
-            let read = rig.get(reader, "colour?read=follower").await;
+            let read = cluster.get(reader, "colour?read=follower").await;
             assert_eq!(read.body, format!("blue{id}"));
             assert_eq!(
                 number(&read, "raftwerk-node"),
                 reader,
                 "it serves the read itself"
             );
-            assert_eq!(rig.get(reader, "colour").await.body, format!("blue{id}"));
+            assert_eq!(
+                cluster.get(reader, "colour").await.body,
+                format!("blue{id}")
+            );
         }
     }
-    let stale = rig.get(leader % 3 + 1, "colour?read=stale").await;
+    let stale = cluster.get(leader % 3 + 1, "colour?read=stale").await;
     assert_eq!(
         (stale.status.as_u16(), &stale.body[..5]),
         (200, b"blue3".as_slice())
     );
     assert!(number(&stale, "raftwerk-age-ms") < 5_000);
-    let status = rig.status(1).await;
+    let status = cluster.status(1).await;
     assert_eq!(
         (status.node, status.disk.as_str(), status.revision),
         (1, "clean", 4)
@@ -68,38 +73,34 @@ async fn any_node_serves_any_client() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_and_previous_values() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     assert_eq!(
-        written(&rig.put(1, "x?if_revision=0", b"1").await).revision,
+        written(&cluster.put(1, "x?if_revision=0", b"1").await).revision,
         2
     );
-    let failed = rig.put(1, "x?if_revision=0", b"2").await;
+    let failed = cluster.put(1, "x?if_revision=0", b"2").await;
     assert_eq!(
         (failed.status.as_u16(), problem(&failed).revision),
         (412, Some(2))
     );
     assert_eq!(
-        problem(&rig.put(1, "nothing?if_revision=5", b"").await).revision,
+        problem(&cluster.put(1, "nothing?if_revision=5", b"").await).revision,
         Some(0)
     );
     assert_eq!(
-        written(&rig.put(1, "x?if_revision=2", b"2").await).revision,
+        written(&cluster.put(1, "x?if_revision=2", b"2").await).revision,
         3
     );
-    assert_eq!(rig.put(1, "x?if_value=1", b"3").await.status, 412);
+    assert_eq!(cluster.put(1, "x?if_value=1", b"3").await.status, 412);
     assert_eq!(
-        written(&rig.put(1, "x?if_value=2", b"a b").await).revision,
+        written(&cluster.put(1, "x?if_value=2", b"a b").await).revision,
         4
     );
-    let previous = written(&rig.put(1, "x?prev", b"4").await)
+    let previous = written(&cluster.put(1, "x?prev", b"4").await)
         .previous
         .expect("asked for");
     assert_eq!((previous.value.as_str(), previous.version), ("a b", 3));
-    let delete = async |path: &str| {
-        rig.send(1, Method::DELETE, &format!("/v1/kv/{path}"), &[], b"")
-            .await
-            .expect("answers")
-    };
+    let delete = async |path: &str| cluster.client(1).delete(&format!("/v1/kv/{path}")).await;
     assert_eq!(delete("x?if_value=no").await.status, 412);
     let gone = written(&delete("x?prev").await);
     assert_eq!(
@@ -107,7 +108,7 @@ async fn conditions_and_previous_values() {
         (Some(true), Some("4".to_string()))
     );
     assert_eq!(written(&delete("x").await).deleted, Some(false));
-    let missing = rig.get(1, "x").await;
+    let missing = cluster.get(1, "x").await;
     assert_eq!(
         (missing.status.as_u16(), problem(&missing).kind.as_str()),
         (404, "not_found")
@@ -117,17 +118,15 @@ async fn conditions_and_previous_values() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_bytes_and_lists_have_pages() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     for key in ["a/b%2Fc", "a/d", "a/%FF%00", "b"] {
-        written(&rig.put(1, key, key.as_bytes()).await);
+        written(&cluster.put(1, key, key.as_bytes()).await);
     }
-    assert_eq!(rig.get(1, "a/b/c").await.body, "a/b%2Fc");
-    assert_eq!(rig.get(1, "a%2F%ff%00").await.body, "a/%FF%00");
+    assert_eq!(cluster.get(1, "a/b/c").await.body, "a/b%2Fc");
+    assert_eq!(cluster.get(1, "a%2F%ff%00").await.body, "a/%FF%00");
     let list = async |query: &str| -> ListPage {
-        let answer = rig
-            .send(1, Method::GET, &format!("/v1/kv?{query}"), &[], b"")
-            .await;
-        serde_json::from_slice(&answer.expect("answers").body).expect("a list")
+        let answer = cluster.client(1).get(&format!("/v1/kv?{query}")).await;
+        serde_json::from_slice(&answer.body).expect("a list")
     };
     let page = list("prefix=a/&limit=2").await;
     let keys = |page: &ListPage| page.items.iter().map(|i| i.key.clone()).collect::<Vec<_>>();
@@ -143,7 +142,7 @@ async fn keys_are_bytes_and_lists_have_pages() {
     assert_eq!(keys(&list("").await).len(), 4);
     let large = vec![b'x'; 1 << 20];
     for n in 0..6 {
-        written(&rig.put(1, &format!("large/{n}"), &large).await);
+        written(&cluster.put(1, &format!("large/{n}"), &large).await);
     }
     let page = list("prefix=large/").await;
     assert_eq!(
@@ -155,11 +154,13 @@ async fn keys_are_bytes_and_lists_have_pages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_have_one_form() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     let send = async |method, path: &str, headers: &[(&str, &str)], body: &[u8]| {
-        rig.send(1, method, path, headers, body)
+        cluster
+            .client(1)
+            .with_headers(headers)
+            .send(method, path, body)
             .await
-            .expect("answers")
     };
     let too_long = format!("/v1/kv/{}", "k".repeat(raftwerk_kv::MAX_KEY_BYTES + 1));
     let too_large = vec![0; (1 << 20) + 1];
@@ -221,7 +222,7 @@ async fn errors_have_one_form() {
         let chaos = send(Method::POST, "/v1/chaos", headers, b"{\"fault\":\"heal\"}").await;
         assert_eq!(chaos.status, 403);
     }
-    let own = rig.url(1).to_string();
+    let own = cluster.url(1).to_string();
     assert_eq!(
         send(Method::PUT, "/v1/kv/x", &[("origin", &own)], b"1")
             .await
@@ -232,11 +233,8 @@ async fn errors_have_one_form() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_make_retries_harmless() {
-    let rig = Rig::started(3).await;
-    let opened = rig
-        .send(2, Method::POST, "/v1/sessions", &[], b"")
-        .await
-        .expect("answers");
+    let cluster = Cluster::started(3).await;
+    let opened = cluster.client(2).post("/v1/sessions", "").await;
     assert_eq!(opened.status, 201);
     let opened: SessionOpened = serde_json::from_slice(&opened.body).expect("a session");
     let session = opened.session.to_string();
@@ -245,9 +243,11 @@ async fn sessions_make_retries_harmless() {
             ("raftwerk-session", session.as_str()),
             ("raftwerk-sequence", sequence),
         ];
-        rig.send(id, Method::PUT, "/v1/kv/x", &headers, value)
+        cluster
+            .client(id)
+            .with_headers(&headers)
+            .put("/v1/kv/x", value)
             .await
-            .expect("answers")
     };
     let first = written(&put(1, "1", b"one").await);
     for id in [1, 2, 3] {
@@ -268,17 +268,14 @@ async fn sessions_make_retries_harmless() {
     );
     assert_eq!(put(1, "0", b"").await.status, 400);
     let half = [("raftwerk-session", session.as_str())];
-    let half = rig
-        .send(1, Method::PUT, "/v1/kv/x", &half, b"")
-        .await
-        .expect("answers");
+    let half = cluster
+        .client(1)
+        .with_headers(&half)
+        .put("/v1/kv/x", "")
+        .await;
     assert_eq!(problem(&half).kind, "bad_session");
     let path = format!("/v1/sessions/{session}");
-    let close = async || {
-        rig.send(3, Method::DELETE, &path, &[], b"")
-            .await
-            .expect("answers")
-    };
+    let close = async || cluster.client(3).delete(&path).await;
     assert_eq!(close().await.status, 204);
     assert_eq!(close().await.status, 404);
     assert_eq!(problem(&put(1, "3", b"").await).kind, "unknown_session");
@@ -286,16 +283,13 @@ async fn sessions_make_retries_harmless() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn probes_and_numbers() {
-    let rig = Rig::started(3).await;
-    written(&rig.put(1, "x", b"1").await);
+    let cluster = Cluster::started(3).await;
+    written(&cluster.put(1, "x", b"1").await);
     for id in [1, 2, 3] {
         // A node that has read this has the entry on its disk.
-        assert_eq!(rig.get(id, "x?read=follower").await.body, "1");
+        assert_eq!(cluster.get(id, "x?read=follower").await.body, "1");
         let text = async |path: &str| {
-            let answer = rig
-                .send(id, Method::GET, path, &[], b"")
-                .await
-                .expect("answers");
+            let answer = cluster.client(id).get(path).await;
             assert_eq!(answer.status, 200);
             String::from_utf8(answer.body.to_vec()).expect("text")
         };
@@ -321,18 +315,18 @@ async fn probes_and_numbers() {
 /// A quorum read is served by the node asked, also when the leader is gone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quorum_reads_are_served_by_whoever_is_asked() {
-    let mut rig = Rig::started(3).await;
-    let leader = rig.leader().await;
-    assert_eq!(rig.put(leader, "colour", b"blue").await.status, 200);
+    let mut cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    assert_eq!(cluster.put(leader, "colour", b"blue").await.status, 200);
     for reader in [1, 2, 3] {
-        let read = rig.get(reader, "colour?read=quorum").await;
+        let read = cluster.get(reader, "colour?read=quorum").await;
         assert_eq!((read.status.as_u16(), &read.body[..]), (200, &b"blue"[..]));
         assert_eq!(number(&read, "raftwerk-node"), reader);
         assert!(!read.headers.contains_key("raftwerk-age-ms"));
     }
-    rig.stop(leader).await;
+    cluster.stop(leader).await;
     let reader = leader % 3 + 1;
-    let read = rig.get(reader, "colour?read=quorum").await;
+    let read = cluster.get(reader, "colour?read=quorum").await;
     assert_eq!((read.status.as_u16(), &read.body[..]), (200, &b"blue"[..]));
     assert_eq!(number(&read, "raftwerk-node"), reader);
 }
@@ -341,21 +335,21 @@ async fn quorum_reads_are_served_by_whoever_is_asked() {
 /// refused in words that say how.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lease_reads_are_served_by_the_leader_where_they_are_switched_on() {
-    let mut rig = Rig::new(3);
+    let mut cluster = Cluster::new(3);
     for id in [1, 2, 3] {
-        let mut options = rig.options(id);
+        let mut options = cluster.options(id);
         options.lease_reads = true;
         (options.election_ms_min, options.election_ms_max) = (Some(1_000), Some(1_500));
-        rig.start_with(options).expect("it starts");
+        cluster.start_with(options);
     }
-    let leader = rig.leader().await;
-    assert_eq!(rig.put(leader, "colour", b"blue").await.status, 200);
+    let leader = cluster.leader().await;
+    assert_eq!(cluster.put(leader, "colour", b"blue").await.status, 200);
     for reader in [1, 2, 3] {
-        let read = rig.get(reader, "colour?read=lease").await;
+        let read = cluster.get(reader, "colour?read=lease").await;
         assert_eq!((read.status.as_u16(), &read.body[..]), (200, &b"blue"[..]));
         assert_eq!(number(&read, "raftwerk-node"), leader);
     }
-    let without = Rig::started(1).await;
+    let without = Cluster::started(1).await;
     let refused = without.get(1, "colour?read=lease").await;
     assert_eq!(refused.status, 400);
     let reported = problem(&refused);

@@ -1,7 +1,7 @@
 //! Copies of a data directory: one that runs beside the original, and an old one that is put back.
 
-use super::damage::{contents, folder, until};
-use super::rig::Rig;
+use super::damage::contents;
+use crate::common::Cluster;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_server::Node;
 use raftwerk_wire::client::Status;
@@ -26,14 +26,14 @@ fn trouble(status: &Status, id: u64) -> &str {
 /// Both would acknowledge writes, and each would lack what the other has.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_that_runs_beside_the_original_is_refused() {
-    let mut rig = Rig::started(3).await;
-    assert_eq!(rig.put(1, "x", b"1").await.status, 200);
-    rig.stop(3).await;
-    let mut options = rig.options(3);
-    options.data = rig.path.join("copy");
-    copy(&folder(&rig, 3), &options.data);
-    rig.start(3).expect("it starts");
-    rig.leader().await;
+    let mut cluster = Cluster::started(3).await;
+    assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
+    cluster.stop(3).await;
+    let mut options = cluster.options(3);
+    options.data = cluster.path.join("copy");
+    copy(&cluster.data(3), &options.data);
+    cluster.start(3);
+    cluster.leader().await;
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     options.listen = listener.local_addr().expect("bound");
@@ -55,30 +55,30 @@ async fn a_copy_that_runs_beside_the_original_is_refused() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     copy.stop().await;
-    assert_eq!(rig.get(3, "x?read=follower").await.body, "1");
+    assert_eq!(cluster.get(3, "x?read=follower").await.body, "1");
 }
 
 /// What it had acknowledged since is gone there, and an operator has to hear that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_directory_that_is_put_back_is_noticed() {
-    let mut rig = Rig::started(3).await;
-    let leader = rig.leader().await;
+    let mut cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
     let old = leader % 3 + 1;
-    rig.stop(old).await;
-    let (data, kept) = (folder(&rig, old), rig.path.join("old"));
+    cluster.stop(old).await;
+    let (data, kept) = (cluster.data(old), cluster.path.join("old"));
     copy(&data, &kept);
-    rig.start(old).expect("it starts");
-    rig.leader().await;
+    cluster.start(old);
+    cluster.leader().await;
     // Without the third node, the leader can commit the write only by the acknowledgement of this one.
     let third = old % 3 + 1;
-    rig.stop(third).await;
-    assert_eq!(rig.put(leader, "x", b"1").await.status, 200);
-    rig.start(third).expect("it starts");
-    rig.leader().await;
-    rig.stop(old).await;
+    cluster.stop(third).await;
+    assert_eq!(cluster.put(leader, "x", b"1").await.status, 200);
+    cluster.start(third);
+    cluster.leader().await;
+    cluster.stop(old).await;
     std::fs::remove_dir_all(&data).expect("it was there");
     std::fs::rename(&kept, &data).expect("it is put back");
-    rig.start(old).expect("it starts");
+    cluster.start(old);
     let noticed = |status: &Status| trouble(status, old).contains("it has lost entries");
-    until(&rig, leader, "noticed", noticed).await;
+    cluster.wait_for_status(leader, "noticed", noticed).await;
 }

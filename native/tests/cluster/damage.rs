@@ -1,7 +1,7 @@
 //! What a node does that finds its own disk damaged: who can give back what it lost (FAST 2018),
 //! and a command that went to the disk damaged (`kv/src/entry.rs`).
 
-use super::rig::Rig;
+use crate::common::{Cluster, wait_until};
 use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, NodeId, Write, WriteSeq};
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_kv::Request;
@@ -14,18 +14,17 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// A cluster whose nodes take a snapshot every few entries, started in full.
-async fn with_snapshots(first: &[u64], all: usize) -> Rig {
-    let mut rig = Rig::new(all);
+async fn with_snapshots(first: &[u64], all: usize) -> Cluster {
+    let mut cluster = Cluster::new(all);
     for id in first {
-        rig.start_with(options(&rig, *id, first))
-            .expect("it starts");
+        cluster.start_with(options(&cluster, *id, first));
     }
-    rig.leader_of(first).await;
-    rig
+    cluster.leader_of(first).await;
+    cluster
 }
 
-pub fn options(rig: &Rig, id: u64, first: &[u64]) -> NodeOptions {
-    let mut options = rig.options(id);
+pub fn options(cluster: &Cluster, id: u64, first: &[u64]) -> NodeOptions {
+    let mut options = cluster.options(id);
     options.initial_cluster.retain(|(id, _)| first.contains(id));
     (options.snapshot_entries, options.snapshot_keep) = (Some(20), Some(0));
     options
@@ -33,42 +32,23 @@ pub fn options(rig: &Rig, id: u64, first: &[u64]) -> NodeOptions {
 
 /// Flags of a node that joins, with what the cluster tells it; `None`: nobody answers.
 pub fn joining(
-    rig: &Rig,
+    cluster: &Cluster,
     id: u64,
     first: &[u64],
     cluster_info: Option<ClusterInfo>,
 ) -> NodeOptions {
-    let mut options = options(rig, id, first);
+    let mut options = options(cluster, id, first);
     options.initial_cluster.clear();
-    options.join = vec![rig.url(first[0]).to_string()];
-    options.advertise = Some(rig.url(id).to_string());
+    options.join = vec![cluster.url(first[0]).to_string()];
+    options.advertise = Some(cluster.url(id).to_string());
     options.cluster_info = cluster_info;
     options
 }
 
-/// Waits until a node says of itself what it should.
-pub async fn until(rig: &Rig, id: u64, what: &str, so: impl Fn(&Status) -> bool) -> Status {
-    let end = Instant::now() + Duration::from_secs(60);
-    loop {
-        let status = rig.status(id).await;
-        if so(&status) {
-            return status;
-        }
-        assert!(Instant::now() < end, "{what}: {status:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 /// Waits until a node has a file in its data directory, as many other ones come and go.
 async fn until_there(path: &Path, so: impl Fn(&str) -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !contents(path)
-        .keys()
-        .any(|path| so(&path.to_string_lossy()))
-    {
-        assert!(Instant::now() < end, "{:?}", contents(path).keys());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let files = async || Vec::from_iter(contents(path).into_keys());
+    wait_until(files, |all| all.iter().any(|it| so(&it.to_string_lossy()))).await;
 }
 
 /// A value so large that files of the log are worth replacing by a snapshot.
@@ -76,31 +56,27 @@ pub fn large() -> String {
     "value".repeat(2_000)
 }
 
-pub async fn fill(rig: &Rig, id: u64, value: &str) {
+pub async fn fill(cluster: &Cluster, id: u64, value: &str) {
     for n in 0..60 {
-        let put = rig.put(id, &format!("k{n}"), value.as_bytes()).await;
+        let put = cluster.put(id, &format!("k{n}"), value.as_bytes()).await;
         assert_eq!(put.status, 200);
     }
     let is_snapshot = |path: &str| path.ends_with(".snap");
-    until_there(&folder(rig, id).join("snapshots"), is_snapshot).await;
+    until_there(&cluster.data(id).join("snapshots"), is_snapshot).await;
     let is_noted = |path: &str| path.ends_with("members.json");
-    until_there(&folder(rig, id), is_noted).await;
+    until_there(&cluster.data(id), is_noted).await;
 }
 
 /// Writes until a node's log does not reach back to the beginning: a file goes with the snapshot after
 /// the one that ended it, and on a slow disk there is one only after the last write.
-pub async fn until_trimmed(rig: &Rig, id: u64) {
-    let first = folder(rig, id).join("log/log-0000000000000001.rwl");
+pub async fn until_trimmed(cluster: &Cluster, id: u64) {
+    let first = cluster.data(id).join("log/log-0000000000000001.rwl");
     let end = Instant::now() + Duration::from_secs(60);
     while first.exists() {
         assert!(Instant::now() < end, "{} stays", first.display());
-        let put = rig.put(id, "more", large().as_bytes()).await;
+        let put = cluster.put(id, "more", large().as_bytes()).await;
         assert_eq!(put.status, 200);
     }
-}
-
-pub fn folder(rig: &Rig, id: u64) -> PathBuf {
-    rig.path.join(format!("node-{id}"))
 }
 
 /// All files in a folder and below.
@@ -119,8 +95,8 @@ pub fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Flips a bit in the middle of each snapshot.
-pub fn damage_snapshots(rig: &Rig, id: u64) {
-    let snapshots = contents(&folder(rig, id).join("snapshots"));
+pub fn damage_snapshots(cluster: &Cluster, id: u64) {
+    let snapshots = contents(&cluster.data(id).join("snapshots"));
     assert!(!snapshots.is_empty());
     for (path, mut bytes) in snapshots {
         let middle = bytes.len() / 2;
@@ -133,46 +109,47 @@ pub fn damage_snapshots(rig: &Rig, id: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_three_voters_is_helped_although_it_knows_no_address() {
     let first = [1, 2, 3];
-    let mut rig = with_snapshots(&first, 3).await;
-    let victim = rig.leader().await % 3 + 1;
-    fill(&rig, victim, &large()).await;
-    until_trimmed(&rig, victim).await;
-    rig.stop(victim).await;
-    damage_snapshots(&rig, victim);
-    let lost = joining(&rig, victim, &[victim % 3 + 1], None);
-    rig.start_with(lost).expect("it starts, suspect");
-    let status = rig.status(victim).await;
+    let mut cluster = with_snapshots(&first, 3).await;
+    let victim = cluster.leader().await % 3 + 1;
+    fill(&cluster, victim, &large()).await;
+    until_trimmed(&cluster, victim).await;
+    cluster.stop(victim).await;
+    damage_snapshots(&cluster, victim);
+    let lost = joining(&cluster, victim, &[victim % 3 + 1], None);
+    cluster.start_with(lost);
+    let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
-    until(&rig, victim, "trusted", |status| status.suspect.is_none()).await;
-    rig.leader().await;
-    assert_eq!(rig.get(victim, "k59?read=follower").await.body, large());
+    cluster
+        .wait_for_status(victim, "trusted", |status| status.suspect.is_none())
+        .await;
+    cluster.leader().await;
+    assert_eq!(cluster.get(victim, "k59?read=follower").await.body, large());
     let is_kept = |path: &str| path.contains("damaged-");
-    until_there(&folder(&rig, victim).join("snapshots"), is_kept).await;
-    rig.stop(victim).await;
-    rig.start_with(options(&rig, victim, &first))
-        .expect("it starts");
-    assert_eq!(rig.status(victim).await.disk, "clean");
+    until_there(&cluster.data(victim).join("snapshots"), is_kept).await;
+    cluster.stop(victim).await;
+    cluster.start_with(options(&cluster, victim, &first));
+    assert_eq!(cluster.status(victim).await.disk, "clean");
 }
 
 /// And this one knows a learner's address, who cannot help.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_only_voter_is_not_helped_by_a_learner() {
-    let mut rig = with_snapshots(&[1], 2).await;
+    let mut cluster = with_snapshots(&[1], 2).await;
     let cluster_info = ClusterInfo {
         founders: vec![1],
-        urls: rig.urls[..1].to_vec(),
+        urls: cluster.urls[..1].to_vec(),
     };
-    let second = joining(&rig, 2, &[1], Some(cluster_info));
-    rig.start_with(second).expect("it starts");
+    let second = joining(&cluster, 2, &[1], Some(cluster_info));
+    cluster.start_with(second);
     let is_learner = |status: &Status| status.members.iter().any(|one| one.kind == "learner");
-    until(&rig, 1, "a learner", is_learner).await;
-    fill(&rig, 1, &large()).await;
-    until_trimmed(&rig, 1).await;
-    until_there(&folder(&rig, 1), |path| path.ends_with("addresses.json")).await;
-    rig.stop(2).await;
-    rig.stop(1).await;
-    damage_snapshots(&rig, 1);
-    is_refused_and_unchanged(&mut rig, LOST_SNAPSHOT);
+    cluster.wait_for_status(1, "a learner", is_learner).await;
+    fill(&cluster, 1, &large()).await;
+    until_trimmed(&cluster, 1).await;
+    until_there(&cluster.data(1), |path| path.ends_with("addresses.json")).await;
+    cluster.stop(2).await;
+    cluster.stop(1).await;
+    damage_snapshots(&cluster, 1);
+    is_refused_and_unchanged(&mut cluster, LOST_SNAPSHOT);
 }
 
 /// What a node says that has lost its snapshot, or a command, and has no other voter.
@@ -184,23 +161,23 @@ const LOST_SNAPSHOT: &[&str] = &[
 const LOST_COMMAND: &[&str] = &["failed its checksum"];
 
 /// Node 1 does not start, however often it is tried, and nothing on its disk changes.
-fn is_refused_and_unchanged(rig: &mut Rig, words: &[&str]) {
-    let before = contents(&folder(rig, 1));
+fn is_refused_and_unchanged(cluster: &mut Cluster, words: &[&str]) {
+    let before = contents(&cluster.data(1));
     for _ in 0..2 {
-        let again = options(rig, 1, &[1]);
-        let why = rig
-            .start_with(again)
+        let again = options(cluster, 1, &[1]);
+        let why = cluster
+            .try_start_with(again)
             .expect_err("it does not start")
             .to_string();
         assert!(words.iter().all(|words| why.contains(words)), "{why}");
-        assert_eq!(contents(&folder(rig, 1)), before, "nothing was changed");
+        assert_eq!(contents(&cluster.data(1)), before, "nothing was changed");
     }
 }
 
 /// Flips a bit of the command that sets a key, in a node's log, under a checksum of the record that
 /// is right: so it came to the disk.
-pub fn damage_command(rig: &Rig, id: u64, key: &str) {
-    let path = folder(rig, id).join("log/log-0000000000000001.rwl");
+pub fn damage_command(cluster: &Cluster, id: u64, key: &str) {
+    let path = cluster.data(id).join("log/log-0000000000000001.rwl");
     let mut bytes = std::fs::read(&path).expect("the log");
     let mut at = 0;
     while let Some(header) = Header::read(&bytes[at..]) {
@@ -238,24 +215,26 @@ pub fn damage_command(rig: &Rig, id: u64, key: &str) {
 /// vote before the others have sent that again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_that_went_to_the_disk_damaged_is_fetched_again() {
-    let mut rig = Rig::started(3).await;
+    let mut cluster = Cluster::started(3).await;
     for n in 10..40 {
-        assert_eq!(rig.put(1, &format!("key{n}"), b"value").await.status, 200);
+        assert_eq!(
+            cluster.put(1, &format!("key{n}"), b"value").await.status,
+            200
+        );
     }
-    let victim = rig.leader().await % 3 + 1;
-    let until_applied = rig.status(rig.leader().await).await.commit;
-    until(&rig, victim, "applied", |status| {
-        status.applied >= until_applied
-    })
-    .await;
+    let victim = cluster.leader().await % 3 + 1;
+    let until_applied = cluster.status(cluster.leader().await).await.commit;
+    cluster
+        .wait_for_status(victim, "applied", |status| status.applied >= until_applied)
+        .await;
     for id in 1..=3 {
-        rig.stop(id).await;
+        cluster.stop(id).await;
     }
-    damage_command(&rig, victim, "key20");
-    rig.start(victim).expect("it starts, suspect");
-    let status = rig.status(victim).await;
+    damage_command(&cluster, victim, "key20");
+    cluster.start(victim);
+    let status = cluster.status(victim).await;
     assert!(status.disk.starts_with("suspect"), "{}", status.disk);
-    let copies = contents(&folder(&rig, victim).join("log"));
+    let copies = contents(&cluster.data(victim).join("log"));
     let is_copy = |path: &PathBuf| path.to_string_lossy().contains("damaged-1-entry-");
     assert!(copies.keys().any(is_copy), "{:?}", copies.keys());
     let is_whole = |path: &PathBuf| path.to_string_lossy().contains("damaged-1-log-");
@@ -263,37 +242,42 @@ async fn a_command_that_went_to_the_disk_damaged_is_fetched_again() {
 
     // With one other it is no majority that elects; that one is not elected with its help.
     for id in (1..=3).filter(|id| *id != victim) {
-        assert!(rig.status(victim).await.suspect.is_some());
-        rig.start(id).expect("it starts");
+        assert!(cluster.status(victim).await.suspect.is_some());
+        cluster.start(id);
     }
-    rig.leader().await;
-    until(&rig, victim, "trusted", |status| status.suspect.is_none()).await;
+    cluster.leader().await;
+    cluster
+        .wait_for_status(victim, "trusted", |status| status.suspect.is_none())
+        .await;
     for n in 10..40 {
-        let read = rig.get(victim, &format!("key{n}?read=follower")).await;
+        let read = cluster.get(victim, &format!("key{n}?read=follower")).await;
         assert_eq!(read.body, "value", "key{n}");
     }
-    rig.stop(victim).await;
-    rig.start(victim).expect("it starts");
-    let status = rig.status(victim).await;
+    cluster.stop(victim).await;
+    cluster.start(victim);
+    let status = cluster.status(victim).await;
     assert_eq!((status.disk.as_str(), status.suspect), ("clean", None));
 }
 
 /// Nobody can give it back to an only voter: it does not start, and changes nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_only_voter_with_a_damaged_command_does_not_start() {
-    let mut rig = Rig::started(1).await;
+    let mut cluster = Cluster::started(1).await;
     for n in 10..40 {
-        assert_eq!(rig.put(1, &format!("key{n}"), b"value").await.status, 200);
+        assert_eq!(
+            cluster.put(1, &format!("key{n}"), b"value").await.status,
+            200
+        );
     }
-    rig.stop(1).await;
-    damage_command(&rig, 1, "key20");
-    is_refused_and_unchanged(&mut rig, LOST_COMMAND);
+    cluster.stop(1).await;
+    damage_command(&cluster, 1, "key20");
+    is_refused_and_unchanged(&mut cluster, LOST_COMMAND);
 }
 
 /// Puts an entry behind all that a stopped node's log holds: a second voter, of whom that node never
 /// heard more.
-fn append_second_voter(rig: &Rig, id: u64) {
-    let files = DirFiles::new(&folder(rig, id).join("log")).expect("there");
+fn append_second_voter(cluster: &Cluster, id: u64) {
+    let files = DirFiles::new(&cluster.data(id).join("log")).expect("there");
     let opening = Opening {
         format: FORMAT,
         cluster: ClusterId(0xfeed),
@@ -325,43 +309,46 @@ fn append_second_voter(rig: &Rig, id: u64) {
 /// before anything is changed, and not taken for one that can help.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_is_named_behind_a_damaged_command_cannot_help() {
-    let mut rig = Rig::started(1).await;
+    let mut cluster = Cluster::started(1).await;
     for n in 10..40 {
-        assert_eq!(rig.put(1, &format!("key{n}"), b"value").await.status, 200);
+        assert_eq!(
+            cluster.put(1, &format!("key{n}"), b"value").await.status,
+            200
+        );
     }
-    until_there(&folder(&rig, 1), |path| path.ends_with("members.json")).await;
-    rig.stop(1).await;
-    append_second_voter(&rig, 1);
-    damage_command(&rig, 1, "key20");
-    is_refused_and_unchanged(&mut rig, LOST_COMMAND);
+    until_there(&cluster.data(1), |path| path.ends_with("members.json")).await;
+    cluster.stop(1).await;
+    append_second_voter(&cluster, 1);
+    damage_command(&cluster, 1, "key20");
+    is_refused_and_unchanged(&mut cluster, LOST_COMMAND);
 }
 
 /// And so where the snapshot is lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_is_named_behind_a_lost_snapshot_cannot_help() {
-    let mut rig = with_snapshots(&[1], 1).await;
-    fill(&rig, 1, &large()).await;
-    until_trimmed(&rig, 1).await;
-    rig.stop(1).await;
-    append_second_voter(&rig, 1);
-    damage_snapshots(&rig, 1);
-    is_refused_and_unchanged(&mut rig, LOST_SNAPSHOT);
+    let mut cluster = with_snapshots(&[1], 1).await;
+    fill(&cluster, 1, &large()).await;
+    until_trimmed(&cluster, 1).await;
+    cluster.stop(1).await;
+    append_second_voter(&cluster, 1);
+    damage_snapshots(&cluster, 1);
+    is_refused_and_unchanged(&mut cluster, LOST_SNAPSHOT);
 }
 
 /// What the snapshot covers nobody needs any more, damaged or not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_command_that_a_snapshot_covers_is_no_loss() {
-    let mut rig = Rig::new(1);
-    let mut keeping = options(&rig, 1, &[1]);
+    let mut cluster = Cluster::new(1);
+    let mut keeping = options(&cluster, 1, &[1]);
     keeping.snapshot_keep = Some(19);
-    rig.start_with(keeping.clone()).expect("it starts");
-    rig.leader().await;
-    fill(&rig, 1, "v").await;
-    rig.stop(1).await;
-    damage_command(&rig, 1, "k0");
-    rig.start_with(keeping).expect("it starts");
-    rig.leader().await;
-    assert_eq!(rig.status(1).await.disk, "clean");
-    assert_eq!(rig.get(1, "k0").await.body, "v");
-    assert_eq!(rig.put(1, "after", b"1").await.status, 200);
+    cluster.start_with(keeping.clone());
+    cluster.leader().await;
+    fill(&cluster, 1, "v").await;
+    cluster.stop(1).await;
+    damage_command(&cluster, 1, "k0");
+    cluster.start_with(keeping);
+    cluster.leader().await;
+    assert_eq!(cluster.status(1).await.disk, "clean");
+    assert_eq!(cluster.get(1, "k0").await.body, "v");
+    assert_eq!(cluster.put(1, "after", b"1").await.status, 200);
 }

@@ -1,34 +1,25 @@
 //! The figures of a console: added up over all nodes, kept beyond the death of one, and guarded.
 
-use super::rig::Rig;
-use axum::http::Method;
+use crate::common::{Cluster, wait_until};
 use raftwerk_wire::figures::{Figures, LEASE_KEYS, LISTED};
-use std::time::{Duration, Instant};
 
 /// `root:secret`, and `ada:secret`.
 const ROOT: (&str, &str) = ("authorization", "Basic cm9vdDpzZWNyZXQ=");
 const ADA: (&str, &str) = ("authorization", "Basic YWRhOnNlY3JldA==");
 
 async fn until(
-    rig: &Rig,
+    cluster: &Cluster,
     (node, headers): (u64, &[(&str, &str)]),
     holds: impl Fn(&Figures) -> bool,
 ) -> Figures {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        let answer = rig.send(node, Method::GET, "/v1/figures", headers, b"");
-        let answer = answer.await.expect("it answers");
-        match serde_json::from_slice(&answer.body) {
-            Ok(figures) if holds(&figures) => return figures,
-            other => assert!(Instant::now() < deadline, "{other:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let client = cluster.client(node).with_headers(headers);
+    let probe = async || serde_json::from_slice::<Figures>(&client.get("/v1/figures").await.body);
+    let figures = wait_until(probe, |figures| figures.as_ref().is_ok_and(&holds));
+    figures.await.expect("accepted")
 }
 
-async fn post(rig: &Rig, node: u64, path: &str, body: &str) {
-    let answer = rig.send(node, Method::POST, path, &[], body.as_bytes());
-    let answer = answer.await.expect("it answers");
+async fn post(cluster: &Cluster, node: u64, path: &str, body: &str) {
+    let answer = cluster.client(node).post(path, body.as_bytes()).await;
     assert!(answer.status.is_success(), "{:?}", answer.body);
 }
 
@@ -38,51 +29,57 @@ fn requests(figures: &Figures) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_request_counts_once_and_outlives_the_node_that_served_it() {
-    let mut rig = Rig::started(3).await;
-    let first = rig.leader().await;
+    let mut cluster = Cluster::started(3).await;
+    let first = cluster.leader().await;
     let other = first % 3 + 1;
     for key in 0..10 {
-        assert_eq!(rig.put(first, &format!("a{key}"), b"1").await.status, 200);
-        assert_eq!(rig.get(other, &format!("a{key}")).await.status, 200);
+        assert_eq!(
+            cluster.put(first, &format!("a{key}"), b"1").await.status,
+            200
+        );
+        assert_eq!(cluster.get(other, &format!("a{key}")).await.status, 200);
     }
     post(
-        &rig,
+        &cluster,
         first,
         "/v3/kv/put",
         r#"{"key":"Yg==","value":"Yg=="}"#,
     )
     .await;
-    let all = until(&rig, (other, &[]), |all| requests(all) >= 21).await;
+    let all = until(&cluster, (other, &[]), |all| requests(all) >= 21).await;
     let last = all.seconds.last().expect("a second").at;
     // By the next second, the copies of this one have been sent.
     let is_later = |all: &Figures| all.seconds.last().is_some_and(|second| second.at > last);
-    let all = until(&rig, (other, &[]), is_later).await;
+    let all = until(&cluster, (other, &[]), is_later).await;
     assert_eq!(requests(&all), 21);
     assert_eq!((all.ranges[0].keys, all.ranges[0].leader > 0), (11, true));
     let timed = |second: &raftwerk_wire::figures::Second| second.latency.0 > 0 && second.sync.1 > 0;
     assert!(all.seconds.iter().any(timed), "{all:?}");
-    for (node, (id, url)) in all.nodes.iter().zip(&rig.urls) {
+    for (node, (id, url)) in all.nodes.iter().zip(&cluster.urls) {
         assert_eq!((node.id, &node.url), (*id, url));
         assert!(node.disk_used > 0 && node.disk_free > 0, "{node:?}");
     }
 
-    rig.stop(first).await;
+    cluster.stop(first).await;
     let lacks_first = |all: &Figures| all.nodes[first as usize - 1].version.is_empty();
-    assert_eq!(requests(&until(&rig, (other, &[]), lacks_first).await), 21);
+    assert_eq!(
+        requests(&until(&cluster, (other, &[]), lacks_first).await),
+        21
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_have_limits_and_are_only_for_root() {
-    let rig = Rig::started(3).await;
-    let leader = rig.leader().await;
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
     let other = leader % 3 + 1;
     for id in 1..=LISTED + 2 {
         let lease = format!(r#"{{"seconds":600,"id":{id}}}"#);
-        post(&rig, leader, "/v1/leases", &lease).await;
+        post(&cluster, leader, "/v1/leases", &lease).await;
     }
     for key in 0..=LEASE_KEYS {
         let path = format!("alive/{key}?lease=1");
-        assert_eq!(rig.put(leader, &path, b"1").await.status, 200);
+        assert_eq!(cluster.put(leader, &path, b"1").await.status, 200);
     }
     for change in [
         r#"{"do":"add_user","user":"ada","password":"secret"}"#,
@@ -90,10 +87,10 @@ async fn lists_have_limits_and_are_only_for_root() {
         r#"{"do":"grant","user":"root","role":"root"}"#,
         r#"{"do":"enable"}"#,
     ] {
-        post(&rig, leader, "/v1/access", change).await;
+        post(&cluster, leader, "/v1/access", change).await;
     }
     let is_whole = |all: &Figures| all.users_enabled && all.lease_count > 0;
-    let all = until(&rig, (other, &[ROOT]), is_whole).await;
+    let all = until(&cluster, (other, &[ROOT]), is_whole).await;
     assert_eq!(
         (all.lease_count, all.leases.len()),
         (LISTED as u64 + 2, LISTED)
@@ -106,11 +103,17 @@ async fn lists_have_limits_and_are_only_for_root() {
     assert_eq!(all.users[1], ("root".to_string(), "root".to_string()));
 
     for (headers, status) in [(&[][..], 401), (&[ADA], 403)] {
-        let answer = rig.send(leader, Method::GET, "/v1/figures", headers, b"");
-        assert_eq!(answer.await.expect("it answers").status, status);
+        let answer = cluster
+            .client(leader)
+            .with_headers(headers)
+            .get("/v1/figures");
+        assert_eq!(answer.await.status, status);
         // Without TLS, anybody can ask as a node does.
-        let answer = rig.send(leader, Method::GET, "/v1/cluster/figures", headers, b"");
-        let body = answer.await.expect("it answers").body;
+        let answer = cluster
+            .client(leader)
+            .with_headers(headers)
+            .get("/v1/cluster/figures");
+        let body = answer.await.body;
         let text = String::from_utf8_lossy(&body);
         assert!(
             text.contains("samples") && !text.contains("alive/"),

@@ -1,52 +1,26 @@
 //! Load makes requests wait, and a client that reads slowly hurts no other.
 
-use super::faults::metric;
-use super::rig::Rig;
-use super::wait::{BOUND, wait_for};
-use axum::http::{Method, Request};
+use crate::common::grpc::{pb, response, watch_request};
+use crate::common::{Client, Cluster, TIMEOUT, wait_for};
+use axum::http::Request;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use futures_util::future::{join_all, select_all};
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use h2::client::{ResponseFuture, SendRequest};
-use prost::Message;
-use raftwerk_api::etcd::proto::etcdserverpb as pb;
 use raftwerk_api::etcd::proto::v3electionpb::CampaignRequest;
 use raftwerk_api::limits::REQUEST;
-use raftwerk_net::client::channel::{Channel, ChannelOptions, Responses};
-use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::client::channel::Responses;
 use raftwerk_wire::client::ListPage;
-use raftwerk_wire::peer_url::PeerUrl;
 use serde_json::{Value, json};
 use std::pin::pin;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message as SocketMessage;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
-/// One gRPC connection to a node.
-struct Grpc(Channel, PeerUrl);
-
-impl Grpc {
-    fn to(rig: &Rig, id: u64) -> Grpc {
-        let options = ChannelOptions {
-            limits: Limits::default(),
-            window_bytes: 1 << 20,
-            pings: false,
-        };
-        let url = PeerUrl::parse(rig.url(id)).expect("a URL");
-        Grpc(Channel::new(Client::default(), options), url)
-    }
-
-    async fn begin(&self, method: &str, request: impl Message) -> Responses {
-        let head = Request::post(format!("http://node/{method}"));
-        let begun = self.0.call(&self.1, head.body(()).expect("a head")).await;
-        let (requests, responses) = begun.expect("it begins");
-        requests.finish(Some(&request.encode_to_vec()));
-        responses
-    }
-
+impl Client {
+    /// Sends a gRPC put with a value of `bytes` bytes, without waiting for the response.
     async fn begin_put(&self, key: String, bytes: usize) -> Responses {
         let request = pb::PutRequest {
             key: key.into(),
@@ -54,50 +28,44 @@ impl Grpc {
             prev_kv: true,
             ..Default::default()
         };
-        self.begin("etcdserverpb.KV/Put", request).await
+        self.grpc("etcdserverpb.KV/Put", request).await
     }
 
-    async fn put(&self, key: String, bytes: usize) -> pb::PutResponse {
+    async fn put_sized(&self, key: String, bytes: usize) -> pb::PutResponse {
         response(&mut self.begin_put(key, bytes).await).await
     }
-}
-
-async fn response<M: Message + Default>(responses: &mut Responses) -> M {
-    let message = timeout(BOUND, responses.next()).await;
-    let message = message.expect("it ends").expect("it succeeds");
-    M::decode(message.expect("a response")).expect("of this type")
 }
 
 /// Together they are more than a leader keeps uncommitted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_burst_of_writes_at_leader_and_follower_is_written() {
-    let rig = Rig::started(2).await;
-    let nodes = [1, 2].map(|id| Grpc::to(&rig, id));
-    let puts = (0..240).map(|key| nodes[key % 2].put(format!("key-{key}"), 100_000));
+    let cluster = Cluster::started(2).await;
+    let nodes = [1, 2].map(|id| cluster.client(id));
+    let puts = (0..240).map(|key| nodes[key % 2].put_sized(format!("key-{key}"), 100_000));
     let headers = join_all(puts).await.into_iter().flat_map(|put| put.header);
     assert_eq!(headers.map(|header| header.revision).max(), Some(241));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_wait_for_room_in_the_log_for_longer_than_an_attempt_takes() {
-    let mut rig = Rig::new(2);
+    let mut cluster = Cluster::new(2);
     for id in [1, 2] {
-        let mut options = rig.options(id);
+        let mut options = cluster.options(id);
         (options.election_ms_min, options.election_ms_max) = (Some(50_000), Some(60_000));
-        rig.start_with(options).expect("it starts");
+        cluster.start_with(options);
     }
     // An election fails until both nodes take part, and node 2 must not win a later one.
     wait_for("node 1 leads", async || {
-        rig.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
-        timeout(Duration::from_secs(1), rig.leader()).await == Ok(1)
+        cluster.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
+        timeout(Duration::from_secs(1), cluster.leader()).await == Ok(1)
     })
     .await;
-    let nodes = [1, 2].map(|id| Grpc::to(&rig, id));
-    nodes[1].put("first".into(), 1).await;
+    let nodes = [1, 2].map(|id| cluster.client(id));
+    nodes[1].put_sized("first".into(), 1).await;
 
     // The leader commits nothing, and small writes fill the 16 MiB that it keeps uncommitted.
-    rig.chaos(1, r#"{"fault":"cut","from":1,"to":2}"#).await;
-    let last_index = async || metric(&rig, 1, "raftwerk_log_last_index").await;
+    cluster.chaos(1, r#"{"fault":"cut","from":1,"to":2}"#).await;
+    let last_index = async || cluster.metric(1, "log_last_index").await;
     let full = last_index().await + 1_036;
     let _fillers = join_all((0..1_036).map(|_| nodes[0].begin_put("filler".into(), 16_000))).await;
     wait_for("the log is full", async || last_index().await >= full).await;
@@ -109,36 +77,36 @@ async fn writes_wait_for_room_in_the_log_for_longer_than_an_attempt_takes() {
     let mut any = pin!(select_all(late.map(Box::pin)));
     let ended = timeout(REQUEST + REQUEST / 10, &mut any).await;
     assert!(ended.is_err(), "{:?}", ended.map(|(how, ..)| how));
-    rig.chaos(1, r#"{"fault":"heal"}"#).await;
+    cluster.chaos(1, r#"{"fault":"heal"}"#).await;
     for key in ["late-0", "late-1"] {
-        wait_for(key, async || rig.get(1, key).await.status == 200).await;
+        wait_for(key, async || cluster.get(1, key).await.status == 200).await;
     }
 }
 
 /// The lists together are longer than the memory for all answers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_that_are_not_read_keep_nobody_waiting() {
-    let rig = Rig::started(1).await;
-    let (slow, polite) = (Grpc::to(&rig, 1), Grpc::to(&rig, 1));
+    let cluster = Cluster::started(1).await;
+    let (slow, polite) = (cluster.client(1), cluster.client(1));
     for key in 0..8 {
-        polite.put(format!("key-{key}"), 500_000).await;
+        polite.put_sized(format!("key-{key}"), 500_000).await;
     }
     let all = pb::RangeRequest {
         key: "key-".into(),
         range_end: "key.".into(),
         ..Default::default()
     };
-    let lists = join_all((0..20).map(|_| slow.begin("etcdserverpb.KV/Range", all.clone()))).await;
-    let previous = polite.put("key-0".into(), 500_000).await.prev_kv;
+    let lists = join_all((0..20).map(|_| slow.grpc("etcdserverpb.KV/Range", all.clone()))).await;
+    let previous = polite.put_sized("key-0".into(), 500_000).await.prev_kv;
     assert_eq!(previous.unwrap().value.len(), 500_000);
-    assert_eq!(rig.get(1, "key-1").await.body.len(), 500_000);
+    assert_eq!(cluster.get(1, "key-1").await.body.len(), 500_000);
 
     let ask = br#"{"key":"a2V5LTI="}"#;
-    let answer = rig.send(1, Method::POST, "/v3/kv/range", &[], ask).await;
-    let answer: Value = serde_json::from_slice(&answer.unwrap().body).unwrap();
+    let answer = cluster.client(1).post("/v3/kv/range", ask).await;
+    let answer: Value = serde_json::from_slice(&answer.body).unwrap();
     assert!(answer["kvs"][0]["value"] == BASE64_STANDARD.encode(vec![7; 500_000]));
-    let page = rig.send(1, Method::GET, "/v1/kv?limit=1", &[], b"").await;
-    let page: ListPage = serde_json::from_slice(&page.unwrap().body).unwrap();
+    let page = cluster.client(1).get("/v1/kv?limit=1").await;
+    let page: ListPage = serde_json::from_slice(&page.body).unwrap();
     assert!(page.more && page.items[0].value.len() == 500_000);
 
     for mut list in lists {
@@ -150,12 +118,8 @@ async fn lists_that_are_not_read_keep_nobody_waiting() {
 struct Http2(SendRequest<Bytes>, String);
 
 impl Http2 {
-    async fn to(rig: &Rig) -> Http2 {
-        let socket = TcpStream::connect(&rig.url(1)["http://".len()..]).await;
-        let opened = h2::client::handshake(socket.expect("it listens")).await;
-        let (sender, driver) = opened.expect("it speaks HTTP/2");
-        tokio::spawn(driver);
-        Http2(sender, rig.url(1).into())
+    async fn to(cluster: &Cluster) -> Http2 {
+        Http2(cluster.client(1).http2().await, cluster.url(1).into())
     }
 
     async fn post(
@@ -180,7 +144,7 @@ impl Http2 {
     async fn write(&self) {
         let put = br#"{"then":[{"do":"put","key":"a","value":"b"}]}"#;
         let response = self.post("/v1/txn", "application/json", put, true).await;
-        let response = timeout(BOUND, response).await.expect("it ends");
+        let response = timeout(TIMEOUT, response).await.expect("it ends");
         assert_eq!(response.expect("it answers").status(), 200);
     }
 }
@@ -188,27 +152,28 @@ impl Http2 {
 /// They announce far more than the memory for all bodies, and would have their turns for several minutes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_uploads_of_one_connection_keep_no_other_waiting() {
-    let rig = Rig::started(1).await;
-    let (rude, mut stalled) = (Http2::to(&rig).await, Vec::new());
+    let cluster = Cluster::started(1).await;
+    let (rude, mut stalled) = (Http2::to(&cluster).await, Vec::new());
     for _ in 0..1_000 {
         let (path, prefix) = ("/etcdserverpb.KV/Put", &[0, 0, 0x18, 0, 0]);
         stalled.push(rude.post(path, "application/grpc", prefix, false).await);
     }
     rude.write().await;
-    Grpc::to(&rig, 1).put("key".into(), 500_000).await;
+    cluster.client(1).put_sized("key".into(), 500_000).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_has_waited_needs_the_rights_of_its_turn() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     let change = async |change: Value| {
         let body = change.to_string();
-        let answer = rig.send(1, Method::POST, "/v1/access", &[], body.as_bytes());
-        assert_eq!(answer.await.expect("it answers").status, 204);
+        let answer = cluster.client(1).post("/v1/access", body.as_bytes());
+        assert_eq!(answer.await.status, 204);
     };
     change(json!({"do": "add_user", "user": "root", "password": "pw"})).await;
     change(json!({"do": "grant", "user": "root", "role": "root"})).await;
-    let (connection, mut stalled, json) = (Http2::to(&rig).await, Vec::new(), "application/json");
+    let (connection, mut stalled, json) =
+        (Http2::to(&cluster).await, Vec::new(), "application/json");
     // Three times as many as a connection may have in progress.
     for _ in 0..768 {
         stalled.push(connection.post("/v1/txn", json, b"{}", false).await);
@@ -220,16 +185,16 @@ async fn a_request_that_has_waited_needs_the_rights_of_its_turn() {
     assert_eq!(later.await.expect("it answers").status(), 200);
     change(json!({"do": "enable"})).await;
     drop(stalled);
-    let answer = timeout(BOUND, waiting).await.expect("it ends");
+    let answer = timeout(TIMEOUT, waiting).await.expect("it ends");
     assert_eq!(answer.expect("it answers").status(), 401);
 }
 
 /// They are as many as the HTTP requests that a node has in progress.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_of_the_gateway_that_wait_keep_no_request_out() {
-    let (rig, mut waiting) = (Rig::started(1).await, Vec::new());
+    let (cluster, mut waiting) = (Cluster::started(1).await, Vec::new());
     for _ in 0..2 {
-        let connection = Http2::to(&rig).await;
+        let connection = Http2::to(&cluster).await;
         for _ in 0..512 {
             // Like a lock that is taken, a stream without watches has no first response.
             waiting.push(
@@ -246,61 +211,50 @@ async fn calls_of_the_gateway_that_wait_keep_no_request_out() {
 /// Their requests together are longer than the memory for bodies of this size.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn campaigns_that_wait_free_the_memory_of_their_requests() {
-    let rig = Rig::started(1).await;
-    let node = Grpc::to(&rig, 1);
+    let cluster = Cluster::started(1).await;
+    let node = cluster.client(1);
     let campaign = |lease| {
         let (name, value) = ("name".into(), vec![7; 250_000].into());
         let request = CampaignRequest { name, lease, value };
-        node.begin("v3electionpb.Election/Campaign", request)
+        node.grpc("v3electionpb.Election/Campaign", request)
     };
     let _campaigns = join_all((0..70).map(|_| campaign(0))).await;
-    let has_keys = async |count| metric(&rig, 1, "raftwerk_store_keys").await == count;
+    let has_keys = async |count| cluster.metric(1, "store_keys").await == count;
     wait_for("all are in the queue", async || has_keys(70).await).await;
 
     let grant = br#"{"ID":7,"TTL":600}"#;
-    let granted = rig
-        .send(1, Method::POST, "/v3/lease/grant", &[], grant)
-        .await;
-    assert_eq!(granted.unwrap().status, 200);
+    let granted = cluster.client(1).post("/v3/lease/grant", grant).await;
+    assert_eq!(granted.status, 200);
     let mut first = campaign(7).await;
     wait_for("it is in the queue", async || has_keys(71).await).await;
     let _second = campaign(7).await;
-    let ended = timeout(BOUND, first.next()).await.unwrap().unwrap_err();
+    let ended = timeout(TIMEOUT, first.next()).await.unwrap().unwrap_err();
     assert!(ended.to_string().contains("replaced the value"), "{ended}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     for batch in 0..30 {
         let put = |key| json!({"do": "put", "key": format!("key-{batch}-{key}"), "value": ""});
         let body = json!({"then": Vec::from_iter((0..20).map(put))}).to_string();
-        let done = rig
-            .send(1, Method::POST, "/v1/txn", &[], body.as_bytes())
-            .await;
-        assert_eq!(done.unwrap().status, 200);
+        let done = cluster.client(1).post("/v1/txn", body.as_bytes()).await;
+        assert_eq!(done.status, 200);
     }
-    let node = Grpc::to(&rig, 1);
+    let node = cluster.client(1);
     let (key, range_end) = ("key-", "key.");
     let delete = pb::DeleteRangeRequest {
         key: key.into(),
         range_end: range_end.into(),
         prev_kv: true,
     };
-    let mut deleted = node.begin("etcdserverpb.KV/DeleteRange", delete).await;
+    let mut deleted = node.grpc("etcdserverpb.KV/DeleteRange", delete).await;
     let deleted: pb::DeleteRangeResponse = response(&mut deleted).await;
     assert_eq!(deleted.prev_kvs.len(), 600);
-    node.put("key-last".into(), 1).await;
+    node.put_sized("key-last".into(), 1).await;
 
-    let create = pb::WatchCreateRequest {
-        key: key.into(),
-        range_end: range_end.into(),
-        start_revision: 2,
-        ..Default::default()
-    };
-    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
-    let request = pb::WatchRequest { request_union };
-    let mut watch = node.begin("etcdserverpb.Watch/Watch", request).await;
+    let request = watch_request(key, range_end, 2);
+    let mut watch = node.grpc("etcdserverpb.Watch/Watch", request).await;
     for events in [0, 80, 80, 80, 80, 80, 80, 80, 40 + 600, 1] {
         let next: pb::WatchResponse = response(&mut watch).await;
         assert_eq!(next.events.len(), events);
@@ -310,8 +264,8 @@ async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it_is_executed() {
     use pb::request_op::Request::{RequestPut, RequestRange};
-    let rig = Rig::started(2).await;
-    let follower = Grpc::to(&rig, 3 - rig.leader().await);
+    let cluster = Cluster::started(2).await;
+    let follower = cluster.client(3 - cluster.leader().await);
     let put = |key: String| {
         let key = key.into();
         RequestPut(pb::PutRequest {
@@ -336,8 +290,8 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
             success: success.collect(),
             ..Default::default()
         };
-        let mut responses = follower.begin("etcdserverpb.KV/Txn", request).await;
-        let ended = timeout(BOUND, responses.next()).await.unwrap();
+        let mut responses = follower.grpc("etcdserverpb.KV/Txn", request).await;
+        let ended = timeout(TIMEOUT, responses.next()).await.unwrap();
         ended.map(drop).map_err(|error| format!("{error:?}"))
     };
     for batch in 0..9 {
@@ -346,7 +300,7 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
             .unwrap();
     }
     for key in 0..3 {
-        follower.put(format!("b{key}"), 1_000_000).await;
+        follower.put_sized(format!("b{key}"), 1_000_000).await;
     }
     // A read waits until the follower has applied all that.
     txn(vec![list("c", "d")]).await.unwrap();
@@ -359,7 +313,7 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
         let error = txn(all).await.unwrap_err();
         assert!(error.contains(why), "{error}");
     }
-    assert_eq!(rig.get(1, "refused").await.status, 404);
+    assert_eq!(cluster.get(1, "refused").await.status, 404);
     txn(vec![put("taken".into()), list("a", "b")])
         .await
         .unwrap();
@@ -367,16 +321,16 @@ async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_websocket_has_short_frames_and_takes_long_messages_only_with_values() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     let value = BASE64_STANDARD.encode(vec![7; 200_000]);
     let ask = async |path: &str, request: Value| {
-        let url = format!("{}/v3/{path}", rig.url(1).replace("http", "ws"));
+        let url = format!("{}/v3/{path}", cluster.url(1).replace("http", "ws"));
         let config = WebSocketConfig::default().max_frame_size(Some(64 << 10));
         let opened = tokio_tungstenite::connect_async_with_config(url, Some(config), false);
         let (mut socket, _) = opened.await.unwrap();
         // A node that refuses a message may hang up before it is sent.
         let _ = socket.send(request.to_string().into()).await;
-        match timeout(BOUND, socket.next()).await.unwrap() {
+        match timeout(TIMEOUT, socket.next()).await.unwrap() {
             Some(Ok(SocketMessage::Text(text))) => serde_json::from_str::<Value>(&text).ok(),
             _ => None,
         }

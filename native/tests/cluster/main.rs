@@ -2,6 +2,8 @@
 //! the observe stream.
 
 mod api;
+#[path = "../common/mod.rs"]
+mod common;
 mod copied;
 mod damage;
 mod faults;
@@ -9,14 +11,12 @@ mod figures;
 mod founding;
 mod full;
 mod inspect;
+mod launcher;
 mod load;
 mod members;
 mod moved;
 mod observe;
 mod past;
 mod peers;
-mod rig;
 mod survivor;
 mod users;
-#[path = "../common/wait.rs"]
-mod wait;

@@ -1,7 +1,6 @@
 //! The observe stream: complete, resumable, and closed to foreign pages.
 
-use super::rig::Rig;
-use super::wait::BOUND;
+use crate::common::{Cluster, TIMEOUT};
 use futures_util::StreamExt;
 use raftwerk_channels::limits::OBSERVE_SUBSCRIBERS;
 use raftwerk_core::trace::{Cause, Kind};
@@ -37,7 +36,7 @@ async fn subscribed(url: &str, query: &str) -> Socket {
 
 async fn next(socket: &mut Socket) -> Report {
     loop {
-        let message = timeout(BOUND, socket.next()).await.expect("in time");
+        let message = timeout(TIMEOUT, socket.next()).await.expect("in time");
         match message.expect("open").expect("good") {
             Message::Text(text) => return serde_json::from_str(&text).expect("a report"),
             Message::Ping(_) | Message::Pong(_) => {}
@@ -62,11 +61,11 @@ async fn until(socket: &mut Socket, fits: impl Fn(&Report) -> bool) -> Vec<Repor
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_can_be_followed_from_node_to_node() {
-    let rig = Rig::started(3).await;
-    let leader = rig.leader().await;
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
-    let mut at_leader = open(rig.url(leader), "", None).await.expect("open");
-    let mut at_follower = open(rig.url(follower), "", None).await.expect("open");
+    let mut at_leader = open(cluster.url(leader), "", None).await.expect("open");
+    let mut at_follower = open(cluster.url(follower), "", None).await.expect("open");
     for socket in [&mut at_leader, &mut at_follower] {
         let hello = next(socket).await;
         assert!(
@@ -79,7 +78,7 @@ async fn a_write_can_be_followed_from_node_to_node() {
         assert_eq!((view.leader, view.voters.len()), (Some(leader), 3));
         assert!(matches!(next(socket).await.kind, ReportKind::Cuts { to } if to.is_empty()));
     }
-    assert_eq!(rig.put(follower, "x", b"1").await.status, 200);
+    assert_eq!(cluster.put(follower, "x", b"1").await.status, 200);
     // What was under way before the stream was opened has causes from before it, too.
     // The others may make it committed before the leader's own disk has it.
     let (appended, ends) = (Cell::new(None), Cell::new((false, false)));
@@ -148,17 +147,17 @@ async fn a_write_can_be_followed_from_node_to_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_subscriber_that_comes_back_has_no_gap() {
-    let mut rig = Rig::started(1).await;
-    let mut socket = subscribed(rig.url(1), "").await;
-    assert_eq!(rig.put(1, "x", b"1").await.status, 200);
+    let mut cluster = Cluster::started(1).await;
+    let mut socket = subscribed(cluster.url(1), "").await;
+    assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     let reported = until(&mut socket, |report| report.number >= 3).await;
     let last = reported.last().expect("not empty").clone();
     drop(socket);
     for _ in 0..5 {
-        assert_eq!(rig.put(1, "x", b"2").await.status, 200);
+        assert_eq!(cluster.put(1, "x", b"2").await.status, 200);
     }
     let query = format!("?after={}&boot={}", last.number, last.boot);
-    let mut socket = open(rig.url(1), &query, None).await.expect("open");
+    let mut socket = open(cluster.url(1), &query, None).await.expect("open");
     let reported = until(&mut socket, |report| report.number > 0).await;
     assert_eq!(reported.last().expect("not empty").number, last.number + 1);
     assert!(
@@ -168,15 +167,15 @@ async fn a_subscriber_that_comes_back_has_no_gap() {
     );
 
     let query = format!("?after=0&boot={}", last.boot);
-    let mut socket = open(rig.url(1), &query, None).await.expect("open");
+    let mut socket = open(cluster.url(1), &query, None).await.expect("open");
     let reported = until(&mut socket, |report| report.number > 0).await;
     assert_eq!(reported.last().expect("not empty").number, 1);
 
     // Another life: its numbers begin anew, and the first event tells the start.
-    rig.stop(1).await;
-    rig.start(1).expect("it starts again");
+    cluster.stop(1).await;
+    cluster.start(1);
     let query = format!("?after={}&boot={}", last.number, last.boot);
-    let mut socket = open(rig.url(1), &query, None).await.expect("open");
+    let mut socket = open(cluster.url(1), &query, None).await.expect("open");
     let reported = until(&mut socket, |report| report.number > 0).await;
     let first = reported.last().expect("not empty");
     assert_ne!(first.boot, last.boot);
@@ -186,15 +185,16 @@ async fn a_subscriber_that_comes_back_has_no_gap() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cuts_and_drops_are_reported() {
-    let rig = Rig::started(3).await;
-    let leader = rig.leader().await;
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
     let other = leader % 3 + 1;
-    let mut socket = subscribed(rig.url(leader), "").await;
-    rig.chaos(
-        leader,
-        &format!("{{\"fault\":\"cut\",\"from\":{leader},\"to\":{other}}}"),
-    )
-    .await;
+    let mut socket = subscribed(cluster.url(leader), "").await;
+    cluster
+        .chaos(
+            leader,
+            &format!("{{\"fault\":\"cut\",\"from\":{leader},\"to\":{other}}}"),
+        )
+        .await;
     until(
         &mut socket,
         |t| matches!(&t.kind, ReportKind::Cuts { to } if *to == [other]),
@@ -205,7 +205,7 @@ async fn cuts_and_drops_are_reported() {
         |t| matches!(&t.kind, ReportKind::Dropped { to, why, .. } if *to == other && why == "cut"),
     )
     .await;
-    rig.chaos(leader, "{\"fault\":\"heal\"}").await;
+    cluster.chaos(leader, "{\"fault\":\"heal\"}").await;
     until(
         &mut socket,
         |t| matches!(&t.kind, ReportKind::Cuts { to } if to.is_empty()),
@@ -215,15 +215,15 @@ async fn cuts_and_drops_are_reported() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn foreign_pages_are_turned_away() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     for origin in ["http://evil.example", "null"] {
-        let Err(Error::Http(response)) = open(rig.url(1), "", Some(origin)).await else {
+        let Err(Error::Http(response)) = open(cluster.url(1), "", Some(origin)).await else {
             panic!("{origin} must be refused");
         };
         assert_eq!(response.status(), 403);
     }
-    let own = rig.url(1).to_string();
-    let mut socket = open(rig.url(1), "", Some(&own)).await.expect("open");
+    let own = cluster.url(1).to_string();
+    let mut socket = open(cluster.url(1), "", Some(&own)).await.expect("open");
     assert!(matches!(
         next(&mut socket).await.kind,
         ReportKind::Hello { .. }
@@ -232,12 +232,12 @@ async fn foreign_pages_are_turned_away() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
-    let mut rig = Rig::started(3).await;
+    let mut cluster = Cluster::started(3).await;
     // After this read, the next entry that node 2 applies is the write.
-    assert_eq!(rig.get(2, "x?read=follower").await.status, 404);
-    let mut straight = subscribed(rig.url(2), "").await;
-    let mut through = subscribed(rig.url(1), "?node=2").await;
-    assert_eq!(rig.put(3, "x", b"1").await.status, 200);
+    assert_eq!(cluster.get(2, "x?read=follower").await.status, 404);
+    let mut straight = subscribed(cluster.url(2), "").await;
+    let mut through = subscribed(cluster.url(1), "?node=2").await;
+    assert_eq!(cluster.put(3, "x", b"1").await.status, 200);
     let applied = |report: &Report| matches!(&report.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Applying { .. }));
     let reported = until(&mut straight, applied).await;
     let passed = until(&mut through, applied).await;
@@ -252,9 +252,9 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
     // It goes on where it was, as a straight one does.
     let last = passed.last().expect("not empty").clone();
     drop(through);
-    assert_eq!(rig.put(3, "x", b"2").await.status, 200);
+    assert_eq!(cluster.put(3, "x", b"2").await.status, 200);
     let query = format!("?node=2&after={}&boot={}", last.number, last.boot);
-    let mut through = open(rig.url(1), &query, None).await.expect("open");
+    let mut through = open(cluster.url(1), &query, None).await.expect("open");
     let passed = until(&mut through, |report| report.number > 0).await;
     let next_one = passed.last().expect("not empty");
     assert_eq!(
@@ -263,7 +263,7 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
     );
 
     // It ends with the other node, and that is told.
-    rig.stop(2).await;
+    cluster.stop(2).await;
     let reported = end_of(&mut through).await;
     assert_eq!(reported, (1_001, "the node is stopping".to_string()));
 }
@@ -271,7 +271,7 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
 /// Reads until the stream is closed; with which code, and why.
 async fn end_of(socket: &mut Socket) -> (u16, String) {
     loop {
-        let item = timeout(BOUND, socket.next()).await;
+        let item = timeout(TIMEOUT, socket.next()).await;
         match item.expect("in time") {
             Some(Ok(Message::Close(Some(frame)))) => {
                 return (frame.code.into(), frame.reason.to_string());
@@ -285,13 +285,13 @@ async fn end_of(socket: &mut Socket) -> (u16, String) {
 /// Why another node ends a stream is passed on as well: what to do then depends on it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_passes_on_why_another_one_hangs_up() {
-    let rig = Rig::started(2).await;
+    let cluster = Cluster::started(2).await;
     let mut all = Vec::new();
     for _ in 0..OBSERVE_SUBSCRIBERS {
-        all.push(subscribed(rig.url(2), "").await);
+        all.push(subscribed(cluster.url(2), "").await);
     }
-    let mut straight = open(rig.url(2), "", None).await.expect("open");
-    let mut through = open(rig.url(1), "?node=2", None).await.expect("open");
+    let mut straight = open(cluster.url(2), "", None).await.expect("open");
+    let mut through = open(cluster.url(1), "?node=2", None).await.expect("open");
     let reported = end_of(&mut straight).await;
     assert_eq!(reported, (1_013, "too many subscribers".to_string()));
     assert_eq!(end_of(&mut through).await, reported);
@@ -299,15 +299,15 @@ async fn a_node_passes_on_why_another_one_hangs_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_of_nodes_that_are_not_there_are_refused_with_a_reason() {
-    let mut rig = Rig::started(3).await;
-    rig.stop(2).await;
+    let mut cluster = Cluster::started(3).await;
+    cluster.stop(2).await;
     for (query, status, kind) in [
         ("?node=9", 404, "no_such_node"),
         ("?node=2", 502, "unreachable"),
         ("?node=x", 400, "bad_parameter"),
         ("?node=2&after=1", 400, "bad_parameter"),
     ] {
-        let Err(Error::Http(response)) = open(rig.url(1), query, None).await else {
+        let Err(Error::Http(response)) = open(cluster.url(1), query, None).await else {
             panic!("{query} must be refused");
         };
         assert_eq!(response.status(), status, "{query}");
@@ -315,6 +315,6 @@ async fn streams_of_nodes_that_are_not_there_are_refused_with_a_reason() {
         assert!(String::from_utf8_lossy(body).contains(kind), "{query}");
     }
     // Itself by name is itself.
-    let mut socket = open(rig.url(1), "?node=1", None).await.expect("open");
+    let mut socket = open(cluster.url(1), "?node=1", None).await.expect("open");
     assert_eq!(next(&mut socket).await.node, 1);
 }

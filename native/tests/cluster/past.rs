@@ -1,17 +1,14 @@
 //! What happened before anybody watched: kept by the nodes, collected by the one that is asked.
 
-use super::damage::until;
-use super::rig::Rig;
-use axum::http::Method;
+use crate::common::Cluster;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
 use raftwerk_wire::past::ClusterPast;
 use std::time::{Duration, Instant};
 
-async fn past(rig: &Rig, node: u64, query: &str) -> Vec<(u64, Report)> {
+async fn past(cluster: &Cluster, node: u64, query: &str) -> Vec<(u64, Report)> {
     let path = format!("/v1/past{query}");
-    let answer = rig.send(node, Method::GET, &path, &[], b"").await;
-    let answer = answer.expect("it answers");
+    let answer = cluster.client(node).get(&path).await;
     assert_eq!(answer.status, 200);
     let past: ClusterPast = serde_json::from_slice(&answer.body).expect("a past");
     let ages: Vec<u64> = past.items.iter().map(|item| item.age).collect();
@@ -37,16 +34,18 @@ fn led(past: &[(u64, Report)]) -> Vec<(u64, u64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_leader_is_there_although_nobody_watched() {
-    let mut rig = Rig::started(3).await;
-    let first = rig.leader().await;
+    let mut cluster = Cluster::started(3).await;
+    let first = cluster.leader().await;
     for key in 0..50 {
-        assert_eq!(rig.put(first, &key.to_string(), b"1").await.status, 200);
+        assert_eq!(cluster.put(first, &key.to_string(), b"1").await.status, 200);
     }
     for node in 1..=3 {
-        until(&rig, node, "applied", |status| status.revision == 51).await;
+        cluster
+            .wait_for_status(node, "applied", |status| status.revision == 51)
+            .await;
     }
     let other = first % 3 + 1;
-    let reported = past(&rig, other, "").await;
+    let reported = past(&cluster, other, "").await;
     assert_eq!(led(&reported).last().map(|led| led.0), Some(first));
     let states = |node| {
         let states = reported
@@ -68,7 +67,7 @@ async fn every_leader_is_there_although_nobody_watched() {
     };
     let end = Instant::now() + Duration::from_secs(60);
     loop {
-        let own = past(&rig, other, "?own").await;
+        let own = past(&cluster, other, "?own").await;
         // One of them is the present state, which every answer has.
         if own.iter().filter(|(_, report)| said(report)).count() > 1 {
             break;
@@ -78,16 +77,16 @@ async fn every_leader_is_there_although_nobody_watched() {
     }
 
     // Another leads; the one that was restarted has forgotten, and the others have not.
-    rig.stop(first).await;
-    let second = rig.leader().await;
-    rig.start(first).expect("it starts again");
-    let reported = past(&rig, other, "").await;
+    cluster.stop(first).await;
+    let second = cluster.leader().await;
+    cluster.start(first);
+    let reported = past(&cluster, other, "").await;
     assert!(
         led(&reported).iter().any(|led| led.0 == second),
         "{:?}",
         led(&reported)
     );
-    let own = past(&rig, first, "?own").await;
+    let own = past(&cluster, first, "?own").await;
     assert!(own.iter().all(|(_, report)| report.node == first));
     assert_eq!(led(&own), []);
     assert!(
@@ -99,10 +98,10 @@ async fn every_leader_is_there_although_nobody_watched() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_gone_is_left_out() {
-    let mut rig = Rig::started(3).await;
-    rig.leader().await;
-    rig.stop(2).await;
-    let reported = past(&rig, 1, "").await;
+    let mut cluster = Cluster::started(3).await;
+    cluster.leader().await;
+    cluster.stop(2).await;
+    let reported = past(&cluster, 1, "").await;
     let nodes = |node| reported.iter().any(|(_, report)| report.node == node);
     assert_eq!([nodes(1), nodes(2), nodes(3)], [true, false, true]);
 }

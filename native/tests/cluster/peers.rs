@@ -1,8 +1,7 @@
 //! The peer socket against those who do not speak as peers do: every frame has a limit, every
 //! refusal says why, and the node goes on.
 
-use super::rig::Rig;
-use axum::http::Method;
+use crate::common::{Cluster, problem};
 use futures_util::{SinkExt, StreamExt};
 use raftwerk_core::{Body, ClusterId, Message, NodeId, Term};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PROTOCOL, PeerHello, founders_sum};
@@ -16,8 +15,8 @@ type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
 const CLUSTER: ClusterId = ClusterId(0xfeed);
 
-async fn open(rig: &Rig, path: &str) -> Socket {
-    let url = format!("{}{path}", rig.url(1).replace("http://", "ws://"));
+async fn open(cluster: &Cluster, path: &str) -> Socket {
+    let url = format!("{}{path}", cluster.url(1).replace("http://", "ws://"));
     let (socket, _) = tokio_tungstenite::connect_async(url).await.expect("open");
     socket
 }
@@ -35,8 +34,8 @@ fn hello() -> PeerHello {
 }
 
 /// A socket on which node 1 has greeted back.
-async fn greeted(rig: &Rig) -> Socket {
-    let mut socket = open(rig, "/v1/peer").await;
+async fn greeted(cluster: &Cluster) -> Socket {
+    let mut socket = open(cluster, "/v1/peer").await;
     socket
         .send(Ws::binary(hello().encode()))
         .await
@@ -65,8 +64,8 @@ async fn refused(mut socket: Socket, what: Ws) -> Option<(u16, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bad_greeting_is_refused_with_a_reason() {
-    let mut rig = Rig::new(3);
-    rig.start(1).expect("it starts");
+    let mut cluster = Cluster::new(3);
+    cluster.start(1);
     let other_cluster = PeerHello {
         cluster: ClusterId(3),
         ..hello()
@@ -101,20 +100,20 @@ async fn a_bad_greeting_is_refused_with_a_reason() {
         (Ws::binary(vec![PROTOCOL, 2, 3]), "truncated"),
         (Ws::text("hello"), "no handshake"),
     ] {
-        let reported = refused(open(&rig, "/v1/peer").await, what).await;
+        let reported = refused(open(&cluster, "/v1/peer").await, what).await;
         let (code, reason) = reported.expect("a reason");
         assert!(code == 4_001 && reason.contains(why), "{code} {reason}");
     }
     let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
-    refused(open(&rig, "/v1/peer").await, long).await;
-    let health = rig.send(1, Method::GET, "/healthz", &[], b"").await;
-    assert_eq!(health.expect("answers").status, 200);
+    refused(open(&cluster, "/v1/peer").await, long).await;
+    let health = cluster.client(1).get("/healthz").await;
+    assert_eq!(health.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
-    let mut rig = Rig::new(3);
-    rig.start(1).expect("it starts");
+    let mut cluster = Cluster::new(3);
+    cluster.start(1);
     let message = |from| Message {
         cluster: CLUSTER,
         from: NodeId(from),
@@ -132,38 +131,35 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
         (Ws::binary(hello().encode()), "second handshake"),
         (Ws::text("hello"), "sent text"),
     ] {
-        let reported = refused(greeted(&rig).await, what).await;
+        let reported = refused(greeted(&cluster).await, what).await;
         let (code, reason) = reported.expect("a reason");
         assert!(code == 1_002 && reason.contains(why), "{code} {reason}");
     }
     let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
-    refused(greeted(&rig).await, long).await;
+    refused(greeted(&cluster).await, long).await;
     // Subscribers have nothing to say, and not much of it.
-    refused(open(&rig, "/v1/observe").await, Ws::binary(vec![0; 4_097])).await;
-    let health = rig.send(1, Method::GET, "/healthz", &[], b"").await;
-    assert_eq!(health.expect("answers").status, 200);
+    refused(
+        open(&cluster, "/v1/observe").await,
+        Ws::binary(vec![0; 4_097]),
+    )
+    .await;
+    let health = cluster.client(1).get("/healthz").await;
+    assert_eq!(health.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn faults_are_refused_unless_they_were_allowed() {
-    let mut rig = Rig::new(1);
-    let mut options = rig.options(1);
+    let mut cluster = Cluster::new(1);
+    let mut options = cluster.options(1);
     options.enable_chaos = false;
-    rig.start_with(options).expect("it starts");
+    cluster.start_with(options);
     for fault in [
         "{\"fault\":\"heal\"}",
         "{\"fault\":\"time_out\",\"node\":1}",
         "{",
     ] {
-        let answer = rig
-            .send(1, Method::POST, "/v1/chaos", &[], fault.as_bytes())
-            .await;
-        let answer = answer.expect("answers");
+        let answer = cluster.client(1).post("/v1/chaos", fault.as_bytes()).await;
         assert_eq!(answer.status, 403, "{fault}");
-        assert!(
-            super::rig::problem(&answer)
-                .detail
-                .contains("--enable-chaos")
-        );
+        assert!(problem(&answer).detail.contains("--enable-chaos"));
     }
 }

@@ -1,45 +1,49 @@
 //! What a node that was just started knows of its own data (trap R23), when no leader tells it.
 
-use super::damage::{folder, until};
-use super::rig::{Rig, problem};
-use super::wait::wait_for;
-use axum::http::Method;
+use crate::common::{Cluster, problem, wait_for};
 
 /// All stop, and one comes back: it can be read as it was, though stale, but for a directory of the
 /// first released version, which does not say what was committed: then it waits for a leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_node_of_a_majority_can_be_read_as_it_was() {
-    let mut rig = Rig::started(3).await;
+    let mut cluster = Cluster::started(3).await;
     for key in 1..=5 {
-        let put = rig.put(1, &format!("cfg/{key}"), b"v").await;
+        let put = cluster.put(1, &format!("cfg/{key}"), b"v").await;
         assert_eq!(put.status, 200);
     }
-    until(&rig, 1, "applied", |status| status.revision == 6).await;
+    cluster
+        .wait_for_status(1, "applied", |status| status.revision == 6)
+        .await;
     for id in 1..=3 {
-        rig.stop(id).await;
+        cluster.stop(id).await;
     }
     let list = "/v1/kv?prefix=cfg/&read=stale";
-    rig.start(1).expect("it starts");
-    let answer = rig.send(1, Method::GET, list, &[], b"").await;
-    let answer = answer.expect("answers");
+    cluster.start(1);
+    let answer = cluster.client(1).get(list).await;
     let items: serde_json::Value = serde_json::from_slice(&answer.body).expect("JSON");
     assert_eq!(items["items"].as_array().map(Vec::len), Some(5), "{items}");
-    assert_eq!(rig.get(1, "cfg/3?read=stale").await.body, "v");
-    assert_eq!(rig.get(1, "cfg/9?read=stale").await.status, 404, "known");
+    assert_eq!(cluster.get(1, "cfg/3?read=stale").await.body, "v");
+    assert_eq!(
+        cluster.get(1, "cfg/9?read=stale").await.status,
+        404,
+        "known"
+    );
 
-    rig.stop(1).await;
-    std::fs::remove_file(folder(&rig, 1).join("applied")).expect("it was there");
-    rig.start(1).expect("it starts");
+    cluster.stop(1).await;
+    std::fs::remove_file(cluster.data(1).join("applied")).expect("it was there");
+    cluster.start(1);
     for path in ["cfg/3?read=stale", "cfg/9?read=stale"] {
-        let answer = rig.get(1, path).await;
+        let answer = cluster.get(1, path).await;
         assert_eq!(
             (answer.status.as_u16(), problem(&answer).kind),
             (503, "starting".into())
         );
     }
-    rig.start(2).expect("it starts");
-    rig.leader_of(&[1, 2]).await;
-    until(&rig, 1, "applied", |status| status.revision == 6).await;
-    let is_readable = async || rig.get(1, "cfg/3?read=stale").await.status == 200;
+    cluster.start(2);
+    cluster.leader_of(&[1, 2]).await;
+    cluster
+        .wait_for_status(1, "applied", |status| status.revision == 6)
+        .await;
+    let is_readable = async || cluster.get(1, "cfg/3?read=stale").await.status == 200;
     wait_for("it serves stale reads", is_readable).await;
 }

@@ -1,12 +1,9 @@
 //! Users and roles over HTTP.
 
-use crate::faults::metric;
-use crate::rig::{Rig, problem};
-use crate::wait::BOUND;
+use crate::common::{Cluster, TIMEOUT, problem};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
-use raftwerk_net::client::stream::begin;
-use raftwerk_net::client::{Limits, Response};
+use raftwerk_net::client::Response;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use tokio::time::timeout;
@@ -17,23 +14,25 @@ const ROOT: &str = "Basic cm9vdDpwdw==";
 const ADA: &str = "Basic YWRhOnB3";
 
 /// Sends `METHOD PATH BODY`.
-async fn ask(rig: &Rig, node: u64, user: &str, request: &str) -> Response {
+async fn ask(cluster: &Cluster, node: u64, user: &str, request: &str) -> Response {
     let mut words = request.splitn(3, ' ');
     let [method, path, body] = [(); 3].map(|()| words.next().unwrap_or_default());
     let (method, headers) = (method.parse().expect("a method"), [("authorization", user)]);
-    rig.send(node, method, path, &headers, body.as_bytes())
+    cluster
+        .client(node)
+        .with_headers(&headers)
+        .send(method, path, body.as_bytes())
         .await
-        .expect("answers")
 }
 
-async fn done(rig: &Rig, node: u64, user: &str, request: &str) -> Value {
-    let answer = ask(rig, node, user, request).await;
+async fn done(cluster: &Cluster, node: u64, user: &str, request: &str) -> Value {
+    let answer = ask(cluster, node, user, request).await;
     assert!(answer.status.is_success(), "{request}: {answer:?}");
     serde_json::from_slice(&answer.body).unwrap_or_default()
 }
 
 /// Ada may use `a/`, and write `inbox`.
-async fn enable(rig: &Rig, node: u64) {
+async fn enable(cluster: &Cluster, node: u64) {
     for change in [
         json!({"do": "add_user", "user": "root", "password": "pw"}),
         json!({"do": "grant", "user": "root", "role": "root"}),
@@ -44,24 +43,26 @@ async fn enable(rig: &Rig, node: u64) {
         json!({"do": "permit", "role": "a", "right": "write", "key": "inbox"}),
         json!({"do": "grant", "user": "ada", "role": "a"}),
     ] {
-        done(rig, node, ROOT, &format!("POST /v1/access {change}")).await;
+        done(cluster, node, ROOT, &format!("POST /v1/access {change}")).await;
     }
 }
 
 /// Three nodes. Returns their leader, and the followers.
-async fn three() -> (Rig, [u64; 3]) {
-    let rig = Rig::started(3).await;
-    let leader = rig.leader().await;
-    (rig, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
+async fn three() -> (Cluster, [u64; 3]) {
+    let cluster = Cluster::started(3).await;
+    let leader = cluster.leader().await;
+    (cluster, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_is_guarded_at_every_node() {
-    let (rig, [leader, follower, _]) = three().await;
-    enable(&rig, follower).await;
+    let (cluster, [leader, follower, _]) = three().await;
+    enable(&cluster, follower).await;
     let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
     for path in raftwerk_api::paths() {
-        let status = ask(&rig, follower, "", &format!("GET {path}")).await.status;
+        let status = ask(&cluster, follower, "", &format!("GET {path}"))
+            .await
+            .status;
         assert_eq!(
             status == 401,
             path.starts_with("/v1/") && !open.contains(&path),
@@ -70,28 +71,28 @@ async fn every_route_is_guarded_at_every_node() {
     }
     let log_in = r#"POST /v1/tokens {"user":"ada","password":"pw"}"#;
     assert_eq!(
-        ask(&rig, leader, "", &log_in.replace("pw", "no"))
+        ask(&cluster, leader, "", &log_in.replace("pw", "no"))
             .await
             .status,
         401
     );
-    let token = done(&rig, leader, "", log_in).await;
+    let token = done(&cluster, leader, "", log_in).await;
     let ada = format!("Bearer {}", token["token"].as_str().expect("a token"));
     done(
-        &rig,
+        &cluster,
         leader,
         ROOT,
         r#"POST /v1/leases {"seconds":600,"id":7}"#,
     )
     .await;
-    done(&rig, leader, ROOT, "PUT /v1/kv/b?lease=7").await;
+    done(&cluster, leader, ROOT, "PUT /v1/kv/b?lease=7").await;
     for node in [leader, follower] {
         for request in [
             "PUT /v1/kv/a/1?prev",
             "PUT /v1/kv/inbox",
             "GET /v1/kv?prefix=a/",
         ] {
-            done(&rig, node, &ada, request).await;
+            done(&cluster, node, &ada, request).await;
         }
         for request in [
             "GET /v1/kv/b?read=stale",
@@ -120,20 +121,22 @@ async fn every_route_is_guarded_at_every_node() {
             "POST /v1/access",
         ] {
             assert_eq!(
-                problem(&ask(&rig, node, &ada, request).await).kind,
+                problem(&ask(&cluster, node, &ada, request).await).kind,
                 "denied",
                 "{request}"
             );
         }
     }
     done(
-        &rig,
+        &cluster,
         follower,
         ROOT,
         r#"POST /v1/chaos?everywhere {"fault":"heal"}"#,
     )
     .await;
-    let past = done(&rig, follower, ROOT, "GET /v1/past").await.to_string();
+    let past = done(&cluster, follower, ROOT, "GET /v1/past")
+        .await
+        .to_string();
     assert!(past.contains("change settings") && !past.contains("salt"));
     assert_eq!(
         past.matches("\"protocol\"").count(),
@@ -144,76 +147,74 @@ async fn every_route_is_guarded_at_every_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_belongs_to_its_user() {
-    let (rig, [leader, follower, _]) = three().await;
-    enable(&rig, leader).await;
-    let session = done(&rig, follower, ROOT, "POST /v1/sessions").await["session"].to_string();
+    let (cluster, [leader, follower, _]) = three().await;
+    enable(&cluster, leader).await;
+    let session = done(&cluster, follower, ROOT, "POST /v1/sessions").await["session"].to_string();
     let put = async |node, user| {
         let headers = [
             ("authorization", user),
             ("raftwerk-session", &*session),
             ("raftwerk-sequence", "1"),
         ];
-        let sent = rig.send(node, axum::http::Method::PUT, "/v1/kv/a/1", &headers, b"");
-        sent.await.expect("answers")
+        cluster
+            .client(node)
+            .with_headers(&headers)
+            .put("/v1/kv/a/1", "")
+            .await
     };
     for node in [leader, follower] {
         assert_eq!(put(node, ROOT).await.body, r#"{"revision":2}"#);
         assert_eq!(problem(&put(node, ADA).await).kind, "unknown_session");
     }
     let close = format!("DELETE /v1/sessions/{session}");
-    assert_eq!(ask(&rig, follower, ADA, &close).await.status, 404);
-    done(&rig, follower, ROOT, &close).await;
+    assert_eq!(ask(&cluster, follower, ADA, &close).await.status, 404);
+    done(&cluster, follower, ROOT, &close).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_end_with_the_right() {
-    let (rig, [leader, follower, _]) = three().await;
-    enable(&rig, leader).await;
+    let (cluster, [leader, follower, _]) = three().await;
+    enable(&cluster, leader).await;
     let grant = r#"POST /v1/access {"do":"grant","user":"ada","role":"root"}"#;
-    done(&rig, leader, ROOT, grant).await;
+    done(&cluster, leader, ROOT, grant).await;
     let headers = HeaderMap::from_iter([(AUTHORIZATION, ADA.parse().expect("text"))]);
-    let url = format!("{}/v1/watch?key=b", rig.url(follower));
-    let watch = begin(
-        &raftwerk_net::client::Client::default(),
-        &url,
-        headers.clone(),
-        Limits::default(),
-    )
-    .await;
-    let mut watch = watch.expect("answers").expect("accepts");
-    let url = format!("{}/v1/observe?node={leader}", rig.url(follower)).replace("http", "ws");
+    let client = cluster
+        .client(follower)
+        .with_headers(&[("authorization", ADA)]);
+    let mut watch = client.watch("key=b").await;
+    let url = format!("{}/v1/observe?node={leader}", cluster.url(follower)).replace("http", "ws");
     let mut request = url.into_client_request().expect("a URL");
     request.headers_mut().extend(headers);
     let (relayed, _) = tokio_tungstenite::connect_async(request)
         .await
         .expect("accepts");
 
-    done(&rig, leader, ROOT, &grant.replace("grant", "revoke")).await;
-    done(&rig, leader, ROOT, "PUT /v1/kv/b hidden").await;
+    done(&cluster, leader, ROOT, &grant.replace("grant", "revoke")).await;
+    done(&cluster, leader, ROOT, "PUT /v1/kv/b hidden").await;
     let mut events = String::new();
     while let Some(piece) = watch.next().await.expect("not broken") {
         events.push_str(&String::from_utf8_lossy(&piece));
         assert!(!events.contains("hidden"));
     }
     assert!(events.contains("denied"), "{events}");
-    timeout(BOUND, relayed.count()).await.expect("it ends");
+    timeout(TIMEOUT, relayed.count()).await.expect("it ends");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_missed_the_change_admits_nobody() {
     // However long the change takes, node 3 goes on believing in its leader.
-    let mut rig = Rig::new(3);
+    let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
-        let mut options = rig.options(id);
+        let mut options = cluster.options(id);
         (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
-        rig.start_with(options).expect("it starts");
+        cluster.start_with(options);
     }
-    let leader = rig.leader().await;
+    let leader = cluster.leader().await;
     let behind = 3;
-    done(&rig, behind, "", "PUT /v1/kv/b").await;
+    done(&cluster, behind, "", "PUT /v1/kv/b").await;
     let cut = json!({"fault": "cut", "from": leader, "to": behind});
-    rig.chaos(leader, &cut.to_string()).await;
-    enable(&rig, leader).await;
+    cluster.chaos(leader, &cut.to_string()).await;
+    enable(&cluster, leader).await;
     let late = [
         "PUT /v1/kv/b late",
         "GET /v1/kv/b",
@@ -222,7 +223,7 @@ async fn a_node_that_has_missed_the_change_admits_nobody() {
     ];
     let answered = Cell::new(0);
     let answers = futures_util::future::join_all(late.map(async |request| {
-        let answer = ask(&rig, behind, "", request).await;
+        let answer = ask(&cluster, behind, "", request).await;
         answered.set(answered.get() + 1);
         answer
     }));
@@ -230,30 +231,39 @@ async fn a_node_that_has_missed_the_change_admits_nobody() {
     // in its core.
     let heal = async {
         let all = late.len() as u64;
-        while answered.get() + metric(&rig, behind, "raftwerk_open_requests").await < all {}
-        done(&rig, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
+        while answered.get() + cluster.metric(behind, "open_requests").await < all {}
+        done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
     };
     let (answers, _) = tokio::join!(answers, heal);
     let statuses = Vec::from_iter(answers.iter().map(|answer| answer.status.as_u16()));
     assert_eq!(statuses, [401, 401, 401, 400], "{answers:?}");
-    assert_eq!(done(&rig, leader, ROOT, "GET /v1/kv").await["revision"], 2);
+    assert_eq!(
+        done(&cluster, leader, ROOT, "GET /v1/kv").await["revision"],
+        2
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_starts_alone_is_still_guarded() {
-    let (mut rig, [leader, second, third]) = three().await;
-    enable(&rig, leader).await;
+    let (mut cluster, [leader, second, third]) = three().await;
+    enable(&cluster, leader).await;
     for node in [second, third, leader] {
-        rig.stop(node).await;
+        cluster.stop(node).await;
     }
-    rig.start(leader).expect("it starts");
-    rig.status(leader).await;
-    assert_eq!(ask(&rig, leader, "", "GET /v1/past?own").await.status, 401);
-    done(&rig, leader, ADA, "GET /v1/kv?prefix=a/&read=stale").await;
+    cluster.start(leader);
+    cluster.status(leader).await;
+    assert_eq!(
+        ask(&cluster, leader, "", "GET /v1/past?own").await.status,
+        401
+    );
+    done(&cluster, leader, ADA, "GET /v1/kv?prefix=a/&read=stale").await;
 
     // Now it cannot know which of its entries are committed.
-    rig.stop(leader).await;
-    std::fs::remove_file(rig.options(leader).data.join("applied")).expect("it is there");
-    rig.start(leader).expect("it starts");
-    assert_eq!(ask(&rig, leader, "", "GET /v1/past?own").await.status, 503);
+    cluster.stop(leader).await;
+    std::fs::remove_file(cluster.options(leader).data.join("applied")).expect("it is there");
+    cluster.start(leader);
+    assert_eq!(
+        ask(&cluster, leader, "", "GET /v1/past?own").await.status,
+        503
+    );
 }

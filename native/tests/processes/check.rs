@@ -1,6 +1,6 @@
 //! `raftwerk check`: exit codes, output, debug files and process cleanup.
 
-use crate::wait::wait_for;
+use crate::common::wait_for;
 use raftwerk_launcher::{Process, Signal};
 use serde_json::Value;
 use std::fs;

@@ -18,7 +18,8 @@ mod unused;
 mod usability;
 mod watch;
 
-use crate::rig::{BOUND, Fleet, PROGRAM, wait_for};
+use crate::common::{Cluster, TIMEOUT, wait_for};
+use crate::launcher::PROGRAM;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use raftwerk_launcher::Process;
@@ -33,20 +34,20 @@ use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
 /// A command that knows these nodes, in this order.
-fn command(fleet: &Fleet, nodes: &[u64], words: &[&str]) -> Command {
-    let urls: Vec<String> = nodes.iter().map(|id| fleet.url(*id)).collect();
+fn command(cluster: &Cluster, nodes: &[u64], words: &[&str]) -> Command {
+    let urls: Vec<String> = nodes.iter().map(|id| cluster.url(*id)).collect();
     let mut command = Command::new(PROGRAM);
     command.args(words).env("RAFTWERK_ENDPOINT", urls.join(","));
     command
 }
 
-fn run(fleet: &Fleet, words: &[&str]) -> Output {
-    command(fleet, &fleet.ids(), words).output().unwrap()
+fn run(cluster: &Cluster, words: &[&str]) -> Output {
+    command(cluster, &cluster.ids(), words).output().unwrap()
 }
 
 /// What a command that succeeds prints.
-fn said(fleet: &Fleet, words: &[&str]) -> String {
-    let output = run(fleet, words);
+fn said(cluster: &Cluster, words: &[&str]) -> String {
+    let output = run(cluster, words);
     assert!(output.status.success(), "{words:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
@@ -70,9 +71,9 @@ fn the_version_names_the_feature_level() {
 
 #[tokio::test]
 async fn bench_warns_about_unoptimized_builds() {
-    let fleet = Fleet::start(1, &[]);
-    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
-    let output = run(&fleet, &["bench", "--requests", "1", "--json"]);
+    let cluster = Cluster::start(1, &[]);
+    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    let output = run(&cluster, &["bench", "--requests", "1", "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let is_debug = env!("RAFTWERK_VERSION").ends_with("debug");
     let expected: &[&str] = if is_debug { &["client", "node 1"] } else { &[] };
@@ -84,28 +85,32 @@ async fn bench_warns_about_unoptimized_builds() {
 /// As when the first commands of the manual are pasted in one go: nobody listens yet.
 #[tokio::test]
 async fn the_first_write_waits_for_the_first_leader() {
-    let fleet = Fleet::start(3, &[]);
+    let cluster = Cluster::start(3, &[]);
     let wait = ["--timeout", "60"];
-    said(&fleet, &[&["put", "city", "Basel"], &wait[..]].concat());
-    assert_eq!(said(&fleet, &["get", "city"]), "Basel");
+    said(&cluster, &[&["put", "city", "Basel"], &wait[..]].concat());
+    assert_eq!(said(&cluster, &["get", "city"]), "Basel");
 }
 
 #[tokio::test]
 async fn a_node_that_hangs_does_not_hold_up_commands() {
-    let fleet = Fleet::start(3, &[]);
-    let frozen = fleet.leader_of(&fleet.ids()).await;
-    fleet.signal(frozen, Signal::STOP);
-    let others: Vec<u64> = fleet.ids().into_iter().filter(|id| *id != frozen).collect();
-    let end = Instant::now() + BOUND;
-    while fleet.leader_of(&others).await == frozen {
+    let cluster = Cluster::start(3, &[]);
+    let frozen = cluster.leader().await;
+    cluster.signal(frozen, Signal::STOP);
+    let others: Vec<u64> = cluster
+        .ids()
+        .into_iter()
+        .filter(|id| *id != frozen)
+        .collect();
+    let end = Instant::now() + TIMEOUT;
+    while cluster.leader_of(&others).await == frozen {
         assert!(Instant::now() < end, "nobody else leads");
     }
     let order = [&[frozen][..], &others].concat();
     for words in [&["put", "a", "1"][..], &["get", "a"], &["health"]] {
-        let output = command(&fleet, &order, words).output().unwrap();
+        let output = command(&cluster, &order, words).output().unwrap();
         assert_eq!(code(&output), 0, "{words:?}: {output:?}");
     }
-    let mut status = command(&fleet, &order, &["status", "--check", "--json"]);
+    let mut status = command(&cluster, &order, &["status", "--check", "--json"]);
     let output = status.output().unwrap();
     assert_eq!(code(&output), 1, "a member does not answer");
     let status: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -116,17 +121,17 @@ async fn a_node_that_hangs_does_not_hold_up_commands() {
 
 #[tokio::test]
 async fn the_exit_status_says_what_happened() {
-    let fleet = Fleet::start(1, &[]);
-    said(&fleet, &["put", "a", "1"]);
-    assert_eq!(code(&run(&fleet, &["get", "none"])), 1);
-    assert_eq!(code(&run(&fleet, &["get", "a", "--raed", "stale"])), 2);
-    let down = Fleet::down(1, &[]);
+    let cluster = Cluster::start(1, &[]);
+    said(&cluster, &["put", "a", "1"]);
+    assert_eq!(code(&run(&cluster, &["get", "none"])), 1);
+    assert_eq!(code(&run(&cluster, &["get", "a", "--raed", "stale"])), 2);
+    let down = Cluster::new(1, &[]);
     let nobody = run(&down, &["get", "a", "--timeout", "1"]);
     assert_eq!(code(&nobody), 2, "{nobody:?}");
 
     let full = |words: &[&str]| {
         let full = File::options().write(true).open("/dev/full").unwrap();
-        let mut command = command(&fleet, &[1], words);
+        let mut command = command(&cluster, &[1], words);
         command
             .stdout(full)
             .stderr(Stdio::piped())
@@ -139,14 +144,14 @@ async fn the_exit_status_says_what_happened() {
         code(&written) == 0 && words.contains("the command succeeded"),
         "{words}"
     );
-    assert_eq!(said(&fleet, &["get", "a"]), "2");
+    assert_eq!(said(&cluster, &["get", "a"]), "2");
     assert_eq!(code(&full(&["get", "a"])), 2);
 
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("a.backup");
     let written = full(&["backup", file.to_str().unwrap()]);
     assert!(code(&written) == 0 && file.exists(), "{written:?}");
-    let mixed = run(&fleet, &["backup", "-", "--json"]);
+    let mixed = run(&cluster, &["backup", "-", "--json"]);
     let refused: Value = serde_json::from_slice(&mixed.stdout).unwrap();
     assert_eq!((code(&mixed), &refused["kind"]), (1, &"usage".into()));
 }
@@ -154,9 +159,9 @@ async fn the_exit_status_says_what_happened() {
 /// There will never be another voter, so nothing is waited for.
 #[tokio::test]
 async fn a_lone_node_does_not_try_to_hand_over() {
-    let fleet = Fleet::start(1, &[]);
-    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
-    let refused = run(&fleet, &["transfer"]);
+    let cluster = Cluster::start(1, &[]);
+    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    let refused = run(&cluster, &["transfer"]);
     let why = String::from_utf8_lossy(&refused.stderr);
     assert!(
         code(&refused) == 1 && why.contains("no other voter") && !why.contains("tried for"),
@@ -197,7 +202,7 @@ fn a_server_that_is_no_node_is_not_believed() {
 /// Usage errors show the endpoint as what it is: optional.
 #[test]
 fn usage_does_not_ask_for_an_endpoint() {
-    let output = run(&Fleet::down(1, &[]), &["member", "add", "--odd"]);
+    let output = run(&Cluster::new(1, &[]), &["member", "add", "--odd"]);
     let words = String::from_utf8(output.stderr).unwrap();
     assert!(
         words.contains("Usage") && !words.contains("--endpoint"),
@@ -208,7 +213,7 @@ fn usage_does_not_ask_for_an_endpoint() {
 /// A key may hold anything, also a command for the shell of whoever pastes what `list` says.
 #[tokio::test]
 async fn keys_that_are_not_text_are_written_listed_and_deleted() {
-    let fleet = Fleet::start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let keys: [&[u8]; 6] = [
         b"$(exit 7)",
         b"-dash",
@@ -219,14 +224,14 @@ async fn keys_that_are_not_text_are_written_listed_and_deleted() {
     ];
     for key in keys {
         let word = STANDARD.encode(key);
-        said(&fleet, &["put", &word, &word, "--base64"]);
+        said(&cluster, &["put", &word, &word, "--base64"]);
     }
     // As a person does it: paste what follows "more follow:" behind the same command.
     let (mut found, mut more) = (Vec::new(), String::new());
     while found.len() < 10 {
         let line = format!(
             "{PROGRAM} list --limit 1 --endpoint {} {more}",
-            fleet.url(1)
+            cluster.url(1)
         );
         let output = Command::new("sh").args(["-c", &line]).output().unwrap();
         assert!(output.status.success(), "{line}: {output:?}");
@@ -240,60 +245,60 @@ async fn keys_that_are_not_text_are_written_listed_and_deleted() {
     let shown = ["$(exit 7)", "-dash", r"a\nb", "it's", r"\xfe", r"\xff\u{0}"];
     assert_eq!(found, shown.map(|key| format!("{key}\t{key}\n")));
 
-    let mut raw = command(&fleet, &[1], &["get"]);
+    let mut raw = command(&cluster, &[1], &["get"]);
     let raw = raw.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
     assert_eq!(raw.stdout, b"\xfe", "{raw:?}");
-    let page: Value = serde_json::from_str(&said(&fleet, &["list", "--json"])).unwrap();
+    let page: Value = serde_json::from_str(&said(&cluster, &["list", "--json"])).unwrap();
     assert_eq!(page["items"][5]["key_base64"], STANDARD.encode(keys[5]));
 
     // A copy of those that begin with 255, behind 254.
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("some").display().to_string();
     let prefix = ["--base64", "--prefix", &STANDARD.encode(b"\xff")];
-    let made = said(&fleet, &[&["backup", &file], &prefix[..]].concat());
+    let made = said(&cluster, &[&["backup", &file], &prefix[..]].concat());
     assert!(made.contains(" 1 key "), "{made}");
-    let mut restore = command(&fleet, &[1], &["restore", &file, "--below"]);
+    let mut restore = command(&cluster, &[1], &["restore", &file, "--below"]);
     let restored = restore.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
     assert_eq!(code(&restored), 0, "{restored:?}");
     let copy = STANDARD.encode(b"\xfe\xff\0");
-    let copied = run(&fleet, &["get", &copy, "--base64"]);
+    let copied = run(&cluster, &["get", &copy, "--base64"]);
     assert_eq!(copied.stdout, keys[5], "{copied:?}");
     assert_eq!(
-        code(&run(&fleet, &["del", "", "--prefix"])),
+        code(&run(&cluster, &["del", "", "--prefix"])),
         1,
         "--all is missing"
     );
     assert_eq!(
-        said(&fleet, &["del", "", "--prefix", "--all"]),
+        said(&cluster, &["del", "", "--prefix", "--all"]),
         "deleted 7 keys\n"
     );
-    assert_eq!(said(&fleet, &["list"]), "");
+    assert_eq!(said(&cluster, &["list"]), "");
 }
 
 #[tokio::test]
 async fn a_lock_is_taken_once() {
-    let fleet = Fleet::start(1, &[]);
-    said(&fleet, &["put", "lock", "me", "--if-absent"]);
+    let cluster = Cluster::start(1, &[]);
+    said(&cluster, &["put", "lock", "me", "--if-absent"]);
     for condition in [
         &["--if-absent"][..],
         &["--if-value", "you"],
         &["--if-revision", "99"],
     ] {
         let words = [&["put", "lock", "you"], condition].concat();
-        assert_eq!(code(&run(&fleet, &words)), 3, "{words:?}");
+        assert_eq!(code(&run(&cluster, &words)), 3, "{words:?}");
     }
-    let before = said(&fleet, &["del", "lock", "--prev"]);
+    let before = said(&cluster, &["del", "lock", "--prev"]);
     assert!(before.contains(": me\n"), "{before}");
-    said(&fleet, &["put", "lock", "you", "--if-absent"]);
+    said(&cluster, &["put", "lock", "you", "--if-absent"]);
 }
 
 /// The data directory knows the rest; and where no node has lived, none is made.
 #[tokio::test]
 async fn a_node_starts_again_with_its_data_and_an_address() {
-    let mut fleet = Fleet::start(1, &[]);
-    said(&fleet, &["put", "a", "1"]);
-    fleet.kill(1);
-    let port = fleet.url(1).replace("http://127.0.0.1", "");
+    let mut cluster = Cluster::start(1, &[]);
+    said(&cluster, &["put", "a", "1"]);
+    cluster.kill(1);
+    let port = cluster.url(1).replace("http://127.0.0.1", "");
     let node = |data: &std::path::Path| {
         let mut node = Command::new(PROGRAM);
         node.args(["node", "--listen", &port, "--data"]).arg(data);
@@ -303,26 +308,28 @@ async fn a_node_starts_again_with_its_data_and_an_address() {
     let refused = node(elsewhere.path()).output().unwrap();
     let why = String::from_utf8(refused.stderr).unwrap();
     assert!(why.contains("contains no node data"), "{why}");
-    let mut node = node(&fleet.data(1));
+    let mut node = node(&cluster.data(1));
     node.arg("--exit-with-parent");
     let _node = Process::start(node, &elsewhere.path().join("log")).unwrap();
-    let found = run(&fleet, &["get", "a", "--timeout", "60"]);
+    let found = run(&cluster, &["get", "a", "--timeout", "60"]);
     assert_eq!(found.stdout, b"1", "{found:?}");
 }
 
 /// The node that was removed comes first, and knows nothing of the cluster of today.
 #[tokio::test]
 async fn status_does_not_believe_a_node_that_is_out() {
-    let fleet = Fleet::start(3, &[]);
-    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
-    said(&fleet, &["member", "remove", "3", "--timeout", "60"]);
-    let knows = async || fleet.status(3).await.is_some_and(|said| said.removed);
+    let cluster = Cluster::start(3, &[]);
+    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    said(&cluster, &["member", "remove", "3", "--timeout", "60"]);
+    let knows = async || cluster.try_status(3).await.is_some_and(|said| said.removed);
     wait_for("node 3 knows that it is out", knows).await;
-    let leader = fleet.leader_of(&[1, 2]).await;
-    let output = command(&fleet, &[3, 1, 2], &["status"]).output().unwrap();
+    let leader = cluster.leader_of(&[1, 2]).await;
+    let output = command(&cluster, &[3, 1, 2], &["status"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(text.contains(&format!("node {leader} leads")), "{text}");
     assert!(text.contains("node 3 was removed"), "{text}");
-    let out = command(&fleet, &[3, 1, 2], &["get", "a"]).output().unwrap();
+    let out = command(&cluster, &[3, 1, 2], &["get", "a"])
+        .output()
+        .unwrap();
     assert_eq!(out.stdout, b"1", "{out:?}");
 }

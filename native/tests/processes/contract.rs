@@ -7,9 +7,9 @@
 mod script;
 
 use super::released::{RELEASES, folder, recording};
-use super::rig::{self, BOUND, Fleet};
+use crate::common::{Client, Cluster, TIMEOUT};
 use hyper::http::{Method, StatusCode};
-use raftwerk_net::client::{Client, Response};
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use script::{ADDITIONS, AUTHENTICATION, COMMANDS, REQUESTS, TO_PLAY};
 use serde::{Deserialize, Serialize};
@@ -98,11 +98,13 @@ pub async fn ask(
     session: &[(&'static str, String)],
     body: &str,
 ) -> Response {
-    let (client, end) = (Client::default(), Instant::now() + BOUND);
+    let (client, end) = (
+        Client::new(url).with_headers(session),
+        Instant::now() + TIMEOUT,
+    );
     let method: Method = method.parse().unwrap();
     loop {
-        let answer = rig::ask(&client, url, method.clone(), path, session, body).await;
-        let mut answer = answer.unwrap_or_else(|why| panic!("{method} {path}: {why}"));
+        let mut answer = client.send(method.clone(), path, body).await;
         if is_without_page(path, answer.status, &dist()) {
             answer.status = StatusCode::OK;
         }
@@ -123,53 +125,58 @@ async fn contract(release: &str, program: Option<String>) -> Contract {
         "--snapshot-entries",
         "20",
     ];
-    let mut fleet = Fleet::down(3, &flags);
-    for id in fleet.ids() {
-        fleet.programs.extend(program.clone().map(|one| (id, one)));
-        fleet.restart(id);
+    let mut cluster = Cluster::new(3, &flags);
+    for id in cluster.ids() {
+        cluster
+            .programs
+            .extend(program.clone().map(|one| (id, one)));
+        cluster.restart(id);
     }
-    fleet.leader_of(&fleet.ids()).await;
+    cluster.leader().await;
     let mut all = Contract::new();
     for (method, path, body) in REQUESTS {
-        let answer = ask(&fleet.url(1), method, path, &[], body).await;
+        let answer = ask(&cluster.url(1), method, path, &[], body).await;
         let name = format!("{method} {path} {body}").trim_end().to_string();
         all.insert(name, of_answer(&answer));
     }
-    all.insert("metrics".to_string(), metrics(&fleet).await);
-    session(&fleet.url(1), &mut all).await;
-    play(fleet.program(1), &mut all).await;
+    all.insert("metrics".to_string(), metrics(&cluster).await);
+    session(&cluster.url(1), &mut all).await;
+    play(cluster.program(1), &mut all).await;
     for line in COMMANDS {
-        let url = fleet.url(1);
+        let url = cluster.url(1);
         let endpoint = ["--endpoint", url.as_str()];
         let asks = !matches!(line, "put" | "odd");
         let endpoint = endpoint.into_iter().filter(|_| asks);
-        let shown = run(&fleet, line.split(' ').chain(endpoint));
+        let shown = run(&cluster, line.split(' ').chain(endpoint));
         all.insert(format!("$ {line}"), shown.0);
     }
-    let place = fleet.data(1).display().to_string();
-    let shown = run(&fleet, ["inspect", &place, "--entries", "..9999", "--json"]);
+    let place = cluster.data(1).display().to_string();
+    let shown = run(
+        &cluster,
+        ["inspect", &place, "--entries", "..9999", "--json"],
+    );
     all.insert("$ inspect".to_string(), shown.0);
-    record_flags(&fleet, "", &mut all);
+    record_flags(&cluster, "", &mut all);
     let age = |name| RELEASES.iter().position(|other| *other == name).unwrap();
     if age(release) > 0 {
         for (_, script) in ADDITIONS
             .iter()
             .filter(|(since, _)| age(since) <= age(release))
         {
-            run_script(&fleet, script, &mut all).await;
+            run_script(&cluster, script, &mut all).await;
         }
-        all.insert("routes".to_string(), routes(&fleet).await);
-        run_script(&fleet, AUTHENTICATION, &mut all).await;
+        all.insert("routes".to_string(), routes(&cluster).await);
+        run_script(&cluster, AUTHENTICATION, &mut all).await;
     }
     all
 }
 
-async fn run_script(fleet: &Fleet, script: &str, all: &mut Contract) {
-    let url = fleet.url(1);
+async fn run_script(cluster: &Cluster, script: &str, all: &mut Contract) {
+    let url = cluster.url(1);
     for line in script.trim().lines().map(str::trim) {
         let (method, rest) = line.split_once(' ').unwrap();
         let shown = if method == "$" {
-            run(fleet, rest.split(' ').chain(["--endpoint", &url])).0
+            run(cluster, rest.split(' ').chain(["--endpoint", &url])).0
         } else {
             let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
             of_answer(&ask(&url, method, path, &[], body).await)
@@ -181,8 +188,8 @@ async fn run_script(fleet: &Fleet, script: &str, all: &mut Contract) {
     }
 }
 
-async fn metrics(fleet: &Fleet) -> Shown {
-    let response = ask(&fleet.url(1), "GET", "/metrics", &[], "").await;
+async fn metrics(cluster: &Cluster) -> Shown {
+    let response = ask(&cluster.url(1), "GET", "/metrics", &[], "").await;
     let text = String::from_utf8_lossy(&response.body);
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let names = lines.map(|line| line.split(['{', ' ']).next().unwrap().to_string());
@@ -193,8 +200,8 @@ async fn metrics(fleet: &Fleet) -> Shown {
 }
 
 /// Every route and parameter in the OpenAPI description.
-async fn routes(fleet: &Fleet) -> Shown {
-    let response = ask(&fleet.url(1), "GET", "/v1/openapi.json", &[], "").await;
+async fn routes(cluster: &Cluster) -> Shown {
+    let response = ask(&cluster.url(1), "GET", "/v1/openapi.json", &[], "").await;
     let api: Value = serde_json::from_slice(&response.body).unwrap();
     let mut names = BTreeSet::new();
     for (path, methods) in api["paths"].as_object().unwrap() {
@@ -209,8 +216,8 @@ async fn routes(fleet: &Fleet) -> Shown {
 }
 
 /// Records the flags of a command and of all its subcommands.
-fn record_flags(fleet: &Fleet, command: &str, all: &mut Contract) {
-    let (mut shown, help) = run(fleet, command.split_whitespace().chain(["--help"]));
+fn record_flags(cluster: &Cluster, command: &str, all: &mut Contract) {
+    let (mut shown, help) = run(cluster, command.split_whitespace().chain(["--help"]));
     // Descriptions are indented further, and may also begin with a flag.
     let flags = help
         .lines()
@@ -222,7 +229,7 @@ fn record_flags(fleet: &Fleet, command: &str, all: &mut Contract) {
     for line in listed.map_while(|line| line.strip_prefix("  ")) {
         let name = line.split(' ').next().unwrap();
         if name.starts_with(char::is_lowercase) && name != "help" {
-            record_flags(fleet, &format!("{command} {name}"), all);
+            record_flags(cluster, &format!("{command} {name}"), all);
         }
     }
 }
@@ -273,9 +280,9 @@ impl Drop for Supervisor {
 }
 
 /// Runs a command of the program that the first node runs.
-fn run<'a>(fleet: &Fleet, args: impl IntoIterator<Item = &'a str>) -> (Shown, String) {
-    let mut command = Command::new(fleet.program(1));
-    command.current_dir(fleet.data(1).parent().unwrap());
+fn run<'a>(cluster: &Cluster, args: impl IntoIterator<Item = &'a str>) -> (Shown, String) {
+    let mut command = Command::new(cluster.program(1));
+    command.current_dir(cluster.data(1).parent().unwrap());
     let output = command.args(args).env_remove("RAFTWERK_ENDPOINT").output();
     let output = output.unwrap();
     let shown = Shown {

@@ -4,7 +4,8 @@ mod backup;
 mod recover;
 mod whole;
 
-use crate::rig::{BOUND, Fleet, PROGRAM};
+use crate::common::{Cluster, TIMEOUT};
+use crate::launcher::PROGRAM;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
@@ -62,20 +63,18 @@ fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
 
 /// Waits until a node takes writes.
 fn ready(url: &str) {
-    let end = Instant::now() + BOUND;
+    let end = Instant::now() + TIMEOUT;
     while said(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
         assert!(Instant::now() < end, "{url} takes no writes");
     }
 }
 
 /// Writes under keys and values that no text can hold.
-async fn fill(fleet: &Fleet, count: u8) {
+async fn fill(cluster: &Cluster, count: u8) {
     for byte in 0..count {
         let path = format!("/v1/kv/%FF%{byte:02X}");
         let body = format!("value {byte}");
-        let put = fleet
-            .send(1, hyper::http::Method::PUT, &path, &[], &body)
-            .await;
-        assert_eq!(put.unwrap().status, 200);
+        let put = cluster.client(1).put(&path, &body).await;
+        assert_eq!(put.status, 200);
     }
 }

@@ -1,8 +1,7 @@
 //! Requests that are under way to a leader which is frozen (SIGSTOP) or killed at that moment:
 //! the rule of `api::group::retry`, over real processes.
 
-use super::rig::{BOUND, Fleet, problem};
-use hyper::http::Method;
+use crate::common::{Cluster, TIMEOUT, problem};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_NODE, HEADER_SEQUENCE, HEADER_SESSION, ListPage};
 use rustix::process::Signal;
@@ -23,28 +22,34 @@ const TIMING: [&str; 6] = [
     "2000",
 ];
 
-async fn put(fleet: &Fleet, id: u64, value: &str, headers: &[(&'static str, String)]) -> Response {
-    let sent = fleet
-        .send(id, Method::PUT, "/v1/kv/x", headers, value)
-        .await;
-    sent.unwrap()
+async fn put(
+    cluster: &Cluster,
+    id: u64,
+    value: &str,
+    headers: &[(&'static str, String)],
+) -> Response {
+    cluster
+        .client(id)
+        .with_headers(headers)
+        .put("/v1/kv/x", value)
+        .await
 }
 
 /// Freezes the leader, does something at another node, and lets the leader go on.
-async fn with_frozen_leader<T>(fleet: &Fleet, what: impl AsyncFnOnce(u64) -> T) -> (u64, T) {
-    let leader = fleet.leader_of(&fleet.ids()).await;
-    fleet.signal(leader, Signal::STOP);
+async fn with_frozen_leader<T>(cluster: &Cluster, what: impl AsyncFnOnce(u64) -> T) -> (u64, T) {
+    let leader = cluster.leader().await;
+    cluster.signal(leader, Signal::STOP);
     let done = what(leader % 3 + 1).await;
-    fleet.signal(leader, Signal::CONT);
+    cluster.signal(leader, Signal::CONT);
     (leader, done)
 }
 
 #[tokio::test]
 async fn a_write_at_a_frozen_leader_is_unknown_as_soon_as_another_leads() {
-    let fleet = Fleet::start(3, &TIMING);
+    let cluster = Cluster::start(3, &TIMING);
     for _ in 0..MEETINGS {
         let (_, answer) =
-            with_frozen_leader(&fleet, async |other| put(&fleet, other, "1", &[]).await).await;
+            with_frozen_leader(&cluster, async |other| put(&cluster, other, "1", &[]).await).await;
         if answer.status == 200 {
             continue;
         }
@@ -52,7 +57,7 @@ async fn a_write_at_a_frozen_leader_is_unknown_as_soon_as_another_leads() {
         let reported = problem(&answer);
         assert_eq!(reported.kind, "outcome_unknown");
         if reported.detail.contains("newer leader was elected") {
-            agree(&fleet).await;
+            agree(&cluster).await;
             return;
         }
     }
@@ -61,11 +66,11 @@ async fn a_write_at_a_frozen_leader_is_unknown_as_soon_as_another_leads() {
 
 #[tokio::test]
 async fn what_does_no_harm_twice_is_answered_by_the_next_leader() {
-    let fleet = Fleet::start(3, &TIMING);
-    fleet.leader_of(&fleet.ids()).await;
-    let opened = fleet.send(1, Method::POST, "/v1/sessions", &[], "").await;
+    let cluster = Cluster::start(3, &TIMING);
+    cluster.leader().await;
+    let opened = cluster.client(1).post("/v1/sessions", "").await;
     let opened: raftwerk_wire::client::SessionOpened =
-        serde_json::from_slice(&opened.unwrap().body).unwrap();
+        serde_json::from_slice(&opened.body).unwrap();
     let session = opened.session.to_string();
     let (mut written, mut read, mut sequence) = (false, false, 0);
     for _ in 0..MEETINGS {
@@ -75,21 +80,18 @@ async fn what_does_no_harm_twice_is_answered_by_the_next_leader() {
             (HEADER_SEQUENCE, sequence.to_string()),
         ];
         let value = sequence.to_string();
-        let (leader, answer) = with_frozen_leader(&fleet, async |other| {
-            put(&fleet, other, &value, &headers).await
+        let (leader, answer) = with_frozen_leader(&cluster, async |other| {
+            put(&cluster, other, &value, &headers).await
         })
         .await;
         assert!(matches!(answer.status.as_u16(), 200 | 504), "{answer:?}");
         written |= answer.status == 200 && answer.headers[HEADER_NODE] != leader.to_string();
         // Whatever was said: asked again, it is done once.
-        fleet.leader_of(&fleet.ids()).await;
-        let again = put(&fleet, 2, &value, &headers).await;
+        cluster.leader().await;
+        let again = put(&cluster, 2, &value, &headers).await;
         assert_eq!(again.status, 200, "{again:?}");
-        let (_, answer) = with_frozen_leader(&fleet, async |other| {
-            fleet
-                .send(other, Method::GET, "/v1/kv/x", &[], "")
-                .await
-                .unwrap()
+        let (_, answer) = with_frozen_leader(&cluster, async |other| {
+            cluster.client(other).get("/v1/kv/x").await
         })
         .await;
         read |= answer.status == 200;
@@ -101,23 +103,23 @@ async fn what_does_no_harm_twice_is_answered_by_the_next_leader() {
         }
     }
     assert!(written && read, "written: {written}, read: {read}");
-    let page = agree(&fleet).await;
+    let page = agree(&cluster).await;
     assert_eq!(page.items[0].version, sequence, "every write counted once");
 }
 
 #[tokio::test]
 async fn what_was_not_taken_is_tried_again_at_the_next_leader() {
-    let mut fleet = Fleet::start(3, &TIMING);
+    let mut cluster = Cluster::start(3, &TIMING);
     for round in 0..MEETINGS {
-        let leader = fleet.leader_of(&fleet.ids()).await;
-        fleet.kill(leader);
+        let leader = cluster.leader().await;
+        cluster.kill(leader);
         // Nobody listens there any more, so certainly nothing is sent.
         let value = round.to_string();
-        let answer = put(&fleet, leader % 3 + 1, &value, &[]).await;
-        fleet.restart(leader);
+        let answer = put(&cluster, leader % 3 + 1, &value, &[]).await;
+        cluster.restart(leader);
         if answer.status == 200 {
             assert_ne!(answer.headers[HEADER_NODE], leader.to_string());
-            agree(&fleet).await;
+            agree(&cluster).await;
             return;
         }
         let reported = problem(&answer);
@@ -131,14 +133,14 @@ async fn what_was_not_taken_is_tried_again_at_the_next_leader() {
 }
 
 /// Waits until all nodes say the same about the store, and gives it.
-async fn agree(fleet: &Fleet) -> ListPage {
-    let end = Instant::now() + BOUND;
+async fn agree(cluster: &Cluster) -> ListPage {
+    let end = Instant::now() + TIMEOUT;
     loop {
-        fleet.leader_of(&fleet.ids()).await;
+        cluster.leader().await;
         let mut pages = Vec::new();
-        for id in fleet.ids() {
+        for id in cluster.ids() {
             let path = "/v1/kv?read=follower";
-            let answer = fleet.send(id, Method::GET, path, &[], "").await.unwrap();
+            let answer = cluster.client(id).get(path).await;
             pages.extend(serde_json::from_slice::<ListPage>(&answer.body).ok());
         }
         if pages.len() == 3 && pages.iter().all(|page| *page == pages[0]) {

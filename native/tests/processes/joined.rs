@@ -1,11 +1,9 @@
 //! Nodes that join a running cluster, and members that come and go (thesis 4): by the autopilot
 //! after kill -9 for good, and by hand.
 
-use super::rig::{BOUND, Fleet, problem};
-use hyper::http::Method;
+use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{MemberList, Transferred};
-use std::time::{Duration, Instant};
 
 pub const TIMING: [&str; 6] = [
     "--heartbeat-ms",
@@ -25,10 +23,8 @@ const PILOT: [&str; 6] = [
     "2500",
 ];
 
-pub async fn members(fleet: &Fleet, id: u64) -> Option<MemberList> {
-    let path = "/v1/cluster/members";
-    let answer = fleet.send(id, Method::GET, path, &[], "").await.ok()?;
-    serde_json::from_slice(&answer.body).ok()
+pub async fn members(cluster: &Cluster, id: u64) -> Option<MemberList> {
+    cluster.client(id).try_json("/v1/cluster/members").await
 }
 
 pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
@@ -36,81 +32,50 @@ pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
     some.map(|member| member.id).collect()
 }
 
-/// Waits until a node says that these vote and those learn.
-pub async fn until(fleet: &Fleet, id: u64, voters: &[u64], learners: &[u64]) -> MemberList {
-    let end = Instant::now() + BOUND;
-    loop {
-        let list = members(fleet, id).await.unwrap_or_default();
-        if of_kind(&list, "voter") == voters && of_kind(&list, "learner") == learners {
-            return list;
-        }
-        assert!(Instant::now() < end, "node {id} says {list:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+/// Waits until a node lists exactly these voters and learners.
+pub async fn until(cluster: &Cluster, id: u64, voters: &[u64], learners: &[u64]) -> MemberList {
+    let probe = async || members(cluster, id).await.unwrap_or_default();
+    wait_until(probe, |list| {
+        of_kind(list, "voter") == voters && of_kind(list, "learner") == learners
+    })
+    .await
 }
 
 /// Asks until it is done; anything but "try again" is no way to be told so.
-pub async fn change(fleet: &Fleet, id: u64, body: &str) -> Response {
-    let end = Instant::now() + BOUND;
-    loop {
-        let path = "/v1/cluster/members";
-        let answer = fleet.send(id, Method::POST, path, &[], body).await.unwrap();
-        let later = answer.status == 503 || answer.status == 504;
-        let pending = answer.status == 409 && problem(&answer).kind == "change_pending";
-        if !later && !pending {
-            return answer;
-        }
-        assert!(Instant::now() < end, "{body}: {answer:?}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
-/// Writes at a node until a write is acknowledged.
-pub async fn put(fleet: &Fleet, id: u64, key: &str, value: &str) {
-    let end = Instant::now() + BOUND;
-    loop {
-        let path = format!("/v1/kv/{key}");
-        let answer = fleet
-            .send(id, Method::PUT, &path, &[], value)
-            .await
-            .unwrap();
-        if answer.status == 200 {
-            return;
-        }
-        assert!(matches!(answer.status.as_u16(), 503 | 504), "{answer:?}");
-        assert!(Instant::now() < end, "{answer:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+pub async fn change(cluster: &Cluster, id: u64, body: &str) -> Response {
+    let send = || cluster.client(id).post("/v1/cluster/members", body);
+    let is_final = |response: &Response| match response.status.as_u16() {
+        409 => problem(response).kind != "change_pending",
+        status => !matches!(status, 503 | 504),
+    };
+    wait_until(send, is_final).await
 }
 
 #[tokio::test]
 async fn a_spare_takes_the_place_of_a_voter_that_was_killed_for_good() {
-    let mut fleet = Fleet::start(3, &[&TIMING[..], &PILOT[..]].concat());
-    fleet.leader_of(&[1, 2, 3]).await;
-    put(&fleet, 1, "before", "1").await;
-    let spare = fleet.join(2);
+    let mut cluster = Cluster::start(3, &[&TIMING[..], &PILOT[..]].concat());
+    cluster.leader_of(&[1, 2, 3]).await;
+    cluster.put_with_retry(1, "before", "1").await;
+    let spare = cluster.join(2);
     assert_eq!(spare, 4);
-    until(&fleet, 1, &[1, 2, 3], &[4]).await;
+    until(&cluster, 1, &[1, 2, 3], &[4]).await;
 
     // A follower is enough; the leader would do as well, with an election before.
-    let leader = fleet.leader_of(&[1, 2, 3]).await;
+    let leader = cluster.leader_of(&[1, 2, 3]).await;
     let victim = leader % 3 + 1;
-    fleet.kill(victim);
+    cluster.kill(victim);
     let rest: Vec<u64> = (1..=4).filter(|id| *id != victim).collect();
-    until(&fleet, leader, &rest, &[victim]).await;
-    put(&fleet, leader, "after", "2").await;
+    until(&cluster, leader, &rest, &[victim]).await;
+    cluster.put_with_retry(leader, "after", "2").await;
 
     // Now a founder that was killed is not needed any more: the leader may go, too.
-    fleet.kill(leader);
+    cluster.kill(leader);
     let two: Vec<u64> = rest.into_iter().filter(|id| *id != leader).collect();
-    let next = fleet.leader_of(&two).await;
-    put(&fleet, next, "later", "3").await;
+    let next = cluster.leader_of(&two).await;
+    cluster.put_with_retry(next, "later", "3").await;
     for (key, value) in [("before", "1"), ("after", "2"), ("later", "3")] {
         let path = format!("/v1/kv/{key}");
-        let read = fleet
-            .send(spare, Method::GET, &path, &[], "")
-            .await
-            .unwrap();
+        let read = cluster.client(spare).get(&path).await;
         assert_eq!(
             (read.status.as_u16(), &read.body[..]),
             (200, value.as_bytes())
@@ -119,35 +84,31 @@ async fn a_spare_takes_the_place_of_a_voter_that_was_killed_for_good() {
 
     // Whoever was replaced comes back on its old disk as a learner; the spare keeps its vote also
     // when it is started again.
-    fleet.restart(victim);
-    fleet.kill(spare);
-    fleet.restart(spare);
-    fleet.restart(leader);
-    let all = fleet.leader_of(&[1, 2, 3, 4]).await;
-    let list = until_voters(&fleet, all, 3).await;
+    cluster.restart(victim);
+    cluster.kill(spare);
+    cluster.restart(spare);
+    cluster.restart(leader);
+    let all = cluster.leader_of(&[1, 2, 3, 4]).await;
+    let list = until_voters(&cluster, all, 3).await;
     assert_eq!(of_kind(&list, "learner").len(), 1, "{list:?}");
 }
 
-async fn until_voters(fleet: &Fleet, id: u64, count: usize) -> MemberList {
-    let end = Instant::now() + BOUND;
-    loop {
-        let list = members(fleet, id).await.unwrap_or_default();
-        if of_kind(&list, "voter").len() == count && of_kind(&list, "outgoing").is_empty() {
-            return list;
-        }
-        assert!(Instant::now() < end, "{list:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+async fn until_voters(cluster: &Cluster, id: u64, count: usize) -> MemberList {
+    let probe = async || members(cluster, id).await.unwrap_or_default();
+    wait_until(probe, |list| {
+        of_kind(list, "voter").len() == count && of_kind(list, "outgoing").is_empty()
+    })
+    .await
 }
 
 #[tokio::test]
 async fn members_come_and_go_by_hand_and_nonsense_is_named() {
-    let mut fleet = Fleet::start(3, &TIMING);
-    fleet.leader_of(&[1, 2, 3]).await;
-    let spare = fleet.join(1);
-    until(&fleet, 1, &[1, 2, 3], &[4]).await;
+    let mut cluster = Cluster::start(3, &TIMING);
+    cluster.leader_of(&[1, 2, 3]).await;
+    let spare = cluster.join(1);
+    until(&cluster, 1, &[1, 2, 3], &[4]).await;
 
-    let taken = fleet.url(2);
+    let taken = cluster.url(2);
     for (body, status, kind) in [
         ("", 400, "bad_change"),
         ("{\"do\":\"dance\",\"id\":1}", 400, "bad_change"),
@@ -166,7 +127,7 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
             "not_possible",
         ),
     ] {
-        let answer = change(&fleet, 2, body).await;
+        let answer = change(&cluster, 2, body).await;
         let reported = problem(&answer);
         assert_eq!(
             (answer.status.as_u16(), reported.kind.as_str()),
@@ -176,21 +137,15 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
     }
 
     // Whoever is asked, the leader does it.
-    let done = change(&fleet, 2, "{\"do\":\"promote\",\"id\":4}").await;
+    let done = change(&cluster, 2, "{\"do\":\"promote\",\"id\":4}").await;
     assert_eq!(done.status, 200, "{done:?}");
-    until(&fleet, 3, &[1, 2, 3, 4], &[]).await;
+    until(&cluster, 3, &[1, 2, 3, 4], &[]).await;
     let path = "/v1/cluster/transfer";
-    let answer = fleet
-        .send(1, Method::POST, path, &[], "{\"to\":4}")
-        .await
-        .unwrap();
+    let answer = cluster.client(1).post(path, "{\"to\":4}").await;
     assert_eq!(answer.status, 200, "{answer:?}");
     let led: Transferred = serde_json::from_slice(&answer.body).unwrap();
     assert_eq!(led.leader, spare);
-    let answer = fleet
-        .send(1, Method::POST, path, &[], "{\"to\":9}")
-        .await
-        .unwrap();
+    let answer = cluster.client(1).post(path, "{\"to\":9}").await;
     assert_eq!(answer.status, 400, "{answer:?}");
 
     for (body, voters, learners) in [
@@ -198,9 +153,9 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
         ("{\"do\":\"replace\",\"id\":1,\"by\":2}", &[2, 3, 4], &[]),
         ("{\"do\":\"remove\",\"id\":2}", &[3, 4], &[]),
     ] {
-        let done = change(&fleet, 3, body).await;
+        let done = change(&cluster, 3, body).await;
         assert_eq!(done.status, 200, "{body}: {done:?}");
-        until(&fleet, 4, voters, learners).await;
+        until(&cluster, 4, voters, learners).await;
     }
-    put(&fleet, 3, "x", "1").await;
+    cluster.put_with_retry(3, "x", "1").await;
 }

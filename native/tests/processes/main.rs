@@ -9,12 +9,14 @@
 
 mod check;
 mod commands;
+#[path = "../common/mod.rs"]
+mod common;
 mod contract;
 mod copies;
 mod frozen;
 mod gateway;
 mod joined;
-mod load;
+mod launcher;
 mod locks;
 #[cfg(target_os = "linux")]
 mod memory;
@@ -25,7 +27,6 @@ mod play;
 mod ranges;
 mod reference;
 mod released;
-mod rig;
 mod slips;
 mod slow;
 mod snapshots;
@@ -33,5 +34,3 @@ mod stopping;
 mod storm;
 mod together;
 mod upgrade;
-#[path = "../common/wait.rs"]
-mod wait;

@@ -1,56 +1,53 @@
 //! A node stays within its memory limit and its response budgets.
 
-use crate::rig::{BOUND, Fleet, PROGRAM};
+use crate::common::{Cluster, TIMEOUT};
+use crate::launcher::PROGRAM;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use hyper::http::Method;
 use std::process::Command;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
-async fn put(fleet: &Fleet, id: u64, key: &str, bytes: usize) {
+async fn put(cluster: &Cluster, id: u64, key: &str, bytes: usize) {
     let (path, value) = (format!("/v1/kv/{key}"), "v".repeat(bytes));
-    let response = fleet
-        .send(id, Method::PUT, &path, &[], &value)
-        .await
-        .unwrap();
+    let response = cluster.client(id).put(&path, &value).await;
     assert_eq!(response.status, 200, "{response:?}");
 }
 
-async fn with_ranges(flags: &[&str], names: &[&str]) -> Fleet {
-    let fleet = Fleet::start(1, flags);
-    fleet.leader_of(&[1]).await;
+async fn with_ranges(flags: &[&str], names: &[&str]) -> Cluster {
+    let cluster = Cluster::start(1, flags);
+    cluster.leader_of(&[1]).await;
     for name in names {
         let mut add = Command::new(PROGRAM);
         add.args(["range", "add", name, &format!("{name}..{name}z")]);
-        let output = add.args(["--endpoint", &fleet.url(1)]).output().unwrap();
+        let output = add.args(["--endpoint", &cluster.url(1)]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
-    fleet
+    cluster
 }
 
 #[tokio::test]
 async fn overwriting_keys_in_several_groups_never_fills_a_small_node() {
-    let fleet = with_ranges(&["--memory-bytes", "144MiB"], &["b", "c"]).await;
+    let cluster = with_ranges(&["--memory-bytes", "144MiB"], &["b", "c"]).await;
     for key in ["a", "b", "c"].repeat(150) {
-        put(&fleet, 1, key, 200_000).await;
+        put(&cluster, 1, key, 200_000).await;
     }
 }
 
 #[tokio::test]
 async fn a_follower_with_less_memory_than_the_leader_shortens_the_history() {
-    let mut fleet = Fleet::start(1, &[]);
-    fleet.leader_of(&[1]).await;
-    fleet.flags.push("--memory-bytes=144MiB".into());
-    let small = fleet.join(1);
-    fleet.leader_of(&[1, small]).await;
+    let mut cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    cluster.flags.push("--memory-bytes=144MiB".into());
+    let small = cluster.join(1);
+    cluster.leader_of(&[1, small]).await;
     for _ in 0..400 {
-        put(&fleet, small, "a", 200_000).await;
+        put(&cluster, small, "a", 200_000).await;
     }
 }
 
 /// Sends the request on 300 connections that have small receive buffers.
-async fn slow_clients(fleet: &Fleet, target: &str) -> Vec<BufReader<TcpStream>> {
-    let (address, mut clients) = (fleet.url(1).replace("http://", ""), Vec::new());
+async fn slow_clients(cluster: &Cluster, target: &str) -> Vec<BufReader<TcpStream>> {
+    let (address, mut clients) = (cluster.url(1).replace("http://", ""), Vec::new());
     let request = format!("GET {target} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     for _ in 0..300 {
         let socket = TcpSocket::new_v4().unwrap();
@@ -66,35 +63,38 @@ async fn read_until(client: &mut BufReader<TcpStream>, ending: &[u8]) {
     let mut text = Vec::new();
     while !text.ends_with(ending) {
         let read = client.read_until(ending[ending.len() - 1], &mut text);
-        assert_ne!(tokio::time::timeout(BOUND, read).await.unwrap().unwrap(), 0);
+        assert_ne!(
+            tokio::time::timeout(TIMEOUT, read).await.unwrap().unwrap(),
+            0
+        );
     }
 }
 
 #[tokio::test]
 async fn stalled_watchers_of_a_range_share_one_copy_of_an_event() {
-    let fleet = with_ranges(&[], &["b"]).await;
-    let mut clients = slow_clients(&fleet, "/v1/watch?key=b").await;
+    let cluster = with_ranges(&[], &["b"]).await;
+    let mut clients = slow_clients(&cluster, "/v1/watch?key=b").await;
     for client in &mut clients {
         read_until(client, b"progress").await;
     }
-    put(&fleet, 1, "b", 1_000_000).await;
+    put(&cluster, 1, "b", 1_000_000).await;
     for client in &mut clients {
         read_until(client, b"vvv").await;
-        assert!(fleet.memory(1) < 150 << 20);
+        assert!(cluster.memory(1) < 150 << 20);
     }
 }
 
 #[tokio::test]
 async fn reads_that_wait_for_response_memory_hold_no_copies() {
     for target in ["/v1/kv", "/v1/versions?key=b&whole"] {
-        let fleet = with_ranges(&[], &["b"]).await;
-        put(&fleet, 1, "b", 1_000_000).await;
-        let mut clients = slow_clients(&fleet, target).await;
+        let cluster = with_ranges(&[], &["b"]).await;
+        put(&cluster, 1, "b", 1_000_000).await;
+        let mut clients = slow_clients(&cluster, target).await;
         // More responses than fit into the budget, so the other requests have had to wait.
         let reads = clients.iter_mut().map(|client| read_until(client, b"vvv"));
         let mut first = FuturesUnordered::from_iter(reads).take(55);
         while first.next().await.is_some() {
-            assert!(fleet.memory(1) < 150 << 20, "{target}");
+            assert!(cluster.memory(1) < 150 << 20, "{target}");
         }
     }
 }

@@ -5,6 +5,6 @@
 mod faults;
 mod http;
 mod refused;
-mod rig;
+mod supervisor;
 mod waits;
 mod watch;

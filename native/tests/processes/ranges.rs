@@ -16,16 +16,14 @@ mod siblings;
 mod streams;
 mod survivor;
 
-use crate::rig::{BOUND, Fleet};
-use axum::http::Method;
+use crate::common::{Cluster, wait_until};
 use raftwerk_wire::ranges::{Health, RangesView};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
-/// The flags of [`Fleet::partitioned`].
+/// The flags of [`Cluster::partitioned`].
 const PARTITIONED: [&str; 1] = ["--autopilot-stable-ms=500"];
 
-impl Fleet {
+impl Cluster {
     /// A command of `raftwerk` for a node.
     fn command(&self, node: u64, line: &str) -> Command {
         let mut command = Command::new(self.program(node));
@@ -49,18 +47,10 @@ impl Fleet {
 
     /// Waits until a node sees this.
     async fn until(&self, node: u64, holds: impl Fn(&RangesView) -> bool) -> RangesView {
-        let end = Instant::now() + BOUND;
-        loop {
-            let answer = self.send(node, Method::GET, "/v1/ranges", &[], "").await;
-            let view = answer
-                .ok()
-                .and_then(|answer| serde_json::from_slice(&answer.body).ok());
-            match view {
-                Some(view) if holds(&view) => return view,
-                view => assert!(Instant::now() < end, "{view:#?}"),
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let client = self.client(node);
+        let probe = || client.try_json("/v1/ranges");
+        let accept = |view: &Option<RangesView>| view.as_ref().is_some_and(&holds);
+        wait_until(probe, accept).await.unwrap()
     }
 
     /// Waits until so many nodes are steady, every range has its leader, and nothing is left to decide.
@@ -80,15 +70,15 @@ impl Fleet {
     }
 
     /// Five nodes with the ranges `low` and `high`, and `main` before, between and after them.
-    async fn partitioned() -> (Fleet, RangesView) {
-        let fleet = Fleet::start(5, &PARTITIONED);
-        let view = fleet.partition().await;
-        (fleet, view)
+    async fn partitioned() -> (Cluster, RangesView) {
+        let cluster = Cluster::start(5, &PARTITIONED);
+        let view = cluster.partition().await;
+        (cluster, view)
     }
 
     /// Adds those ranges to five nodes.
     async fn partition(&self) -> RangesView {
-        self.leader_of(&self.ids()).await;
+        self.leader().await;
         self.run(1, "range add low b..f").unwrap();
         self.run(1, "range add high m..t").unwrap();
         self.settled(1, 5).await

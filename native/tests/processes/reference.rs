@@ -3,7 +3,7 @@
 mod cli;
 mod http;
 
-use crate::commands::tls::site::Site;
+use crate::common::Cluster;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -105,22 +105,22 @@ fn the_error_reference_is_current() {
 
 #[test]
 fn the_http_and_metrics_references_are_current() {
-    let site = Site::new();
+    let cluster = Cluster::new(4, &[]);
     // Enable every feature that adds a metric or a read mode.
-    let _node = site.node(
+    let _node = cluster.launch_node(
         1,
         "--listen https://@1 --initial-cluster 1=@1 --etcd-listen http://@2 --lease-reads \
          --quota-bytes 1GB --memory-bytes 4GB --backup-dir backups",
     );
-    site.says("range add zoo z.. --endpoint @2", "status: 0");
-    site.says("put zebra 1 --endpoint @2", "status: 0");
-    site.answers(r#"-d {"key":"YQ=="} @2/v3/kv/put"#, "revision");
-    site.answers(
+    cluster.expect_cli("range add zoo z.. --endpoint @2", "status: 0");
+    cluster.expect_cli("put zebra 1 --endpoint @2", "status: 0");
+    cluster.expect_curl(r#"-d {"key":"YQ=="} @2/v3/kv/put"#, "revision");
+    cluster.expect_curl(
         "-o openapi.json --no-include -f @2/v1/openapi.json",
         "status: 0",
     );
-    site.answers("-o metrics --no-include -f @2/metrics", "status: 0");
-    let read = |name| std::fs::read_to_string(site.path().join(name)).unwrap();
+    cluster.expect_curl("-o metrics --no-include -f @2/metrics", "status: 0");
+    let read = |name| std::fs::read_to_string(cluster.directory().join(name)).unwrap();
     let document = serde_json::from_str(&read("openapi.json")).unwrap();
     check("http-api", "HTTP API reference", &http::page(&document));
     let families = metrics(&read("metrics"));

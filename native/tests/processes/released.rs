@@ -13,8 +13,7 @@
 
 mod stores;
 
-use super::rig::Fleet;
-use hyper::http::Method;
+use crate::common::Cluster;
 use raftwerk_wire::client::{
     HEADER_REVISION, HEADER_SEQUENCE, HEADER_SESSION, ListPage, WriteResult,
 };
@@ -81,19 +80,19 @@ async fn what_a_released_version_stored_is_read_and_goes_on() {
     let released = folder("698b3da");
     let expected = std::fs::read(released.join("expected.json")).unwrap();
     let expected: Expected = serde_json::from_slice(&expected).unwrap();
-    let mut fleet = Fleet::down(2, &["--disk-reserve", "0"]);
-    (fleet.first, fleet.through) = (1, fleet.url(1));
-    fleet.cluster = "5eed".to_string();
-    for id in fleet.ids() {
-        copy(&released.join(format!("n{id}")), &fleet.data(id));
-        fleet.restart(id);
-        assert_eq!(fleet.condition_of(id).await, "clean");
+    let mut cluster = Cluster::new(2, &["--disk-reserve", "0"]);
+    (cluster.first, cluster.through) = (1, cluster.url(1));
+    cluster.cluster = "5eed".to_string();
+    for id in cluster.ids() {
+        copy(&released.join(format!("n{id}")), &cluster.data(id));
+        cluster.restart(id);
+        assert_eq!(cluster.disk_status(id).await, "clean");
     }
-    fleet.leader_of(&fleet.ids()).await;
-    for node in fleet.ids() {
+    cluster.leader().await;
+    for node in cluster.ids() {
         for key in &expected.keys {
             let path = format!("{}?read=follower", key.path);
-            let answer = fleet.send(node, Method::GET, &path, &[], "").await.unwrap();
+            let answer = cluster.client(node).get(&path).await;
             assert_eq!(answer.status, key.status, "{path} at node {node}");
             if let (Some(value), Some(revision)) = (&key.hex, key.revision) {
                 assert_eq!(hex(&answer.body), *value, "{path} at node {node}");
@@ -107,13 +106,17 @@ async fn what_a_released_version_stored_is_read_and_goes_on() {
         (HEADER_SEQUENCE, expected.sequence.to_string()),
     ];
     let path = "/v1/kv/counted?prev";
-    let retried = fleet.send(1, Method::PUT, path, &headers, "again").await;
-    let retried: WriteResult = serde_json::from_slice(&retried.unwrap().body).unwrap();
+    let retried = cluster
+        .client(1)
+        .with_headers(&headers)
+        .put(path, "again")
+        .await;
+    let retried: WriteResult = serde_json::from_slice(&retried.body).unwrap();
     assert_eq!(retried, expected.answer, "a retry is not done again");
-    let list = fleet.send(1, Method::GET, "/v1/kv?limit=1", &[], "").await;
-    let list: ListPage = serde_json::from_slice(&list.unwrap().body).unwrap();
+    let list = cluster.client(1).get("/v1/kv?limit=1").await;
+    let list: ListPage = serde_json::from_slice(&list.body).unwrap();
     assert_eq!(list.revision, expected.revision);
-    let written = fleet.send(2, Method::PUT, "/v1/kv/new", &[], "1").await;
-    let written: WriteResult = serde_json::from_slice(&written.unwrap().body).unwrap();
+    let written = cluster.client(2).put("/v1/kv/new", "1").await;
+    let written: WriteResult = serde_json::from_slice(&written.body).unwrap();
     assert_eq!(written.revision, expected.revision + 1);
 }

@@ -1,8 +1,7 @@
 //! One slow part does not slow the rest.
 
-use super::rig::{BOUND, Fleet};
+use crate::common::{Cluster, TIMEOUT};
 use futures_util::future::join_all;
-use hyper::http::Method;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,46 +12,46 @@ use tokio::sync::mpsc;
 /// What a slow link adds in each direction.
 const DELAY: Duration = Duration::from_millis(80);
 
-async fn put(fleet: &Fleet, id: u64, key: &str, value: &str) -> u16 {
+async fn put(cluster: &Cluster, id: u64, key: &str, value: &str) -> u16 {
     let path = format!("/v1/kv/{key}");
-    let answer = fleet.send(id, Method::PUT, &path, &[], value).await;
-    answer.unwrap().status.as_u16()
+    let answer = cluster.client(id).put(&path, value).await;
+    answer.status.as_u16()
 }
 
 /// The transfer is given up, and the same leader takes writes again.
 #[tokio::test]
 async fn a_write_outlasts_a_transfer_that_fails() {
-    let fleet = Fleet::start(3, &["--disk-reserve", "0"]);
-    let leader = fleet.leader_of(&fleet.ids()).await;
+    let cluster = Cluster::start(3, &["--disk-reserve", "0"]);
+    let leader = cluster.leader().await;
     let (frozen, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    fleet.signal(frozen, Signal::STOP);
+    cluster.signal(frozen, Signal::STOP);
     let to = format!("{{\"to\":{frozen}}}");
-    let transfer = fleet.send(leader, Method::POST, "/v1/cluster/transfer", &[], &to);
+    let transfer = cluster.client(leader).try_post("/v1/cluster/transfer", &to);
     let writes = async {
         // The transfer is under way a moment after it is asked for.
         tokio::time::sleep(Duration::from_millis(100)).await;
         tokio::join!(
-            put(&fleet, leader, "here", "1"),
-            put(&fleet, other, "there", "2")
+            put(&cluster, leader, "here", "1"),
+            put(&cluster, other, "there", "2")
         )
     };
     let (transfer, written) = tokio::join!(transfer, writes);
     assert_eq!(transfer.unwrap().status, 503, "nobody takes over");
     assert_eq!(written, (200, 200));
-    fleet.signal(frozen, Signal::CONT);
+    cluster.signal(frozen, Signal::CONT);
 }
 
 /// A command that waited for the node that hangs would use up its whole time, and fail.
 #[tokio::test]
 async fn a_node_that_hangs_costs_a_command_a_moment() {
-    let fleet = Fleet::start(3, &["--disk-reserve", "0"]);
-    let leader = fleet.leader_of(&fleet.ids()).await;
-    let urls = fleet.ids().into_iter().map(|id| fleet.url(id));
+    let cluster = Cluster::start(3, &["--disk-reserve", "0"]);
+    let leader = cluster.leader().await;
+    let urls = cluster.ids().into_iter().map(|id| cluster.url(id));
     let endpoints = urls.collect::<Vec<_>>().join(",");
-    let backup = fleet.data(1).with_extension("backup");
+    let backup = cluster.data(1).with_extension("backup");
     let backup = backup.to_str().unwrap();
     for frozen in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
-        fleet.signal(frozen, Signal::STOP);
+        cluster.signal(frozen, Signal::STOP);
         for words in [
             &["put", "key", "value"][..],
             &["get", "key"],
@@ -62,13 +61,13 @@ async fn a_node_that_hangs_costs_a_command_a_moment() {
             &["health"],
             &["member", "list"],
         ] {
-            let mut command = std::process::Command::new(fleet.program(1));
+            let mut command = std::process::Command::new(cluster.program(1));
             command.args(words).args(["--timeout", "20"]);
             let ended = command.args(["--endpoint", &endpoints]).output().unwrap();
             assert!(ended.status.success(), "{words:?}: {ended:?}");
         }
-        fleet.signal(frozen, Signal::CONT);
-        fleet.leader_of(&fleet.ids()).await;
+        cluster.signal(frozen, Signal::CONT);
+        cluster.leader().await;
     }
 }
 
@@ -77,41 +76,41 @@ async fn a_node_that_hangs_costs_a_command_a_moment() {
 async fn a_follower_behind_a_slow_link_catches_up() {
     let timing = ["--election-ms-min", "1500", "--election-ms-max", "3000"];
     let flags = ["--disk-reserve", "0", "--snapshot-entries", "300"];
-    let mut fleet = Fleet::down(3, &[flags, timing].concat());
+    let mut cluster = Cluster::new(3, &[flags, timing].concat());
     let far = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seen = format!("http://{}", far.local_addr().unwrap());
-    fleet.behind.insert(3, seen);
-    tokio::spawn(late(far, fleet.url(3)["http://".len()..].to_string()));
-    for id in fleet.ids() {
-        fleet.restart(id);
+    cluster.behind.insert(3, seen);
+    tokio::spawn(late(far, cluster.url(3)["http://".len()..].to_string()));
+    for id in cluster.ids() {
+        cluster.restart(id);
     }
-    fleet.leader_of(&fleet.ids()).await;
-    fleet.kill(3);
-    let leader = fleet.leader_of(&[1, 2]).await;
+    cluster.leader().await;
+    cluster.kill(3);
+    let leader = cluster.leader_of(&[1, 2]).await;
     // More than the link carries while 300 small entries are written.
     let large = "x".repeat(200_000);
     for key in 0..60 {
         assert_eq!(
-            put(&fleet, leader, &format!("large-{key}"), &large).await,
+            put(&cluster, leader, &format!("large-{key}"), &large).await,
             200
         );
     }
-    while fleet.metric(leader, "snapshot_index").await.unwrap() < 300 {
-        let some = join_all((0..20).map(|_| put(&fleet, leader, "small", "x")));
+    while cluster.metric(leader, "snapshot_index").await < 300 {
+        let some = join_all((0..20).map(|_| put(&cluster, leader, "small", "x")));
         assert_eq!(some.await, [200; 20]);
     }
-    fleet.restart(3);
-    let end = Instant::now() + BOUND;
+    cluster.restart(3);
+    let end = Instant::now() + TIMEOUT;
     let (mut near, mut behind) = (0, 0);
     while near < 20 {
         assert!(Instant::now() < end, "still {behind} entries behind");
-        assert_eq!(put(&fleet, leader, "small", "x").await, 200);
-        let commit = fleet.metric(leader, "commit_index").await.unwrap();
-        let applied = fleet.metric(3, "applied_index").await.unwrap_or(0);
+        assert_eq!(put(&cluster, leader, "small", "x").await, 200);
+        let commit = cluster.metric(leader, "commit_index").await;
+        let applied = cluster.try_metric(3, "applied_index").await.unwrap_or(0);
         behind = commit - applied.min(commit);
         near = if behind < 100 { near + 1 } else { 0 };
     }
-    let installed = fleet.metric(3, "snapshots_installed_total").await;
+    let installed = cluster.try_metric(3, "snapshots_installed_total").await;
     assert!(installed <= Some(2), "{installed:?} snapshots");
 }
 

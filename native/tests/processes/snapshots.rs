@@ -1,15 +1,12 @@
 //! Snapshots in real servers (paper 7): logs stay bounded, and a node that is too far behind for the log
 //! is sent one.
 
-use super::joined::{self, TIMING};
-use super::load::digests;
-use super::rig::{BOUND, Fleet};
+use super::joined::TIMING;
+use crate::common::{Cluster, wait_until};
 use futures_util::future::join_all;
-use hyper::http::Method;
 use raftwerk_disk::wal::RESERVE;
-use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const FLAGS: [&str; 2] = ["--snapshot-entries=100", "--snapshot-keep=10"];
 
@@ -19,12 +16,14 @@ const VALUE: usize = 8 << 10;
 const WIDE: u64 = 25;
 
 /// Writes keys `from..to` through a node, each until it is acknowledged.
-async fn fill(fleet: &Fleet, id: u64, from: u64, to: u64) {
+async fn fill(cluster: &Cluster, id: u64, from: u64, to: u64) {
     for start in (from..to).step_by(WIDE as usize) {
         let some = start..to.min(start + WIDE);
-        join_all(
-            some.map(async |key| joined::put(fleet, id, &format!("key{key}"), &value(key)).await),
-        )
+        join_all(some.map(async |key| {
+            cluster
+                .put_with_retry(id, &format!("key{key}"), &value(key))
+                .await
+        }))
         .await;
     }
 }
@@ -34,17 +33,10 @@ fn value(key: u64) -> String {
     format!("{key} {}", "v".repeat(VALUE))
 }
 
-/// Waits until one of a node's numbers is as it should be.
-async fn until(fleet: &Fleet, id: u64, name: &str, fits: impl Fn(u64) -> bool) {
-    let end = Instant::now() + BOUND;
-    loop {
-        let said = fleet.metric(id, name).await;
-        if said.is_some_and(&fits) {
-            return;
-        }
-        assert!(Instant::now() < end, "node {id}, {name}: {said:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+/// Waits until a metric has an accepted value.
+async fn until(cluster: &Cluster, id: u64, name: &str, fits: impl Fn(u64) -> bool) {
+    let probe = async || (id, name, cluster.try_metric(id, name).await);
+    wait_until(probe, |(.., value)| value.is_some_and(&fits)).await;
 }
 
 fn files(folder: &Path) -> Vec<PathBuf> {
@@ -62,91 +54,67 @@ fn bytes_in(folder: &Path) -> u64 {
 }
 
 /// What a node itself has, whoever leads.
-async fn read_here(fleet: &Fleet, id: u64, key: u64) -> String {
+async fn read_here(cluster: &Cluster, id: u64, key: u64) -> String {
     let path = format!("/v1/kv/key{key}?read=stale");
-    let answer = fleet.send(id, Method::GET, &path, &[], "").await.unwrap();
+    let answer = cluster.client(id).get(&path).await;
     String::from_utf8(answer.body.to_vec()).unwrap()
 }
 
-/// A write of a session, and the revision that it made.
-async fn in_session(fleet: &Fleet, id: u64, session: u64) -> u64 {
-    let headers = [
-        (HEADER_SESSION, session.to_string()),
-        (HEADER_SEQUENCE, "1".to_string()),
-    ];
-    let end = Instant::now() + BOUND;
-    loop {
-        let answer = fleet
-            .send(id, Method::PUT, "/v1/kv/once", &headers, "done")
-            .await;
-        if let Ok(answer) = answer
-            && answer.status == 200
-        {
-            let revision = answer.headers.get("raftwerk-revision").unwrap();
-            return revision.to_str().unwrap().parse().unwrap();
-        }
-        assert!(Instant::now() < end, "it cannot be written");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
-async fn open_session(fleet: &Fleet, id: u64) -> u64 {
-    let sessions = "/v1/sessions";
-    let answer = fleet
-        .send(id, Method::POST, sessions, &[], "")
-        .await
-        .unwrap();
-    let opened: SessionOpened = serde_json::from_slice(&answer.body).unwrap();
-    opened.session
+/// Sends the first write of a session, and returns its revision.
+async fn in_session(cluster: &Cluster, id: u64, session: u64) -> u64 {
+    let client = cluster.client(id).with_session(session, 1);
+    let send = || client.try_put("/v1/kv/once", "done");
+    let response = wait_until(send, |sent| sent.as_ref().is_ok_and(|it| it.status == 200));
+    crate::common::number(&response.await.unwrap(), "raftwerk-revision")
 }
 
 /// Three servers, one away for many snapshots and killed again and again while it is sent one; then
 /// a new one. In the end all have the same state, sessions included, and logs of bounded length.
 #[tokio::test]
 async fn whoever_is_too_far_behind_is_sent_a_snapshot() {
-    let mut fleet = Fleet::start(3, &[&TIMING[..], &FLAGS].concat());
-    let leader = fleet.leader_of(&[1, 2, 3]).await;
+    let mut cluster = Cluster::start(3, &[&TIMING[..], &FLAGS].concat());
+    let leader = cluster.leader_of(&[1, 2, 3]).await;
     let (away, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    fill(&fleet, leader, 0, 30).await;
-    let session = open_session(&fleet, leader).await;
-    let revision = in_session(&fleet, leader, session).await;
-    fleet.kill(away);
+    fill(&cluster, leader, 0, 30).await;
+    let session = cluster.client(leader).try_open_session().await.unwrap();
+    let revision = in_session(&cluster, leader, session).await;
+    cluster.kill(away);
     // 16 MiB of writes, to keys of which 600 are left.
     for round in 0..3 {
-        fill(&fleet, other, 0, 600).await;
-        let log = bytes_in(&fleet.data(leader).join("log"));
+        fill(&cluster, other, 0, 600).await;
+        let log = bytes_in(&cluster.data(leader).join("log"));
         assert!(log <= 8 << 20, "round {round}: a log of {log} bytes");
     }
     for round in 0..8u64 {
-        fleet.restart(away);
+        cluster.restart(away);
         tokio::time::sleep(Duration::from_millis(40 + 37 * round)).await;
-        fleet.kill(away);
-        fill(&fleet, other, 600 + 10 * round, 610 + 10 * round).await;
+        cluster.kill(away);
+        fill(&cluster, other, 600 + 10 * round, 610 + 10 * round).await;
     }
-    fleet.restart(away);
+    cluster.restart(away);
     // Whether it was just sent one or had got it in an earlier life.
-    until(&fleet, away, "snapshot_index", |index| index > 1_000).await;
-    let joined = fleet.join(other);
-    until(&fleet, joined, "snapshots_installed_total", |count| {
+    until(&cluster, away, "snapshot_index", |index| index > 1_000).await;
+    let joined = cluster.join(other);
+    until(&cluster, joined, "snapshots_installed_total", |count| {
         count > 0
     })
     .await;
-    fill(&fleet, other, 700, 750).await;
+    fill(&cluster, other, 700, 750).await;
 
-    let all = digests(&fleet).await;
+    let all = cluster.digests().await;
     assert_eq!(all.len(), 4);
     assert!(all.iter().all(|one| *one == all[0]), "{all:?}");
     for id in [away, joined] {
         for key in [0, 29, 599, 605, 679, 749] {
-            assert_eq!(read_here(&fleet, id, key).await, value(key), "node {id}");
+            assert_eq!(read_here(&cluster, id, key).await, value(key), "node {id}");
         }
         // Asked again, the session's write is not done again, whoever is asked.
-        assert_eq!(in_session(&fleet, id, session).await, revision);
-        let log = bytes_in(&fleet.data(id).join("log"));
+        assert_eq!(in_session(&cluster, id, session).await, revision);
+        let log = bytes_in(&cluster.data(id).join("log"));
         assert!(log <= 8 << 20, "node {id} has a log of {log} bytes");
     }
-    for id in fleet.ids() {
-        let snapshots = files(&fleet.data(id).join("snapshots"));
+    for id in cluster.ids() {
+        let snapshots = files(&cluster.data(id).join("snapshots"));
         assert!(snapshots.len() <= 3, "{snapshots:?}");
     }
 }

@@ -15,15 +15,13 @@ mod ranges;
 mod torn;
 mod watch;
 
+use crate::common::{Cluster, Workload, wait_for};
 use crate::joined::TIMING;
-use crate::load::digests;
-use crate::rig::{Fleet, wait_for};
 use check::{Action, Answer, Operation, Outcome};
-use client::{Api, Client, KEYS, Shared};
+use client::{Api, KEYS, Recorder};
 use raftwerk_core::rng::Rng;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 use watch::Watcher;
 
@@ -51,40 +49,39 @@ async fn five_nodes_keep_their_promises_under_faults() {
     let half = Duration::from_secs(setting("RAFTWERK_SECONDS").unwrap_or(24)) / 2;
     println!("RAFTWERK_SEED={seed}");
     let mut random = Rng::new(seed);
-    let mut fleet = Fleet::start(5, &[&TIMING[..], &FLAGS].concat());
-    fleet.leader_of(&fleet.ids()).await;
-    one_group(&mut fleet, &mut random, half).await;
-    ranges::run(&mut fleet, &mut random, half).await;
+    let mut cluster = Cluster::start(5, &[&TIMING[..], &FLAGS].concat());
+    cluster.leader().await;
+    one_group(&mut cluster, &mut random, half).await;
+    ranges::run(&mut cluster, &mut random, half).await;
 }
 
 /// One history must explain every answer.
-async fn one_group(fleet: &mut Fleet, random: &mut Rng, length: Duration) {
-    let shared = Arc::new(Shared::default());
-    shared.use_nodes(fleet);
-    let watchers = Api::BOTH.map(|api| Watcher::start(&shared, api, random.bits()));
+async fn one_group(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
+    let workload = Workload::new(cluster);
+    let watchers = Api::BOTH.map(|api| Watcher::start(workload.worker(random.bits()), api));
     let clients = Vec::from_iter(Api::BOTH.repeat(CLIENTS).into_iter().map(|api| {
-        let client = Client::new(&shared, api, random.bits());
+        let client = Recorder::new(workload.worker(random.bits()), api);
         (api, tokio::spawn(client.run()))
     }));
 
     let start = Instant::now();
     while start.elapsed() < length {
         for fault in faults::shuffled(random) {
-            faults::inflict(fleet, &shared, random, fault).await;
+            faults::inflict(cluster, &workload, random, fault, false).await;
         }
     }
 
-    shared.stop.store(true, SeqCst);
+    workload.stop();
     let mut operations = Vec::new();
     for (api, client) in clients {
         operations.extend(client.await.unwrap().into_iter().map(|one| (api, one)));
     }
     assert_enough(&operations);
     let mut operations = Vec::from_iter(operations.into_iter().map(|(_, one)| one));
-    operations.extend(read_everything(fleet, &shared).await);
+    operations.extend(read_everything(cluster, &workload).await);
 
     // A write whose outcome is unknown may still follow, so the watches need not be equally long.
-    let revision = digests(fleet).await[0].1;
+    let revision = cluster.digests().await[0].1;
     let mut histories = Vec::new();
     for watcher in watchers {
         histories.push(watcher.finish(revision).await);
@@ -95,16 +92,16 @@ async fn one_group(fleet: &mut Fleet, random: &mut Rng, length: Duration) {
     for history in &histories {
         check::check(history, &operations).unwrap_or_else(|why| panic!("{why}"));
     }
-    let digests = digests(fleet).await;
+    let digests = cluster.digests().await;
     assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
     println!("{} requests, {revision} revisions", operations.len());
 }
 
 /// Reads each key from the store of each node, so that the check notices a write that one has lost.
-async fn read_everything(fleet: &Fleet, shared: &Arc<Shared>) -> Vec<Operation> {
-    let mut client = Client::new(shared, Api::Grpc, 0);
-    for id in fleet.ids() {
-        client.turn_to(fleet.url(id));
+async fn read_everything(cluster: &Cluster, workload: &Arc<Workload>) -> Vec<Operation> {
+    let mut client = Recorder::new(workload.worker(0), Api::Grpc);
+    for id in cluster.ids() {
+        client.worker.client = cluster.client(id);
         for key in 0..KEYS {
             let answers = async || client.ask(key, Action::Get).await;
             wait_for(&format!("node {id} answers a read"), answers).await;

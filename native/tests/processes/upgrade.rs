@@ -3,9 +3,7 @@
 //! The released program is built by `cargo xtask test upgrade`, which names it in
 //! `RAFTWERK_RELEASED` and runs these tests.
 
-use super::load::Writers;
-use super::rig::{BOUND, Fleet, wait_for};
-use hyper::http::Method;
+use crate::common::{Cluster, TIMEOUT, Writers, wait_for};
 use raftwerk_kv::IMPORT_VERSION;
 use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
@@ -31,7 +29,7 @@ const FLAGS: [&str; 12] = [
 ];
 
 struct Upgrade {
-    fleet: Fleet,
+    cluster: Cluster,
     writers: Writers,
     released: String,
 }
@@ -41,16 +39,16 @@ impl Upgrade {
     async fn start() -> Upgrade {
         let released = std::env::var("RAFTWERK_RELEASED")
             .expect("RAFTWERK_RELEASED names the released program: run `cargo xtask test upgrade`");
-        let mut fleet = Fleet::down(3, &FLAGS);
-        for id in fleet.ids() {
-            fleet.programs.insert(id, released.clone());
-            fleet.restart(id);
+        let mut cluster = Cluster::new(3, &FLAGS);
+        for id in cluster.ids() {
+            cluster.programs.insert(id, released.clone());
+            cluster.restart(id);
         }
-        fleet.leader_of(&fleet.ids()).await;
-        let writers = Writers::start(&fleet);
-        writers.go_on(BETWEEN).await;
+        cluster.leader().await;
+        let writers = Writers::start(&cluster);
+        writers.wait_for_writes(BETWEEN).await;
         Upgrade {
-            fleet,
+            cluster,
             writers,
             released,
         }
@@ -64,55 +62,56 @@ impl Upgrade {
     }
 
     async fn stop(&mut self, id: u64) {
-        self.fleet.signal(id, Signal::TERM);
-        let (status, last) = self.fleet.end_of(id).await;
+        self.cluster.signal(id, Signal::TERM);
+        let (status, last) = self.cluster.wait_for_exit(id).await;
         assert_eq!(status, Some(0), "{last}");
     }
 
     async fn start_as(&mut self, id: u64, new: bool) {
         if new {
-            self.fleet.programs.remove(&id);
+            self.cluster.programs.remove(&id);
         } else {
-            self.fleet.programs.insert(id, self.released.clone());
+            self.cluster.programs.insert(id, self.released.clone());
         }
-        self.fleet.restart(id);
-        self.fleet.leader_of(&self.fleet.ids()).await;
-        self.writers.go_on(BETWEEN).await;
+        self.cluster.restart(id);
+        self.cluster.leader().await;
+        self.writers.wait_for_writes(BETWEEN).await;
         self.caught_up(id).await;
     }
 
     /// Waits until a node has applied what the leader had committed.
     async fn caught_up(&self, id: u64) {
-        let leader = self.fleet.leader_of(&self.fleet.ids()).await;
-        let goal = self.fleet.status(leader).await.unwrap().commit;
-        let reached = async || self.fleet.status(id).await.unwrap().applied >= goal;
+        let leader = self.cluster.leader().await;
+        let goal = self.cluster.status(leader).await.commit;
+        let reached = async || self.cluster.status(id).await.applied >= goal;
         wait_for(&format!("node {id} catches up"), reached).await;
     }
 
     /// Makes a node lead.
     async fn lead(&self, id: u64) {
-        let end = Instant::now() + BOUND;
-        while self.fleet.leader_of(&self.fleet.ids()).await != id {
+        let end = Instant::now() + TIMEOUT;
+        while self.cluster.leader().await != id {
             assert!(Instant::now() < end, "node {id} does not lead");
             let (path, to) = ("/v1/cluster/transfer", format!("{{\"to\":{id}}}"));
             // It may fail under load: then it is asked again.
-            let _ = self.fleet.send(id, Method::POST, path, &[], &to).await;
+            let _ = self.cluster.client(id).try_post(path, &to).await;
         }
-        self.writers.go_on(BETWEEN).await;
+        self.writers.wait_for_writes(BETWEEN).await;
     }
 
     /// Waits until all nodes know that all members have this feature level.
     async fn level_is(&self, level: u8) {
-        for id in self.fleet.ids() {
-            let knows = async || self.fleet.status(id).await.map(|said| said.level) == Some(level);
+        for id in self.cluster.ids() {
+            let knows =
+                async || self.cluster.try_status(id).await.map(|said| said.level) == Some(level);
             wait_for(&format!("node {id} knows level {level}"), knows).await;
         }
     }
 
     /// Whether the leader says that a node must be upgraded.
     async fn is_named(&self, id: u64) -> bool {
-        let leader = self.fleet.leader_of(&[1, 2, 3]).await;
-        let said = self.fleet.status(leader).await.unwrap();
+        let leader = self.cluster.leader_of(&[1, 2, 3]).await;
+        let said = self.cluster.status(leader).await;
         let mut members = said.members.into_iter();
         let member = members.find(|member| member.id == id);
         let trouble = member.and_then(|member| member.trouble);
@@ -120,8 +119,8 @@ impl Upgrade {
     }
 
     async fn followers(&self) -> Vec<u64> {
-        let leader = self.fleet.leader_of(&self.fleet.ids()).await;
-        let others = self.fleet.ids().into_iter();
+        let leader = self.cluster.leader().await;
+        let others = self.cluster.ids().into_iter();
         others.filter(|id| *id != leader).collect()
     }
 }
@@ -132,7 +131,7 @@ impl Upgrade {
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn with_the_old_leader_to_the_end() {
     let mut upgrade = Upgrade::start().await;
-    let leader = upgrade.fleet.leader_of(&upgrade.fleet.ids()).await;
+    let leader = upgrade.cluster.leader_of(&upgrade.cluster.ids()).await;
     for id in upgrade.followers().await {
         upgrade.restart_as(id, true).await;
         upgrade.lead(leader).await;
@@ -142,10 +141,10 @@ async fn with_the_old_leader_to_the_end() {
     upgrade.restart_as(back, true).await;
     // While the last one is down, the others write nothing that it would not understand.
     upgrade.stop(leader).await;
-    upgrade.writers.go_on(BETWEEN).await;
+    upgrade.writers.wait_for_writes(BETWEEN).await;
     upgrade.start_as(leader, false).await;
     upgrade.restart_as(leader, true).await;
-    upgrade.writers.finish(&upgrade.fleet).await;
+    upgrade.writers.finish(&upgrade.cluster).await;
 }
 
 /// The first upgraded node leads older followers. It goes back once, too.
@@ -163,7 +162,7 @@ async fn with_a_new_leader_from_the_start() {
         upgrade.restart_as(id, true).await;
         upgrade.lead(first).await;
     }
-    upgrade.writers.finish(&upgrade.fleet).await;
+    upgrade.writers.finish(&upgrade.cluster).await;
 }
 
 /// Once all nodes are upgraded, the first write uses format 6. Then the released program
@@ -172,26 +171,26 @@ async fn with_a_new_leader_from_the_start() {
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn after_the_upgrade_the_released_program_stays_out() {
     let mut upgrade = Upgrade::start().await;
-    for id in upgrade.fleet.ids() {
+    for id in upgrade.cluster.ids() {
         upgrade.restart_as(id, true).await;
     }
     upgrade.level_is(LEVEL).await;
-    upgrade.writers.go_on(BETWEEN).await;
+    upgrade.writers.wait_for_writes(BETWEEN).await;
 
     upgrade.stop(3).await;
     let released = upgrade.released.clone();
-    upgrade.fleet.programs.insert(3, released.clone());
-    upgrade.fleet.restart(3);
-    let (status, last) = upgrade.fleet.end_of(3).await;
+    upgrade.cluster.programs.insert(3, released.clone());
+    upgrade.cluster.restart(3);
+    let (status, last) = upgrade.cluster.wait_for_exit(3).await;
     assert_ne!(status, Some(0));
     assert!(last.contains(&format!("layout {IMPORT_VERSION}")), "{last}");
     upgrade.start_as(3, true).await;
 
-    upgrade.fleet.programs.insert(4, released);
-    assert_eq!(upgrade.fleet.join(1), 4);
+    upgrade.cluster.programs.insert(4, released);
+    assert_eq!(upgrade.cluster.join(1), 4);
     wait_for("node 4 is refused", async || upgrade.is_named(4).await).await;
-    upgrade.fleet.kill(4);
+    upgrade.cluster.kill(4);
     upgrade.start_as(4, true).await;
     upgrade.level_is(LEVEL).await;
-    upgrade.writers.finish(&upgrade.fleet).await;
+    upgrade.writers.finish(&upgrade.cluster).await;
 }

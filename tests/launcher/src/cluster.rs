@@ -98,6 +98,11 @@ impl Cluster {
         format!("http://127.0.0.1:{}", self.port(id))
     }
 
+    /// The temporary directory that holds the nodes' data and logs.
+    pub fn directory(&self) -> &Path {
+        self.folder.path()
+    }
+
     /// The data directory of a node. Its log is the file beside it that ends in `.log`.
     pub fn data(&self, id: u64) -> PathBuf {
         self.folder.path().join(format!("node-{id}"))

@@ -1,6 +1,6 @@
 //! Every route refuses the parameters, headers and bodies that it would ignore.
 
-use crate::rig::{Rig, number, problem};
+use crate::common::{Cluster, number, problem};
 use axum::http::Method;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -14,9 +14,9 @@ fn inputs(operation: &Value) -> BTreeSet<(&str, &str)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_route_takes_what_belongs_to_another() {
-    let rig = Rig::started(1).await;
-    let described = rig.send(1, Method::GET, "/v1/openapi.json", &[], b"").await;
-    let described: Value = serde_json::from_slice(&described.expect("answers").body).expect("JSON");
+    let cluster = Cluster::started(1).await;
+    let described = cluster.client(1).get("/v1/openapi.json").await;
+    let described: Value = serde_json::from_slice(&described.body).expect("JSON");
     let mut routes = Vec::new();
     for (path, methods) in described["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
@@ -35,8 +35,12 @@ async fn no_route_takes_what_belongs_to_another() {
     for (method, path, operation) in &routes {
         let refused = async |query: &str, headers: &[(&str, &str)], body: &str, part: &str| {
             let target = format!("{path}{query}");
-            let sent = rig.send(1, method.clone(), &target, headers, body.as_bytes());
-            let answer = sent.await.expect("answers");
+            let sent = cluster.client(1).with_headers(headers).send(
+                method.clone(),
+                &target,
+                body.as_bytes(),
+            );
+            let answer = sent.await;
             assert_eq!(answer.status, 400, "{method} {target} {headers:?}");
             let why = problem(&answer).detail;
             assert!(why.contains(part), "{method} {target} {headers:?}: {why}");
@@ -56,17 +60,13 @@ async fn no_route_takes_what_belongs_to_another() {
         }
     }
     let session = [("raftwerk-session", "1"), ("raftwerk-sequence", "1")];
-    let put = rig.send(
-        1,
-        Method::POST,
-        "/v3/kv/put",
-        &session,
-        br#"{"key":"YQ=="}"#,
-    );
-    assert_eq!(put.await.expect("answers").status, 400);
+    let put = cluster
+        .client(1)
+        .with_headers(&session)
+        .post("/v3/kv/put", br#"{"key":"YQ=="}"#);
+    assert_eq!(put.await.status, 400);
     let path = "/ranges/users/v3/maintenance/transfer-leadership";
-    let moved = rig.send(1, Method::POST, path, &[], br#"{"targetID":1}"#);
-    let moved = moved.await.expect("answers");
+    let moved = cluster.client(1).post(path, br#"{"targetID":1}"#).await;
     let why = String::from_utf8_lossy(&moved.body);
     assert!(
         moved.status.is_client_error() && why.contains("no range"),
@@ -76,19 +76,19 @@ async fn no_route_takes_what_belongs_to_another() {
         (Method::POST, "/v1/sessions", "{}"),
         (Method::GET, "/readyz?verbose", ""),
     ] {
-        let answer = rig.send(1, method, path, &[], body.as_bytes()).await;
-        assert!(answer.expect("answers").status.is_success(), "{path}");
+        let answer = cluster.client(1).send(method, path, body.as_bytes()).await;
+        assert!(answer.status.is_success(), "{path}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_node_that_a_request_names_is_the_one_that_acts() {
-    let rig = Rig::started(2).await;
+    let cluster = Cluster::started(2).await;
     for node in [1, 2] {
         let target = format!("k{node}?node={node}&if_revision=0");
-        assert_eq!(rig.put(1, &target, b"v").await.status, 200);
-        assert_eq!(rig.put(1, &target, b"w").await.status, 412);
-        let read = rig
+        assert_eq!(cluster.put(1, &target, b"v").await.status, 200);
+        assert_eq!(cluster.put(1, &target, b"w").await.status, 412);
+        let read = cluster
             .get(1, &format!("k{node}?read=follower&node={node}"))
             .await;
         assert_eq!(
@@ -106,7 +106,7 @@ async fn the_node_that_a_request_names_is_the_one_that_acts() {
             "wrong_node",
         ),
     ] {
-        let answer = rig.send(1, method, path, &[], body.as_bytes()).await;
-        assert_eq!(problem(&answer.expect("answers")).kind, kind, "{path}");
+        let answer = cluster.client(1).send(method, path, body.as_bytes()).await;
+        assert_eq!(problem(&answer).kind, kind, "{path}");
     }
 }

@@ -1,6 +1,6 @@
 //! A WebSocket that is closed answers with a Close (RFC 6455, section 5.5.1).
 
-use crate::rig::Rig;
+use crate::common::Cluster;
 use futures_util::{SinkExt, StreamExt};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -11,9 +11,9 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_close_is_answered() {
-    let rig = Rig::started(2).await;
+    let cluster = Cluster::started(2).await;
     for path in ["/v1/observe", "/v1/observe?node=2"] {
-        let url = format!("{}{path}", rig.url(1).replace("http://", "ws://"));
+        let url = format!("{}{path}", cluster.url(1).replace("http://", "ws://"));
         let (mut socket, _) = connect_async(url).await.expect("open");
         let close = CloseFrame {
             code: CloseCode::Normal,

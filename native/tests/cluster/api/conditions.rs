@@ -1,19 +1,22 @@
 //! Conditions in headers protect a value, or the request is refused.
 
-use crate::rig::{Rig, problem};
+use crate::common::{Cluster, problem};
 use axum::http::Method;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_condition_is_ignored() {
-    let rig = Rig::started(3).await;
-    assert_eq!(rig.put(1, "x", b"first").await.status, 200);
+    let cluster = Cluster::started(3).await;
+    assert_eq!(cluster.put(1, "x", b"first").await.status, 200);
     let mut revision = 2;
     // Two of them pass the request on.
     for node in [1, 2, 3] {
         let send = async |method: Method, headers: &[(&str, &str)]| {
             let body = if method == Method::PUT { "second" } else { "" };
-            let sent = rig.send(node, method, "/v1/kv/x", headers, body.as_bytes());
-            sent.await.expect("answers")
+            cluster
+                .client(node)
+                .with_headers(headers)
+                .send(method, "/v1/kv/x", body.as_bytes())
+                .await
         };
         let (tag, old) = (format!("\"{revision}\""), format!("\"{}\"", revision - 1));
         for (header, value, status) in [
@@ -52,30 +55,27 @@ async fn no_condition_is_ignored() {
             send(Method::DELETE, &[("if-match", &tag)]).await.status,
             412
         );
-        let created = rig.send(
-            node,
-            Method::PUT,
-            "/v1/kv/x",
-            &[("if-none-match", "*")],
-            b"new",
-        );
-        assert_eq!(created.await.expect("answers").status, 200);
+        let created = cluster
+            .client(node)
+            .with_headers(&[("if-none-match", "*")])
+            .put("/v1/kv/x", b"new");
+        assert_eq!(created.await.status, 200);
         revision += 3;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_writes_take_no_conditions() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     for path in [
         "/v1/sessions",
         "/v1/cluster/transfer",
         "/v1/cluster/members",
     ] {
-        let answer = rig.send(1, Method::POST, path, &[("if-match", "\"1\"")], b"{}");
-        assert_eq!(
-            problem(&answer.await.expect("answers")).kind,
-            "bad_condition"
-        );
+        let answer = cluster
+            .client(1)
+            .with_headers(&[("if-match", "\"1\"")])
+            .post(path, b"{}");
+        assert_eq!(problem(&answer.await).kind, "bad_condition");
     }
 }

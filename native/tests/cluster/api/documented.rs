@@ -1,6 +1,6 @@
 //! `/v1/openapi.json`, the source of the route reference, matches what the server does.
 
-use crate::rig::Rig;
+use crate::common::Cluster;
 use axum::http::Method;
 use serde_json::Value;
 
@@ -12,11 +12,8 @@ const WEBSOCKETS: [&str; 2] = ["/v1/observe", "/v1/peer"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_is_documented() {
-    let rig = Rig::started(1).await;
-    let send = async |method, path: &str| {
-        let sent = rig.send(1, method, path, &[], b"");
-        sent.await.expect("answers")
-    };
+    let cluster = Cluster::started(1).await;
+    let send = async |method, path: &str| cluster.client(1).send(method, path, "").await;
     let described = send(Method::GET, "/v1/openapi.json").await;
     let described: Value = serde_json::from_slice(&described.body).expect("JSON");
     let mut count = 0;
@@ -56,22 +53,22 @@ async fn every_route_is_documented() {
 #[ignore = "needs a program from outside; `cargo xtask test schemathesis` runs it"]
 async fn schemathesis_finds_nothing() {
     let program = std::env::var("RAFTWERK_SCHEMATHESIS").expect("the path of `st`");
-    let mut rig = Rig::new(1);
-    let mut options = rig.options(1);
+    let mut cluster = Cluster::new(1);
+    let mut options = cluster.options(1);
     options.enable_chaos = false;
-    rig.start_with(options).expect("it starts");
-    rig.leader().await;
-    assert_eq!(rig.put(1, "city", b"Basel").await.status, 200);
+    cluster.start_with(options);
+    cluster.leader().await;
+    assert_eq!(cluster.put(1, "city", b"Basel").await.status, 200);
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let mut command = std::process::Command::new(program);
     // It writes notes into the folder where it runs.
-    command.current_dir(&rig.path);
+    command.current_dir(&cluster.path);
     command.arg(format!("--config-file={root}/schemathesis.toml"));
-    command.args(["run", &format!("{}/v1/openapi.json", rig.url(1))]);
+    command.args(["run", &format!("{}/v1/openapi.json", cluster.url(1))]);
     command.args(["--seed", "1", "--max-examples", "50", "--max-time", "60"]);
     command.env("SCHEMATHESIS_HOOKS", "hooks");
     command.env("PYTHONPATH", format!("{root}/tests/schemathesis"));
-    command.env("RAFTWERK_NODE", rig.url(1));
+    command.env("RAFTWERK_NODE", cluster.url(1));
     command.env("NO_PROXY", "*");
     let run = tokio::task::spawn_blocking(move || command.status());
     let status = run.await.expect("no panic").expect("it starts");

@@ -1,6 +1,6 @@
 //! HTTP as it is on the wire: what hyper answers itself, HEAD, methods, hosts, half a connection.
 
-use crate::rig::{Rig, problem};
+use crate::common::{Cluster, problem};
 use axum::http::{HeaderMap, Method, StatusCode};
 use raftwerk_net::client::Response;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Sends bytes, and then nothing more; returns all that comes back.
-async fn exchange(rig: &Rig, bytes: &[u8]) -> String {
-    let address = rig.url(1).trim_start_matches("http://");
+async fn exchange(cluster: &Cluster, bytes: &[u8]) -> String {
+    let address = cluster.url(1).trim_start_matches("http://");
     let mut stream = TcpStream::connect(address).await.expect("a connection");
     stream.write_all(bytes).await.expect("sent");
     stream.shutdown().await.expect("half closed");
@@ -41,7 +41,7 @@ fn parsed(text: &str) -> Response {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_that_no_route_sees_are_refused_in_the_one_form() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     let (long, longer) = ("x".repeat(70_000), "x".repeat(200_000));
     for (request, status, kind) in [
         ("nonsense\r\n\r\n".to_string(), 400, "bad_request"),
@@ -62,25 +62,25 @@ async fn requests_that_no_route_sees_are_refused_in_the_one_form() {
             "bad_host",
         ),
     ] {
-        let answer = parsed(&exchange(&rig, request.as_bytes()).await);
+        let answer = parsed(&exchange(&cluster, request.as_bytes()).await);
         assert_eq!(
             (answer.status.as_u16(), problem(&answer).kind.as_str()),
             (status, kind)
         );
     }
-    let old = exchange(&rig, b"GET /healthz HTTP/1.0\r\n\r\n").await;
+    let old = exchange(&cluster, b"GET /healthz HTTP/1.0\r\n\r\n").await;
     assert_eq!(parsed(&old).body, "ok\n", "HTTP/1.0 needs no host");
 }
 
 /// What a route answers is never taken for an answer of the library, whatever is in it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn values_that_look_like_answers_stay_as_they_are() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     let value = "HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n".repeat(20_000);
-    assert_eq!(rig.put(1, "x", value.as_bytes()).await.status, 200);
-    assert_eq!(rig.get(1, "x").await.body, value);
+    assert_eq!(cluster.put(1, "x", value.as_bytes()).await.status, 200);
+    assert_eq!(cluster.get(1, "x").await.body, value);
     let get = "GET /v1/kv/x HTTP/1.1\r\nhost: localhost\r\n\r\n";
-    let both = exchange(&rig, format!("{get}{get}").as_bytes()).await;
+    let both = exchange(&cluster, format!("{get}{get}").as_bytes()).await;
     assert_eq!(
         both.matches(&value).count(),
         2,
@@ -90,26 +90,22 @@ async fn values_that_look_like_answers_stay_as_they_are() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_has_said_all_gets_its_answer() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     let put = b"PUT /v1/kv/x HTTP/1.1\r\nhost: localhost\r\ncontent-length: 3\r\n\r\none";
-    assert_eq!(parsed(&exchange(&rig, put).await).status, 200);
+    assert_eq!(parsed(&exchange(&cluster, put).await).status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_head_has_the_length_that_a_read_would_have() {
-    let rig = Rig::started(3).await;
-    assert_eq!(rig.put(1, "x", b"Basel").await.status, 200);
+    let cluster = Cluster::started(3).await;
+    assert_eq!(cluster.put(1, "x", b"Basel").await.status, 200);
     for node in [1, 2, 3] {
         for (path, status) in [
             ("/v1/kv/x", 200),
             ("/v1/kv/none", 404),
             ("/v1/kv?limit=1", 200),
         ] {
-            let ask = async |method| {
-                rig.send(node, method, path, &[], b"")
-                    .await
-                    .expect("answers")
-            };
+            let ask = async |method| cluster.client(node).send(method, path, "").await;
             let (read, head) = (ask(Method::GET).await, ask(Method::HEAD).await);
             assert_eq!((head.status.as_u16(), head.body.len()), (status, 0));
             for name in ["content-length", "content-type", "raftwerk-revision"] {
@@ -124,10 +120,10 @@ async fn a_head_has_the_length_that_a_read_would_have() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_name_what_would_do() {
-    let mut rig = Rig::new(1);
-    let mut options = rig.options(1);
+    let mut cluster = Cluster::new(1);
+    let mut options = cluster.options(1);
     options.page = Some(raftwerk_native::ui::page);
-    rig.start_with(options).expect("it starts");
+    cluster.start_with(options);
     for (method, path, status, header, value) in [
         (Method::GET, "/v1/observe", 426, "upgrade", "websocket"),
         (Method::GET, "/v1/peer", 426, "upgrade", "websocket"),
@@ -135,32 +131,29 @@ async fn refusals_name_what_would_do() {
         (Method::DELETE, "/", 405, "allow", "GET,HEAD"),
         (Method::POST, "/healthz", 405, "allow", "GET,HEAD"),
     ] {
-        let answer = rig
-            .send(1, method.clone(), path, &[], b"")
-            .await
-            .expect("answers");
+        let answer = cluster.client(1).send(method.clone(), path, "").await;
         assert_eq!(answer.status, status, "{method} {path}");
         assert_eq!(answer.headers[header], value);
         problem(&answer);
     }
-    let gone = rig.send(1, Method::DELETE, "/no/such/page", &[], b"");
-    assert_eq!(gone.await.expect("answers").status, 404);
+    let gone = cluster.client(1).delete("/no/such/page");
+    assert_eq!(gone.await.status, 404);
 }
 
 /// Anybody can have a name of his own point here, and then his page is one of this server to a browser.
 #[tokio::test(flavor = "multi_thread")]
 async fn browsers_are_refused_under_a_foreign_name_wherever_the_node_listens() {
     for everywhere in [false, true] {
-        let mut rig = Rig::new(1);
+        let mut cluster = Cluster::new(1);
         if everywhere {
-            rig.listen_everywhere(1);
+            cluster.listen_everywhere(1);
         }
-        rig.start(1).expect("it starts");
-        rig.leader().await;
+        cluster.start(1);
+        cluster.leader().await;
         for (host, status) in [("localhost", 200), ("elsewhere.example", 403)] {
             let text =
                 format!("GET /v1/cluster HTTP/1.1\r\nhost: {host}\r\naccept-language: en\r\n\r\n");
-            let answer = parsed(&exchange(&rig, text.as_bytes()).await);
+            let answer = parsed(&exchange(&cluster, text.as_bytes()).await);
             assert_eq!(answer.status, status, "{host}");
         }
     }

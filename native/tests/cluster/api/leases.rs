@@ -1,19 +1,13 @@
 //! The routes of leases. How long a lease lasts is checked by the storm `service`.
 
-use crate::rig::{Rig, problem};
+use crate::common::{Cluster, problem};
 use axum::http::Method;
-use raftwerk_net::client::Response;
-
-async fn send(rig: &Rig, node: u64, method: Method, path: &str, body: &str) -> Response {
-    let sent = rig.send(node, method, path, &[], body.as_bytes());
-    sent.await.expect("answers")
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
-    let rig = Rig::started(3).await;
-    let follower = rig.leader().await % 3 + 1;
-    let ask = async |method, path, body| send(&rig, follower, method, path, body).await;
+    let cluster = Cluster::started(3).await;
+    let follower = cluster.leader().await % 3 + 1;
+    let ask = async |method, path, body| cluster.client(follower).send(method, path, body).await;
     let lease = r#"{"lease":7,"seconds":900}"#;
     let granted = ask(Method::POST, "/v1/leases", r#"{"seconds":900,"id":7}"#).await;
     assert!(
@@ -33,7 +27,7 @@ async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
             .status
             .is_success()
     );
-    assert_eq!(rig.get(follower, "a").await.status, 404);
+    assert_eq!(cluster.get(follower, "a").await.status, 404);
     for method in [Method::GET, Method::POST, Method::DELETE] {
         let late = ask(method, "/v1/leases/7", "").await;
         assert_eq!(problem(&late).kind, "unknown_lease");
@@ -42,10 +36,10 @@ async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     for id in [7, 8] {
         let body = format!(r#"{{"seconds":900,"id":{id}}}"#);
-        send(&rig, 1, Method::POST, "/v1/leases", &body).await;
+        cluster.client(1).post("/v1/leases", &body).await;
     }
     for (method, path, status, part) in [
         (Method::PUT, "kv/a?lease=9", 409, "lease"),
@@ -105,7 +99,10 @@ async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
         (Method::GET, "leases?after=x", 400, "bad_lease"),
     ] {
         let body = if method == Method::PUT { "x" } else { "" };
-        let answer = send(&rig, 1, method, &format!("/v1/{path}"), body).await;
+        let answer = cluster
+            .client(1)
+            .send(method, &format!("/v1/{path}"), body)
+            .await;
         let text = String::from_utf8_lossy(&answer.body);
         assert!(
             answer.status == status && text.contains(part),

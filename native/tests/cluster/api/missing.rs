@@ -1,7 +1,6 @@
 //! A field that is missing, empty or misspelt never makes a request do more.
 
-use crate::rig::Rig;
-use axum::http::Method;
+use crate::common::Cluster;
 
 /// Path, body, and a part of the reason why it is refused.
 #[rustfmt::skip]
@@ -36,11 +35,8 @@ const REFUSED: &[(&str, &str, &str)] = &[
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_an_explicit_empty_prefix_means_every_key() {
-    let rig = Rig::started(1).await;
-    let post = async |path, body: &str| {
-        let sent = rig.send(1, Method::POST, path, &[], body.as_bytes());
-        sent.await.expect("answers")
-    };
+    let cluster = Cluster::started(1).await;
+    let post = async |path, body: &str| cluster.client(1).post(path, body.as_bytes()).await;
     // etcd ignores unknown fields.
     let put = r#"{"note":1,"success":[{"requestPut":{"key":"YQ==","note":1}}]}"#;
     assert_eq!(post("/v3/kv/txn", put).await.status, 200);
@@ -49,13 +45,13 @@ async fn only_an_explicit_empty_prefix_means_every_key() {
         let why = String::from_utf8_lossy(&answer.body);
         assert!(answer.status == 400 && why.contains(part), "{body}: {why}");
     }
-    let forced = rig.send(1, Method::DELETE, "/v1/cluster/members/7?force=", &[], b"");
-    assert_eq!(forced.await.expect("answers").status, 400);
-    assert_eq!(rig.get(1, "a").await.status, 200);
+    let forced = cluster.client(1).delete("/v1/cluster/members/7?force=");
+    assert_eq!(forced.await.status, 400);
+    assert_eq!(cluster.get(1, "a").await.status, 200);
     post(
         "/v1/txn",
         r#"{"then":[{"do":"delete_prefix","prefix":""}]}"#,
     )
     .await;
-    assert_eq!(rig.get(1, "a").await.status, 404);
+    assert_eq!(cluster.get(1, "a").await.status, 404);
 }

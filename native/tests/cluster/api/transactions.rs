@@ -1,14 +1,12 @@
 //! Transactions, and reads of the past.
 
-use crate::rig::{Rig, problem};
-use axum::http::Method;
+use crate::common::{Cluster, problem};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, SessionOpened};
 use raftwerk_wire::transaction::{StepResult, TxnResult};
 
-async fn txn(rig: &Rig, node: u64, body: &str) -> Response {
-    let sent = rig.send(node, Method::POST, "/v1/txn", &[], body.as_bytes());
-    sent.await.expect("answers")
+async fn txn(cluster: &Cluster, node: u64, body: &str) -> Response {
+    cluster.client(node).post("/v1/txn", body.as_bytes()).await
 }
 
 fn result(response: &Response) -> TxnResult {
@@ -27,9 +25,9 @@ fn keys(result: &StepResult) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_or_nothing_at_any_node() {
-    let rig = Rig::started(3).await;
-    rig.put(1, "from", b"9").await;
-    rig.put(1, "to", b"0").await;
+    let cluster = Cluster::started(3).await;
+    cluster.put(1, "from", b"9").await;
+    cluster.put(1, "to", b"0").await;
     for node in [1, 2, 3] {
         let (from, to) = (10 - node, node - 1);
         let body = format!(
@@ -41,11 +39,11 @@ async fn all_or_nothing_at_any_node() {
             from - 1,
             to + 1
         );
-        let done = result(&txn(&rig, node, &body).await);
+        let done = result(&txn(&cluster, node, &body).await);
         assert_eq!((done.succeeded, done.revision), (true, 3 + node));
         let now = [format!("from={}", from - 1), format!("to={}", to + 1)];
         assert_eq!(keys(&done.results[2]), now);
-        let again = result(&txn(&rig, node, &body).await);
+        let again = result(&txn(&cluster, node, &body).await);
         assert_eq!((again.succeeded, again.revision), (false, 3 + node));
         assert_eq!(keys(&again.results[0]), now[..1]);
     }
@@ -62,7 +60,7 @@ async fn all_or_nothing_at_any_node() {
         ),
         (r#"{"then":[{"do":"put","key_base64":"?"}]}"#, "base64"),
     ] {
-        let refused = problem(&txn(&rig, 2, body).await);
+        let refused = problem(&txn(&cluster, 2, body).await);
         assert_eq!(
             (refused.status, &refused.kind[..]),
             (400, "bad_txn"),
@@ -70,32 +68,32 @@ async fn all_or_nothing_at_any_node() {
         );
         assert!(refused.detail.contains(why), "{}", refused.detail);
     }
-    assert_eq!(rig.get(3, "from").await.body, "6");
+    assert_eq!(cluster.get(3, "from").await.body, "6");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_read_ends_with_the_same_page_at_every_node() {
-    let rig = Rig::started(3).await;
+    let cluster = Cluster::started(3).await;
     for key in ["a", "b", "c", "d", "e", "f"] {
-        rig.put(1, key, &vec![b'v'; 900 << 10]).await;
+        cluster.put(1, key, &vec![b'v'; 900 << 10]).await;
     }
     for node in [1, 2, 3] {
-        let done = result(&txn(&rig, node, r#"{"then":[{"do":"list"}]}"#).await);
+        let done = result(&txn(&cluster, node, r#"{"then":[{"do":"list"}]}"#).await);
         let StepResult::Read { items, more } = &done.results[0] else {
             panic!("a list reads");
         };
         assert_eq!((items.len(), *more), (4, true), "node {node}");
-        let list = rig.send(node, Method::GET, "/v1/kv", &[], b"").await;
-        let page: ListPage = serde_json::from_slice(&list.expect("answers").body).expect("a page");
+        let list = cluster.client(node).get("/v1/kv").await;
+        let page: ListPage = serde_json::from_slice(&list.body).expect("a page");
         assert_eq!((page.items.len(), page.more), (4, true), "node {node}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_in_a_session_is_executed_once() {
-    let rig = Rig::started(1).await;
-    let opened = rig.send(1, Method::POST, "/v1/sessions", &[], b"").await;
-    let opened = opened.expect("answers").body;
+    let cluster = Cluster::started(1).await;
+    let opened = cluster.client(1).post("/v1/sessions", "").await;
+    let opened = opened.body;
     let SessionOpened { session } = serde_json::from_slice(&opened).expect("a session");
     let session = session.to_string();
     let headers = [
@@ -104,34 +102,37 @@ async fn a_transaction_in_a_session_is_executed_once() {
     ];
     let body = br#"{"then":[{"do":"put","key":"a"},{"do":"get","key":"a"}]}"#;
     let send = async || {
-        let sent = rig.send(1, Method::POST, "/v1/txn", &headers, body);
-        result(&sent.await.expect("answers"))
+        let sent = cluster
+            .client(1)
+            .with_headers(&headers)
+            .post("/v1/txn", body);
+        result(&sent.await)
     };
     let first = send().await;
-    rig.put(1, "a", b"later").await;
+    cluster.put(1, "a", b"later").await;
     assert_eq!(send().await, first);
-    assert_eq!(rig.get(1, "a").await.body, "later");
+    assert_eq!(cluster.get(1, "a").await.body, "later");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_past_can_be_read_at_any_node() {
-    let rig = Rig::started(3).await;
+    let cluster = Cluster::started(3).await;
     for value in ["1", "2", "3"] {
-        rig.put(1, "a", value.as_bytes()).await;
+        cluster.put(1, "a", value.as_bytes()).await;
     }
-    rig.put(1, "b", b"4").await;
+    cluster.put(1, "b", b"4").await;
     for node in [1, 2, 3] {
         for path in ["a?revision=3", "a?revision=3&read=follower"] {
-            assert_eq!(rig.get(node, path).await.body, "2");
+            assert_eq!(cluster.get(node, path).await.body, "2");
         }
-        assert_eq!(rig.get(node, "b?revision=4").await.status, 404);
-        assert_eq!(rig.get(node, "a?revision=0").await.body, "3");
-        let future = rig.get(node, "a?revision=9").await;
+        assert_eq!(cluster.get(node, "b?revision=4").await.status, 404);
+        assert_eq!(cluster.get(node, "a?revision=0").await.body, "3");
+        let future = cluster.get(node, "a?revision=9").await;
         assert_eq!(problem(&future).kind, "future_revision");
         let list = async |query: &str| -> ListPage {
             let path = format!("/v1/kv?{query}");
-            let sent = rig.send(node, Method::GET, &path, &[], b"").await;
-            serde_json::from_slice(&sent.expect("answers").body).expect("a page")
+            let sent = cluster.client(node).get(&path).await;
+            serde_json::from_slice(&sent.body).expect("a page")
         };
         let page = list("revision=5&limit=1").await;
         assert_eq!(

@@ -1,12 +1,9 @@
 //! `GET /v1/watch`: what it sends, where it resumes, and when it ends.
 
-use crate::faults::metric;
-use crate::rig::{Rig, problem};
-use crate::wait::BOUND;
-use axum::http::{HeaderMap, Method};
+use crate::common::{Cluster, TIMEOUT, problem};
+use raftwerk_net::client::Response;
 use raftwerk_net::client::events::{EventReader, WatchEvent};
-use raftwerk_net::client::stream::{ResponseStream, begin};
-use raftwerk_net::client::{Limits, Response};
+use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -15,23 +12,15 @@ use std::time::Instant;
 struct Watch(ResponseStream, EventReader, VecDeque<WatchEvent>);
 
 impl Watch {
-    async fn open(rig: &Rig, node: u64, query: &str) -> Watch {
-        let url = format!("{}/v1/watch?{query}", rig.url(node));
-        let stream = begin(
-            &Default::default(),
-            &url,
-            HeaderMap::new(),
-            Limits::default(),
-        )
-        .await;
-        let mut stream = stream.expect("answers").expect("accepts");
-        stream.allow_silence(BOUND);
+    async fn open(cluster: &Cluster, node: u64, query: &str) -> Watch {
+        let mut stream = cluster.client(node).watch(query).await;
+        stream.allow_silence(TIMEOUT);
         Watch(stream, EventReader::default(), VecDeque::new())
     }
 
     /// The next update that is wanted, or the kind of error with which the stream ends.
     async fn find(&mut self, wanted: fn(&WatchUpdate) -> bool) -> Result<WatchUpdate, String> {
-        let end = Instant::now() + BOUND;
+        let end = Instant::now() + TIMEOUT;
         while Instant::now() < end {
             match self.2.pop_front() {
                 Some(WatchEvent::Update(update)) if wanted(&update) => return Ok(update),
@@ -55,26 +44,24 @@ impl Watch {
     }
 }
 
-async fn past(rig: &Rig, query: &str, headers: &[(&str, &str)]) -> Response {
+async fn past(cluster: &Cluster, query: &str, headers: &[(&str, &str)]) -> Response {
     let path = format!("/v1/watch?follow=false&{query}");
-    rig.send(1, Method::GET, &path, headers, b"")
-        .await
-        .expect("answers")
+    cluster.client(1).with_headers(headers).get(&path).await
 }
 
-async fn txn(rig: &Rig, steps: Value) {
+async fn txn(cluster: &Cluster, steps: Value) {
     let body = json!({ "then": steps }).to_string();
-    let done = rig.send(1, Method::POST, "/v1/txn", &[], body.as_bytes());
-    assert_eq!(done.await.expect("answers").status, 200);
+    let done = cluster.client(1).post("/v1/txn", body.as_bytes());
+    assert_eq!(done.await.status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_parameters_choose_the_events() {
-    let rig = Rig::started(1).await;
+    let cluster = Cluster::started(1).await;
     for key in ["a", "a%FF", "b"] {
-        rig.put(1, key, b"1\n\n").await;
+        cluster.put(1, key, b"1\n\n").await;
     }
-    txn(&rig, json!([{"do": "delete_prefix", "prefix": "a"}])).await;
+    txn(&cluster, json!([{"do": "delete_prefix", "prefix": "a"}])).await;
     // The first and the last id are those of progress events.
     for (query, last, ids) in [
         ("prefix=", None, "5"),
@@ -87,13 +74,13 @@ async fn the_parameters_choose_the_events() {
         ("prefix=a&from=2&only=delete", None, "1 5 5"),
     ] {
         let last = last.map(|id| ("last-event-id", id));
-        let answer = past(&rig, query, last.as_slice()).await;
+        let answer = past(&cluster, query, last.as_slice()).await;
         assert_eq!(answer.headers["content-type"], "text/event-stream");
         let text = String::from_utf8_lossy(&answer.body);
         let found = text.lines().filter_map(|line| line.strip_prefix("id: "));
         assert!(found.eq(ids.split(' ')), "{query}: {text}");
     }
-    let mut watch = Watch::open(&rig, 1, "prefix=a&from=5&prev").await;
+    let mut watch = Watch::open(&cluster, 1, "prefix=a&from=5&prev").await;
     let update = json!(watch.find(|update| update.revision == 5).await.unwrap());
     assert_eq!(update["changes"][0]["previous"]["value"], "1\n\n");
     assert_eq!(update["changes"][1]["key_base64"], "Yf8=");
@@ -105,26 +92,29 @@ async fn the_parameters_choose_the_events() {
         "key=a&only=x",
         "key=a&read=leader",
     ] {
-        assert_eq!(problem(&past(&rig, query, &[]).await).kind, "bad_parameter");
+        assert_eq!(
+            problem(&past(&cluster, query, &[]).await).kind,
+            "bad_parameter"
+        );
     }
     for query in [
         "key=",
         &format!("prefix={}", "x".repeat(raftwerk_kv::MAX_KEY_BYTES + 1)),
     ] {
-        assert_eq!(problem(&past(&rig, query, &[]).await).kind, "bad_key");
+        assert_eq!(problem(&past(&cluster, query, &[]).await).kind, "bad_key");
     }
-    let refused = past(&rig, "key=a", &[("last-event-id", "x")]).await;
+    let refused = past(&cluster, "key=a", &[("last-event-id", "x")]).await;
     assert_eq!(problem(&refused).kind, "bad_parameter");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_revision_is_one_event_and_a_stopping_node_ends_the_stream() {
-    let mut rig = Rig::started(1).await;
-    rig.put(1, "before", b"").await;
-    let mut watch = Watch::open(&rig, 1, "prefix=").await;
+    let mut cluster = Cluster::started(1).await;
+    cluster.put(1, "before", b"").await;
+    let mut watch = Watch::open(&cluster, 1, "prefix=").await;
     let keys = (0..100).rev().map(|key| key.to_string());
     let put = |key| json!({"do": "put", "key": key, "value": "x".repeat(3_000)});
-    txn(&rig, keys.clone().map(put).collect()).await;
+    txn(&cluster, keys.clone().map(put).collect()).await;
     let update = watch.find(|update| !update.changes.is_empty()).await;
     assert!(
         keys.eq(update
@@ -136,22 +126,22 @@ async fn a_large_revision_is_one_event_and_a_stopping_node_ends_the_stream() {
                 WatchChange::Delete { .. } => panic!("nothing was deleted"),
             }))
     );
-    rig.stop(1).await;
+    cluster.stop(1).await;
     assert_eq!(watch.revision().await, Err("stopping".into()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
-    let mut rig = Rig::new(1);
-    let mut options = rig.options(1);
+    let mut cluster = Cluster::new(1);
+    let mut options = cluster.options(1);
     options.bounds.history_bytes = Some(4 << 20);
-    rig.start_with(options).expect("starts");
-    rig.leader().await;
-    let mut slow = Watch::open(&rig, 1, "key=large").await;
-    let mut quiet = Watch::open(&rig, 1, "key=quiet").await;
+    cluster.start_with(options);
+    cluster.leader().await;
+    let mut slow = Watch::open(&cluster, 1, "key=large").await;
+    let mut quiet = Watch::open(&cluster, 1, "key=quiet").await;
     // Escaping makes each event 6 MiB long, so the buffers of the sockets hold only a few.
     for _ in 0..76 {
-        assert_eq!(rig.put(1, "large", &vec![0; 1 << 20]).await.status, 200);
+        assert_eq!(cluster.put(1, "large", &vec![0; 1 << 20]).await.status, 200);
     }
     let mut next = 2;
     let why = loop {
@@ -163,49 +153,49 @@ async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
     };
     // On a slow machine the node has already disconnected the reader.
     assert!(why == "compacted" || why == "broken", "{why}");
-    let resumed = past(&rig, &format!("key=large&from={next}"), &[]).await;
+    let resumed = past(&cluster, &format!("key=large&from={next}"), &[]).await;
     assert_eq!(
         (resumed.status.as_u16(), problem(&resumed).kind),
         (410, "compacted".into())
     );
     let progress = quiet.find(|update| update.revision == 77).await;
     assert_eq!(progress.unwrap().changes, []);
-    rig.put(1, "quiet", b"").await;
+    cluster.put(1, "quiet", b"").await;
     assert_eq!(quiet.revision().await, Ok(78));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn at_a_node_that_is_cut_off_only_a_stale_watch_stays_and_it_survives_a_snapshot() {
-    let mut rig = Rig::new(3);
+    let mut cluster = Cluster::new(3);
     for id in 1..=3 {
-        let mut options = rig.options(id);
+        let mut options = cluster.options(id);
         (options.snapshot_entries, options.snapshot_keep) = (Some(10), Some(0));
         (options.election_ms_min, options.election_ms_max) = (Some(600), Some(900));
-        rig.start_with(options).unwrap();
+        cluster.start_with(options);
     }
-    let leader = rig.leader().await;
+    let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
-    let mut fresh = Watch::open(&rig, follower, "key=a").await;
-    rig.put(leader, "a", b"").await;
+    let mut fresh = Watch::open(&cluster, follower, "key=a").await;
+    cluster.put(leader, "a", b"").await;
     assert_eq!(fresh.revision().await, Ok(2));
-    let mut stale = Watch::open(&rig, follower, "key=a&read=stale").await;
+    let mut stale = Watch::open(&cluster, follower, "key=a&read=stale").await;
     let cut = json!({"fault": "partition", "groups": [[follower], [leader, follower % 3 + 1]]});
     for id in 1..=3 {
-        rig.chaos(id, &cut.to_string()).await;
+        cluster.chaos(id, &cut.to_string()).await;
     }
     assert_eq!(fresh.revision().await, Err("no_leader".into()));
-    let end = Instant::now() + BOUND;
-    while metric(&rig, leader, "raftwerk_snapshots_taken_total").await < 2 {
+    let end = Instant::now() + TIMEOUT;
+    while cluster.metric(leader, "snapshots_taken_total").await < 2 {
         assert!(Instant::now() < end, "the leader takes no snapshots");
-        rig.put(leader, "a", b"").await;
+        cluster.put(leader, "a", b"").await;
     }
     for id in 1..=3 {
-        rig.chaos(id, r#"{"fault":"heal"}"#).await;
+        cluster.chaos(id, r#"{"fault":"heal"}"#).await;
     }
-    for revision in 3..=rig.status(leader).await.revision {
+    for revision in 3..=cluster.status(leader).await.revision {
         assert_eq!(stale.revision().await, Ok(revision));
     }
-    while metric(&rig, follower, "raftwerk_snapshots_installed_total").await == 0 {
+    while cluster.metric(follower, "snapshots_installed_total").await == 0 {
         assert!(Instant::now() < end, "the follower installs no snapshot");
     }
 }

@@ -1,56 +1,56 @@
 //! `access` and `--user`.
 
 use crate::commands::{code, command, run, said};
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use axum::http::Method;
 
-fn as_root(fleet: &Fleet, line: &str) -> String {
+fn as_root(cluster: &Cluster, line: &str) -> String {
     let line = format!("{line} --user root:a:b --timeout 60");
-    said(fleet, &Vec::from_iter(line.split(' ')))
+    said(cluster, &Vec::from_iter(line.split(' ')))
 }
 
-fn guarded() -> Fleet {
-    let fleet = Fleet::start(1, &[]);
+fn guarded() -> Cluster {
+    let cluster = Cluster::start(1, &[]);
     for change in ["add-user root a:b", "grant root root", "enable"] {
-        as_root(&fleet, &format!("access {change}"));
+        as_root(&cluster, &format!("access {change}"));
     }
-    fleet
+    cluster
 }
 
 #[test]
 fn a_user_may_do_what_its_role_permits() {
-    let fleet = guarded();
+    let cluster = guarded();
     for change in [
         "add-user ada pw",
         "add-role shop",
         "permit shop write s/ --prefix",
         "grant ada shop",
     ] {
-        as_root(&fleet, &format!("access {change}"));
+        as_root(&cluster, &format!("access {change}"));
     }
     let list =
         "users are enabled\nuser ada: shop\nuser root: root\nrole shop\n  write from s/ below s0\n";
-    assert_eq!(as_root(&fleet, "access"), list);
+    assert_eq!(as_root(&cluster, "access"), list);
     for (user, key, status) in [
         ("ada:pw", "s/1", 0),
         ("ada:pw", "t", 1),
         ("ada", "s/1", 1),
         ("", "s/1", 1),
     ] {
-        let output = command(&fleet, &[1], &["put", key, ""])
+        let output = command(&cluster, &[1], &["put", key, ""])
             .env("RAFTWERK_USER", user)
             .output();
         assert_eq!(code(&output.unwrap()), status, "{user} {key}");
     }
-    assert_eq!(code(&run(&fleet, &["access", "disable"])), 1);
-    as_root(&fleet, "access disable");
-    said(&fleet, &["put", "t", ""]);
+    assert_eq!(code(&run(&cluster, &["access", "disable"])), 1);
+    as_root(&cluster, "access disable");
+    said(&cluster, &["put", "t", ""]);
 }
 
 #[tokio::test]
 async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
-    let fleet = Fleet::start(1, &[]);
-    let run = |line: &str| said(&fleet, &Vec::from_iter(line.split(' ')));
+    let cluster = Cluster::start(1, &[]);
+    let run = |line: &str| said(&cluster, &Vec::from_iter(line.split(' ')));
     let [own, other] = ["s/9", "t"].map(|key| {
         let lease = run("lease grant 3600").trim().to_string();
         run(&format!("put {key} v --lease {lease}"));
@@ -76,20 +76,24 @@ async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
     ] {
         for (lease, status) in [(&other, 403), (&own, success)] {
             let path = format!("{path}{lease}");
-            let answer = fleet.send(1, method.clone(), &path, &ada, "").await;
-            assert_eq!(answer.unwrap().status, status, "{method} {path}");
+            let answer = cluster
+                .client(1)
+                .with_headers(&ada)
+                .send(method.clone(), &path, "")
+                .await;
+            assert_eq!(answer.status, status, "{method} {path}");
         }
     }
 }
 
 #[tokio::test]
 async fn a_node_joins_once_root_has_added_it() {
-    let mut fleet = guarded();
-    let id = fleet.join(1);
-    as_root(&fleet, &format!("member add {id} {}", fleet.url(id)));
-    as_root(&fleet, "access add-role meanwhile");
-    assert_eq!(fleet.leader_of(&[1, id]).await, 1);
-    let stale = command(&fleet, &[id], &["list", "--read", "stale"])
+    let mut cluster = guarded();
+    let id = cluster.join(1);
+    as_root(&cluster, &format!("member add {id} {}", cluster.url(id)));
+    as_root(&cluster, "access add-role meanwhile");
+    assert_eq!(cluster.leader_of(&[1, id]).await, 1);
+    let stale = command(&cluster, &[id], &["list", "--read", "stale"])
         .output()
         .unwrap();
     assert!(
@@ -100,14 +104,14 @@ async fn a_node_joins_once_root_has_added_it() {
 
 #[test]
 fn root_backs_up_and_restores_the_longest_value() {
-    let (fleet, folder) = (guarded(), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (guarded(), tempfile::tempdir().unwrap());
     let (file, value) = (
         folder.path().join("file"),
         "v".repeat(raftwerk_kv::MAX_LONG_VALUE_BYTES),
     );
     let put = serde_json::json!({"then": [{"do": "put", "key": "long", "value": value}]});
     std::fs::write(&file, put.to_string()).unwrap();
-    let mut txn = command(&fleet, &[1], &["txn", "-", "--user", "root:a:b"]);
+    let mut txn = command(&cluster, &[1], &["txn", "-", "--user", "root:a:b"]);
     assert_eq!(
         code(
             &txn.stdin(std::fs::File::open(&file).unwrap())
@@ -116,10 +120,10 @@ fn root_backs_up_and_restores_the_longest_value() {
         ),
         0
     );
-    as_root(&fleet, &format!("backup {}.backup", file.display()));
+    as_root(&cluster, &format!("backup {}.backup", file.display()));
     as_root(
-        &fleet,
+        &cluster,
         &format!("restore {}.backup --below copy/", file.display()),
     );
-    assert!(as_root(&fleet, "get copy/long") == value);
+    assert!(as_root(&cluster, "get copy/long") == value);
 }

@@ -3,7 +3,7 @@
 //! What may have been done is never reported as failed.
 
 use crate::commands::{code, said};
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use axum::Router;
 use axum::body::{Bytes, to_bytes};
 use axum::extract::Request;
@@ -43,7 +43,7 @@ fn run(proxy: &str, words: &[&str]) -> Output {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
-    let fleet = Fleet::start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let sweep = ["del", "p/", "--prefix", "--json"];
     for (first, second, status, outcome) in [
         (Some(403), Some(403), 1, "failed"),
@@ -51,9 +51,9 @@ async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
         (Some(502), Some(403), 2, "unknown"),
         (None, Some(403), 2, "unknown"),
     ] {
-        said(&fleet, &["put", "p/1", "1", "--timeout", "60"]);
-        said(&fleet, &["put", "p/2", "1"]);
-        let proxy = proxy(fleet.url(1), move |asked| match asked {
+        said(&cluster, &["put", "p/1", "1", "--timeout", "60"]);
+        said(&cluster, &["put", "p/2", "1"]);
+        let proxy = proxy(cluster.url(1), move |asked| match asked {
             "DELETE /v1/kv/p%2F1" => first,
             "DELETE /v1/kv/p%2F2" => second,
             _ => None,
@@ -70,21 +70,21 @@ async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_leaves_what_others_delete_and_never_says_that_nothing_was_done() {
-    let fleet = Fleet::start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let place = tempfile::tempdir().unwrap();
     let file = place.path().join("all").display().to_string();
     let both = |value: &str| {
         for key in ["a", "b"] {
-            said(&fleet, &["put", key, value, "--timeout", "60"]);
+            said(&cluster, &["put", key, value, "--timeout", "60"]);
         }
     };
     both("old");
-    said(&fleet, &["backup", &file]);
+    said(&cluster, &["backup", &file]);
     both("new");
 
     // Somebody deletes `a` just before it is written.
-    let node = fleet.url(1);
-    let meanwhile = proxy(fleet.url(1), move |asked| {
+    let node = cluster.url(1);
+    let meanwhile = proxy(cluster.url(1), move |asked| {
         if asked == "PUT /v1/kv/a" {
             assert_eq!(code(&run(&node, &["del", "a"])), 0);
         }
@@ -97,10 +97,10 @@ async fn a_restore_leaves_what_others_delete_and_never_says_that_nothing_was_don
         code(&ended) == 2 && why.contains("stay as they are: a"),
         "{why}"
     );
-    assert_eq!(said(&fleet, &["list"]), "b\told\n");
+    assert_eq!(said(&cluster, &["list"]), "b\told\n");
 
     both("new");
-    let strict = proxy(fleet.url(1), |asked| {
+    let strict = proxy(cluster.url(1), |asked| {
         (asked == "PUT /v1/kv/a").then_some(403)
     });
     assert_eq!(code(&run(&strict.await, &restore)), 2, "b may be written");

@@ -1,7 +1,7 @@
 //! Flags of a node from the environment and from a file.
 
 use crate::commands::{PROGRAM, code, said};
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use raftwerk_launcher::Process;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -91,11 +91,11 @@ fn a_mistake_in_the_file_is_named() {
 
 #[test]
 fn a_node_starts_from_a_file_and_keeps_its_data_beside_it() {
-    let (folder, fleet) = (tempfile::tempdir().unwrap(), Fleet::down(1, &[]));
-    let at = fleet.url(1).replace("http://", "");
+    let (folder, cluster) = (tempfile::tempdir().unwrap(), Cluster::new(1, &[]));
+    let at = cluster.url(1).replace("http://", "");
     let text = format!("id=1\ndata='n1'\ncluster='c0'\nlisten='{at}'\ninitial-cluster=['1={at}']");
     let node = with_file(folder.path(), "node", text.as_bytes());
     let _node = Process::start(node, &folder.path().join("log")).unwrap();
-    said(&fleet, &["put", "city", "Basel", "--timeout", "60"]);
+    said(&cluster, &["put", "city", "Basel", "--timeout", "60"]);
     assert!(folder.path().join("n1/identity.json").exists());
 }

@@ -2,10 +2,8 @@
 
 use super::running::Running;
 use super::tls::authority::Authority;
-use super::tls::site::Site;
 use super::{PROGRAM, code, said};
-use crate::rig::{BOUND, Fleet};
-use hyper::http::Method;
+use crate::common::{Cluster, TIMEOUT, wait_blocking, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -28,55 +26,55 @@ fn kubeadm(n: u64, members: &str) -> String {
 
 #[test]
 fn a_cluster_starts_with_the_flags_of_kubeadm_and_a_restart_ignores_the_first_members() {
-    let site = Site::new();
-    let authority = Authority::new(site.path(), "ca");
+    let cluster = Cluster::new(4, &[]);
+    let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("node");
     authority.sign("client");
     let members = "m1=https://@1,m2=https://@2";
-    let [_first, second] = [1, 2].map(|n| site.start(n, &kubeadm(n, members)));
+    let [_first, second] = [1, 2].map(|n| cluster.launch(n, &kubeadm(n, members)));
     let client = "--cacert ca.pem --cert client.pem --key client.key";
     let put = format!("put city Basel {client} --endpoint https://@4");
-    site.says(&put, "status: 0");
-    site.logs(1, "--experimental-initial-corrupt-check has no effect");
-    site.says(
+    cluster.expect_cli(&put, "status: 0");
+    cluster.expect_log(1, "--experimental-initial-corrupt-check has no effect");
+    cluster.expect_cli(
         "get city --cacert ca.pem --endpoint https://@3",
         "is missing",
     );
     let metrics = format!("{client} https://@3/metrics");
-    crate::rig::until("a round trip to the other node", || {
-        let text = site.curl(&metrics);
+    wait_blocking("a round trip to the other node", || {
+        let text = cluster.curl(&metrics);
         let (_, rest) = text.split_once("round_trip_time_seconds_count ")?;
         (!rest.starts_with('0')).then_some(())
     });
     drop(second);
     let changed = kubeadm(2, "m2=https://@2") + " --initial-cluster-state existing";
-    let _second = site.start(2, &changed);
-    site.says(&put, "status: 0");
+    let _second = cluster.launch(2, &changed);
+    cluster.expect_cli(&put, "status: 0");
 }
 
 #[test]
 fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
-    let site = Site::new();
-    let authority = Authority::new(site.path(), "ca");
+    let cluster = Cluster::new(4, &[]);
+    let authority = Authority::new(cluster.directory(), "ca");
     authority.sign("node");
     let line = "node --data-dir=n1 --listen-client-urls=http://@2 --disk-reserve 0 \
                 --listen-peer-urls=https://@1 --initial-advertise-peer-urls=https://@1 \
                 --peer-cert-file=node.pem --peer-key-file=node.key --peer-trusted-ca-file=ca.pem";
-    let _node = site.start(1, line);
-    site.says("put city Basel --endpoint http://@2", "status: 0");
-    let answer = site.curl("--cacert ca.pem https://@1/v1/kv/city");
+    let _node = cluster.launch(1, line);
+    cluster.expect_cli("put city Basel --endpoint http://@2", "status: 0");
+    let answer = cluster.curl("--cacert ca.pem https://@1/v1/kv/city");
     assert!(!answer.starts_with("HTTP/"), "{answer}");
-    site.logs(1, "--require-peer-cert is set");
+    cluster.expect_log(1, "--require-peer-cert is set");
 }
 
 #[test]
 fn the_port_for_probes_answers_while_a_node_waits_for_others() {
-    let site = Site::new();
+    let cluster = Cluster::new(4, &[]);
     let line = "node --data n1 --listen @1 --advertise http://@1 --join @1,@2 --expect 3 \
                 --listen-metrics-urls http://@3";
-    let _node = site.spawn(1, line);
-    site.answers("http://@3/livez", "200 OK");
-    site.answers("http://@3/readyz", "503 Service");
+    let _node = cluster.spawn(1, line);
+    cluster.expect_curl("http://@3/livez", "200 OK");
+    cluster.expect_curl("http://@3/readyz", "503 Service");
 }
 
 /// The flags that `config` shows as `NAME=VALUE` if it accepts them, and its warnings or errors.
@@ -147,15 +145,15 @@ fn the_file_replaces_flags_and_variables_and_ours_override_it() {
 
 #[test]
 fn a_restart_without_the_first_members_invents_no_url() {
-    let site = Site::new();
-    let data = site.path().join("n1");
+    let cluster = Cluster::new(4, &[]);
+    let data = cluster.directory().join("n1");
     let flags = format!(
         "--data-dir={} --listen-peer-urls=http://@1 --listen-client-urls=http://@2 --disk-reserve 0",
         data.display()
     );
     let first = format!("node {flags} --initial-cluster=default=http://@1");
-    drop(site.start(1, &first));
-    let (shown, warnings) = config(&site.fill(&flags), &[], "");
+    drop(cluster.launch(1, &first));
+    let (shown, warnings) = config(&cluster.expand(&flags), &[], "");
     let shown = shown.expect(&warnings);
     assert!(!shown.contains(" advertise="), "{shown}");
 }
@@ -260,30 +258,30 @@ fn flag_forms_from_real_deployments_are_translated() {
 
 #[test]
 fn a_member_added_through_the_etcd_api_starts_with_state_existing() {
-    let site = Site::new();
-    let _first = site.node(1, "--listen @1 --initial-cluster 1=@1");
-    site.says("put city Basel --endpoint @1", "status: 0");
+    let cluster = Cluster::new(4, &[]);
+    let _first = cluster.launch_node(1, "--listen @1 --initial-cluster 1=@1");
+    cluster.expect_cli("put city Basel --endpoint @1", "status: 0");
     let add = r#"-d {"peerURLs":["http://@2"]} @1/v3/cluster/member/add"#;
-    site.answers(add, "200 OK");
+    cluster.expect_curl(add, "200 OK");
     let line = "node --name b --data-dir n2 --listen-peer-urls http://@2 --disk-reserve 0 \
                 --listen-client-urls http://@3 --initial-cluster a=http://@1,b=http://@2 \
                 --initial-cluster-state existing";
     for _start in 0..2 {
-        let _second = site.start(2, line);
-        site.says("status --endpoint @3", "2     voter");
-        site.says("status --check --endpoint @3", "status: 0");
-        site.says("get city --read follower --endpoint @3", "Basel");
+        let _second = cluster.launch(2, line);
+        cluster.expect_cli("status --endpoint @3", "2     voter");
+        cluster.expect_cli("status --check --endpoint @3", "status: 0");
+        cluster.expect_cli("get city --read follower --endpoint @3", "Basel");
     }
 }
 
 #[test]
 fn a_node_notifies_systemd() {
-    let site = Site::new();
-    let path = site.path().join("notify");
+    let cluster = Cluster::new(4, &[]);
+    let path = cluster.directory().join("notify");
     let systemd = std::os::unix::net::UnixDatagram::bind(&path).unwrap();
-    systemd.set_read_timeout(Some(BOUND)).unwrap();
+    systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
     let line = "node --data n1 --id 1 --cluster 1 --listen @1 --initial-cluster 1=@1";
-    let mut node = site.command(PROGRAM, line);
+    let mut node = cluster.command_line(PROGRAM, line);
     node.env("NOTIFY_SOCKET", path);
     let _node = Running::start(node);
     let mut message = [0; 7];
@@ -297,16 +295,16 @@ fn a_burst_of_connections_is_queued() {
     let listener = raftwerk_server::start::listen(([127, 0, 0, 1], 0).into()).unwrap();
     let limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
     for _ in 0..limit.trim().parse::<u32>().unwrap().min(300) {
-        std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), BOUND).unwrap();
+        std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), TIMEOUT).unwrap();
     }
 }
 
-fn watch(fleet: &Fleet, progress_notify: bool) -> Running {
-    said(fleet, &["put", "other", "", "--timeout", "60"]);
+fn watch(cluster: &Cluster, progress_notify: bool) -> Running {
+    said(cluster, &["put", "other", "", "--timeout", "60"]);
     let request = json!({"create_request": {"key": "aw==", "progress_notify": progress_notify}});
     let mut curl = Command::new("curl");
     curl.args(["-sN", "--noproxy", "*", "-d", &request.to_string()])
-        .arg(fleet.url(1) + "/v3/watch");
+        .arg(cluster.url(1) + "/v3/watch");
     let watch = Running::start(curl);
     assert!(watch.line().contains("created"));
     watch
@@ -314,8 +312,8 @@ fn watch(fleet: &Fleet, progress_notify: bool) -> Running {
 
 #[test]
 fn progress_notifications_follow_the_configured_interval() {
-    let fleet = Fleet::start(1, &["--watch-progress-notify-interval=100ms"]);
-    let (watch, deadline) = (watch(&fleet, true), Instant::now() + BOUND);
+    let cluster = Cluster::start(1, &["--watch-progress-notify-interval=100ms"]);
+    let (watch, deadline) = (watch(&cluster, true), Instant::now() + TIMEOUT);
     // At the default interval, these would take 200 seconds.
     for _ in 0..20 {
         assert!(watch.line().contains("revision") && Instant::now() < deadline);
@@ -324,60 +322,52 @@ fn progress_notifications_follow_the_configured_interval() {
 
 #[tokio::test]
 async fn shutdown_moves_an_idle_watch_past_the_compacted_history() {
-    let fleet = Fleet::start(1, &[]);
-    let idle = watch(&fleet, false);
-    said(&fleet, &["put", "other", ""]);
-    let recent = watch(&fleet, false);
-    let compact = fleet.send(
-        1,
-        Method::POST,
-        "/v3/kv/compaction",
-        &[],
-        r#"{"revision":4}"#,
-    );
-    assert_eq!(compact.await.unwrap().status, 200);
-    fleet.signal(1, Signal::TERM);
+    let cluster = Cluster::start(1, &[]);
+    let idle = watch(&cluster, false);
+    said(&cluster, &["put", "other", ""]);
+    let recent = watch(&cluster, false);
+    let compact = cluster
+        .client(1)
+        .post("/v3/kv/compaction", r#"{"revision":4}"#);
+    assert_eq!(compact.await.status, 200);
+    cluster.signal(1, Signal::TERM);
     assert!(idle.line().contains(r#""revision":"4""#));
     assert!(idle.line().contains("error") && recent.line().contains("error"));
 }
 
 #[test]
 fn a_call_that_requires_a_leader_waits_for_the_first_election() {
-    let site = Site::new();
-    let _node = site.node(1, "--listen @1 --initial-cluster 1=@1");
+    let cluster = Cluster::new(4, &[]);
+    let _node = cluster.launch_node(1, "--listen @1 --initial-cluster 1=@1");
     let response =
-        site.curl("-m 60 -H grpc-metadata-hasleader:true -d {} @1/v3/maintenance/status");
+        cluster.curl("-m 60 -H grpc-metadata-hasleader:true -d {} @1/v3/maintenance/status");
     assert!(response.contains("200 OK"), "{response}");
 }
 
 #[test]
 fn an_idle_watch_keeps_up_with_automatic_compaction() {
     for flag in ["--history-seconds=1", "--history-bytes=1"] {
-        let fleet = Fleet::start(1, &[flag]);
-        let idle = watch(&fleet, false);
-        said(&fleet, &["put", "other", ""]);
+        let cluster = Cluster::start(1, &[flag]);
+        let idle = watch(&cluster, false);
+        said(&cluster, &["put", "other", ""]);
         assert!(idle.line().contains(r#""revision":"3""#), "{flag}");
     }
 }
 
 #[tokio::test]
 async fn only_a_compaction_by_a_client_makes_another_one_fail() {
-    let fleet = Fleet::start(2, &["--history-seconds=1"]);
+    let cluster = Cluster::start(2, &["--history-seconds=1"]);
     for _ in 0..2 {
-        said(&fleet, &["put", "a", "", "--timeout", "60"]);
+        said(&cluster, &["put", "a", "", "--timeout", "60"]);
     }
     let status = async |id, method, revision| {
         let (path, body) = (
             format!("/v3/kv/{method}"),
             json!({"key": "YQ==", "revision": revision}).to_string(),
         );
-        fleet
-            .send(id, Method::POST, &path, &[], &body)
-            .await
-            .unwrap()
-            .status
+        cluster.client(id).post(&path, &body).await.status
     };
-    crate::rig::wait_for("automatic compaction", async || {
+    wait_for("automatic compaction", async || {
         status(1, "range", 2).await == 400
     })
     .await;
@@ -398,13 +388,13 @@ fn tls_versions_and_cipher_suites_are_enforced() {
         ("--tls-min-version TLS1.3", "--tlsv1.3", &*aes),
         ("--tls-max-version TLS1.2", &*aes, "--tlsv1.3"),
     ] {
-        let site = Site::new();
-        let _node = site.node(
+        let cluster = Cluster::new(4, &[]);
+        let _node = cluster.launch_node(
             1,
             &format!("--listen https://@1 --initial-cluster 1=https://@1 {flags}"),
         );
         let probe = "--cacert n1/tls/ca.pem https://@1/healthz";
-        site.answers(&format!("{accepted} {probe}"), "status: 0");
-        site.answers(&format!("{rejected} {probe}"), "status: 35");
+        cluster.expect_curl(&format!("{accepted} {probe}"), "status: 0");
+        cluster.expect_curl(&format!("{rejected} {probe}"), "status: 35");
     }
 }

@@ -1,7 +1,7 @@
 //! Health problems appear in every report, and the remedies that they suggest work.
 
 use super::outcomes::run_against;
-use super::tls::site::Site;
+use crate::common::Cluster;
 use raftwerk_wire::client::Status;
 use serde_json::json;
 
@@ -9,9 +9,9 @@ const ALONE: &str = "--listen @1 --initial-cluster 1=@1";
 const CHECK: &str = "status --check --endpoint @1";
 const DONE: &str = "status: 0";
 
-fn assert_reported(site: &Site, kind: &str, severity: &str, text: &str) {
-    site.says(CHECK, text);
-    site.says(
+fn assert_reported(cluster: &Cluster, kind: &str, severity: &str, text: &str) {
+    cluster.expect_cli(CHECK, text);
+    cluster.expect_cli(
         CHECK,
         if severity == "warning" {
             DONE
@@ -19,34 +19,35 @@ fn assert_reported(site: &Site, kind: &str, severity: &str, text: &str) {
             "status: 1"
         },
     );
-    site.says("status --json --endpoint @1", kind);
-    site.answers("@1/v1/figures", kind);
-    site.answers(
+    cluster.expect_cli("status --json --endpoint @1", kind);
+    cluster.expect_curl("@1/v1/figures", kind);
+    cluster.expect_curl(
         "@1/metrics",
         &format!("problems_{severity}{{node=\"1\"}} 1"),
     );
-    site.logs(1, text);
+    cluster.expect_log(1, text);
 }
 
-fn raise(site: &Site, alarm: &str, node: u64) {
+fn raise(cluster: &Cluster, alarm: &str, node: u64) {
     let body = format!(r#"{{"action":"ACTIVATE","alarm":"{alarm}","memberID":{node}}}"#);
-    site.answers(&format!("-d {body} @1/v3/maintenance/alarm"), "200 OK");
+    cluster.expect_curl(&format!("-d {body} @1/v3/maintenance/alarm"), "200 OK");
 }
 
 #[test]
 fn a_full_store_is_reported_and_recovers_without_etcdctl() {
     for range in ["main", "zoo"] {
-        let site = Site::new();
-        let _node = site.node(1, &format!("{ALONE} --quota-bytes 100000"));
-        let run = |line: &str, expected| site.says(&format!("{line} --endpoint @1"), expected);
+        let cluster = Cluster::new(4, &[]);
+        let _node = cluster.launch_node(1, &format!("{ALONE} --quota-bytes 100000"));
+        let run =
+            |line: &str, expected| cluster.expect_cli(&format!("{line} --endpoint @1"), expected);
         if range != "main" {
             run("range add zoo z..", DONE);
         }
         let put = |key| format!("put {key} {} --timeout 1", "x".repeat(60_000));
         run(&put("z1"), DONE);
         run(&put("z2"), "raftwerk compact");
-        assert_reported(&site, "alarm_nospace", "critical", "NOSPACE");
-        site.answers("@1/readyz", "200 OK");
+        assert_reported(&cluster, "alarm_nospace", "critical", "NOSPACE");
+        cluster.expect_curl("@1/readyz", "200 OK");
         run("alarm list", "1\tNOSPACE");
         run("del z1", DONE);
         run("compact 999999", "status: 1");
@@ -55,59 +56,59 @@ fn a_full_store_is_reported_and_recovers_without_etcdctl() {
         }
         run("alarm disarm", DONE);
         run(&put("z2"), DONE);
-        site.says(CHECK, DONE);
-        site.logs(1, "resolved: ");
+        cluster.expect_cli(CHECK, DONE);
+        cluster.expect_log(1, "resolved: ");
     }
 }
 
 #[test]
 fn corruption_and_unfinished_restores_are_critical() {
-    let site = Site::new();
-    let _node = site.node(1, ALONE);
-    raise(&site, "CORRUPT", 1);
-    assert_reported(&site, "alarm_corrupt", "critical", "CORRUPT");
-    site.answers("@1/readyz", "503 Service");
-    raise(&site, "NOSPACE", 1);
-    site.says(
+    let cluster = Cluster::new(4, &[]);
+    let _node = cluster.launch_node(1, ALONE);
+    raise(&cluster, "CORRUPT", 1);
+    assert_reported(&cluster, "alarm_corrupt", "critical", "CORRUPT");
+    cluster.expect_curl("@1/readyz", "503 Service");
+    raise(&cluster, "NOSPACE", 1);
+    cluster.expect_cli(
         "alarm disarm --endpoint @1",
         "1\tNOSPACE\nCORRUPT is still active",
     );
-    site.says("alarm list --endpoint @1", "1\tCORRUPT");
-    site.says("alarm disarm corrupt --endpoint @1", DONE);
-    site.answers("-X POST @1/v1/restore?do=begin&id=1", "204 No");
+    cluster.expect_cli("alarm list --endpoint @1", "1\tCORRUPT");
+    cluster.expect_cli("alarm disarm corrupt --endpoint @1", DONE);
+    cluster.expect_curl("-X POST @1/v1/restore?do=begin&id=1", "204 No");
     assert_reported(
-        &site,
+        &cluster,
         "restore_unfinished",
         "critical",
         "unfinished restore",
     );
-    site.says("restore --abort --endpoint @1", DONE);
-    site.says(CHECK, DONE);
+    cluster.expect_cli("restore --abort --endpoint @1", DONE);
+    cluster.expect_cli(CHECK, DONE);
 }
 
 #[test]
 fn a_failing_backup_is_a_warning_until_one_succeeds() {
-    let site = Site::new();
-    let _node = site.node(
+    let cluster = Cluster::new(4, &[]);
+    let _node = cluster.launch_node(
         1,
         &format!("{ALONE} --backup-dir saved --backup-interval 1"),
     );
-    std::fs::write(site.path().join("saved"), "").unwrap();
-    site.says("put a 1 --endpoint @1", DONE);
-    assert_reported(&site, "backup_failing", "warning", "File exists");
-    std::fs::remove_file(site.path().join("saved")).unwrap();
-    site.says("status --json --endpoint @1", r#""problems": []"#);
+    std::fs::write(cluster.directory().join("saved"), "").unwrap();
+    cluster.expect_cli("put a 1 --endpoint @1", DONE);
+    assert_reported(&cluster, "backup_failing", "warning", "File exists");
+    std::fs::remove_file(cluster.directory().join("saved")).unwrap();
+    cluster.expect_cli("status --json --endpoint @1", r#""problems": []"#);
 }
 
 #[test]
 fn a_nospace_alarm_leaves_with_its_member() {
-    let site = Site::new();
-    let _node = site.node(1, ALONE);
-    raise(&site, "NOSPACE", 2);
-    site.says("member add 2 @2 --endpoint @1", DONE);
-    site.says("alarm list --endpoint @1", "2\tNOSPACE");
-    site.says("member remove 2 --endpoint @1", DONE);
-    site.says("put a 1 --endpoint @1", DONE);
+    let cluster = Cluster::new(4, &[]);
+    let _node = cluster.launch_node(1, ALONE);
+    raise(&cluster, "NOSPACE", 2);
+    cluster.expect_cli("member add 2 @2 --endpoint @1", DONE);
+    cluster.expect_cli("alarm list --endpoint @1", "2\tNOSPACE");
+    cluster.expect_cli("member remove 2 --endpoint @1", DONE);
+    cluster.expect_cli("put a 1 --endpoint @1", DONE);
 }
 
 #[test]

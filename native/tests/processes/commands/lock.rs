@@ -2,19 +2,23 @@
 
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
-use crate::rig::{Fleet, until};
+use crate::common::{Cluster, wait_blocking};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::os::unix::process::CommandExt;
 
-pub fn started(nodes: usize) -> Fleet {
-    let fleet = Fleet::start(nodes, &[]);
-    said(&fleet, &["list", "--timeout", "60"]);
-    fleet
+pub fn started(nodes: usize) -> Cluster {
+    let cluster = Cluster::start(nodes, &[]);
+    said(&cluster, &["list", "--timeout", "60"]);
+    cluster
 }
 
-fn start(fleet: &Fleet, words: &str, script: &str) -> Running {
-    let mut command = command(fleet, &fleet.ids(), &words.split(' ').collect::<Vec<_>>());
+fn start(cluster: &Cluster, words: &str, script: &str) -> Running {
+    let mut command = command(
+        cluster,
+        &cluster.ids(),
+        &words.split(' ').collect::<Vec<_>>(),
+    );
     if !script.is_empty() {
         command.args(["--", "sh", "-c", script]);
     }
@@ -23,23 +27,23 @@ fn start(fleet: &Fleet, words: &str, script: &str) -> Running {
 
 #[tokio::test]
 async fn contenders_take_turns_in_order_although_the_leader_is_killed() {
-    let mut fleet = started(3);
+    let mut cluster = started(3);
     let lock = "lock job --ttl 60 --timeout 60";
-    let owner = start(&fleet, lock, "");
+    let owner = start(&cluster, lock, "");
     owner.line();
     let folder = tempfile::tempdir().unwrap();
     let turns = folder.path().join("turns");
-    let arrivals = start(&fleet, "watch job/ --prefix --from 3", "");
+    let arrivals = start(&cluster, "watch job/ --prefix --from 3", "");
     let contenders = [1, 2, 3].map(|n| {
         let script = format!("(echo {n}; sleep 0.1; echo {n}) >> '{}'", turns.display());
-        let contender = start(&fleet, lock, &script);
+        let contender = start(&cluster, lock, &script);
         arrivals.line();
         contender
     });
-    let leader = fleet.leader_of(&fleet.ids()).await;
-    fleet.kill(leader);
+    let leader = cluster.leader().await;
+    cluster.kill(leader);
     assert_eq!(
-        start(&fleet, &format!("{lock} --wait 0"), "echo ran").end(),
+        start(&cluster, &format!("{lock} --wait 0"), "echo ran").end(),
         Some(3)
     );
     assert!(!turns.exists());
@@ -50,103 +54,106 @@ async fn contenders_take_turns_in_order_although_the_leader_is_killed() {
         std::fs::read_to_string(turns).unwrap(),
         "1\n1\n2\n2\n3\n3\n"
     );
-    assert_eq!(said(&fleet, &["list"]), "");
+    assert_eq!(said(&cluster, &["list"]), "");
 }
 
 #[test]
 fn a_contender_that_gives_up_leaves_neither_its_key_nor_its_lease() {
-    let fleet = started(1);
-    let owner = start(&fleet, "lock job --ttl 600", "");
+    let cluster = started(1);
+    let owner = start(&cluster, "lock job --ttl 600", "");
     let key = owner.line();
-    let changes = start(&fleet, "watch job/ --prefix --from 3", "");
+    let changes = start(&cluster, "watch job/ --prefix --from 3", "");
     for (words, signal, status) in [
         ("lock job --ttl 600", Some(Signal::INT), 1),
         ("elect job me --ttl 600", Some(Signal::HUP), 1),
         ("lock job --ttl 600 --wait 1", None, 3),
     ] {
-        let contender = start(&fleet, words, "echo ran");
+        let contender = start(&cluster, words, "echo ran");
         assert!(changes.line().contains("put"));
         if let Some(signal) = signal {
             contender.signal(signal);
         }
         assert_eq!(contender.end(), Some(status));
-        assert_eq!(said(&fleet, &["list", "--keys"]).trim(), key);
-        assert_eq!(said(&fleet, &["lease", "list"]).lines().count(), 1);
+        assert_eq!(said(&cluster, &["list", "--keys"]).trim(), key);
+        assert_eq!(said(&cluster, &["lease", "list"]).lines().count(), 1);
         assert!(changes.line().contains("delete"));
     }
 }
 
 #[test]
 fn a_command_gets_the_key_and_the_signals_and_decides_the_status() {
-    let fleet = started(1);
-    assert_eq!(start(&fleet, "lock job --wait 0", "exit 7").end(), Some(7));
+    let cluster = started(1);
     assert_eq!(
-        code(&run(&fleet, &["lock", "job", "--", "/no/such/program"])),
+        start(&cluster, "lock job --wait 0", "exit 7").end(),
+        Some(7)
+    );
+    assert_eq!(
+        code(&run(&cluster, &["lock", "job", "--", "/no/such/program"])),
         1
     );
-    assert_eq!(code(&run(&fleet, &["lock", "", "--", "true"])), 1);
+    assert_eq!(code(&run(&cluster, &["lock", "", "--", "true"])), 1);
     // The next lease gets an id above 9, which shows the base of the digits.
-    said(&fleet, &["put", "other", ""]);
+    said(&cluster, &["put", "other", ""]);
     let job = start(
-        &fleet,
+        &cluster,
         "lock job",
         "echo $RAFTWERK_LOCK_KEY $RAFTWERK_LOCK_REVISION; read end",
     );
-    let (line, leases) = (job.line(), said(&fleet, &["lease", "list"]));
+    let (line, leases) = (job.line(), said(&cluster, &["lease", "list"]));
     let lease: i64 = leases.split('\t').next().unwrap().parse().unwrap();
     assert_eq!(line, format!("job/{lease:x} 7"));
     job.signal(Signal::TERM);
     assert_eq!(job.end(), Some(128 + 15));
-    assert_eq!(said(&fleet, &["lease", "list"]), "");
+    assert_eq!(said(&cluster, &["lease", "list"]), "");
 }
 
 #[test]
 fn a_command_and_its_children_are_stopped_when_the_lock_is_lost() {
-    let mut fleet = started(1);
+    let mut cluster = started(1);
     let job = start(
-        &fleet,
+        &cluster,
         "lock job",
         "echo $RAFTWERK_LOCK_KEY; cat; echo late",
     );
-    said(&fleet, &["del", &job.line()]);
+    said(&cluster, &["del", &job.line()]);
     assert_eq!(job.end(), Some(2));
     let job = start(
-        &fleet,
+        &cluster,
         "lock job --ttl 3 --timeout 3",
         "trap '' TERM; echo runs; cat; echo late",
     );
     job.line();
-    fleet.kill(1);
+    cluster.kill(1);
     assert_eq!(job.end(), Some(2));
 }
 
 #[test]
 fn the_next_candidate_leads_when_the_leader_dies() {
-    let fleet = started(1);
-    assert_eq!(code(&run(&fleet, &["elect", "web"])), 1);
-    let listener = start(&fleet, "elect web --listen", "");
+    let cluster = started(1);
+    assert_eq!(code(&run(&cluster, &["elect", "web"])), 1);
+    let listener = start(&cluster, "elect web --listen", "");
     assert_eq!(listener.line(), "");
-    let ada = start(&fleet, "elect web ada --ttl 3", "");
+    let ada = start(&cluster, "elect web ada --ttl 3", "");
     assert_eq!(listener.line(), "ada");
-    let arrivals = start(&fleet, "watch web/ --prefix --from 3", "");
+    let arrivals = start(&cluster, "watch web/ --prefix --from 3", "");
     let [bob, eve] = ["bob", "eve"].map(|name| {
-        let candidate = start(&fleet, &format!("elect web {name}"), "");
+        let candidate = start(&cluster, &format!("elect web {name}"), "");
         arrivals.line();
         candidate
     });
     // The candidate before eve leaves, which does not make eve the leader.
     bob.signal(Signal::TERM);
     assert_eq!(bob.end(), Some(1));
-    assert_eq!(said(&fleet, &["elect", "web"]), "ada\n");
-    assert_eq!(start(&fleet, "elect web", "echo no value").end(), Some(1));
+    assert_eq!(said(&cluster, &["elect", "web"]), "ada\n");
+    assert_eq!(start(&cluster, "elect web", "echo no value").end(), Some(1));
     drop(ada);
-    assert_eq!(eve.line(), said(&fleet, &["list", "--keys"]).trim());
+    assert_eq!(eve.line(), said(&cluster, &["list", "--keys"]).trim());
     assert_eq!(listener.line(), "eve");
 }
 
 #[test]
 fn the_lease_is_held_until_the_whole_process_group_has_exited() {
-    let fleet = started(1);
+    let cluster = started(1);
     // The worker outlives its shell, and reports when the shell has been reaped.
     let script = "(trap '' TERM USR1 ALRM; sh -c 'echo $PPID'; \
                    while kill -0 $$ 2>&-; do sleep 0.05; done; echo orphaned; read end); true";
@@ -155,26 +162,26 @@ fn the_lease_is_held_until_the_whole_process_group_has_exited() {
         ("elect job me", Signal::USR1),
         ("register web --port 80", Signal::ALARM),
     ] {
-        let job = start(&fleet, words, script);
+        let job = start(&cluster, words, script);
         let worker = Pid::from_raw(job.line().parse().unwrap()).unwrap();
         job.signal(signal);
         assert_eq!(job.line(), "orphaned");
-        said(&fleet, &["put", "barrier", ""]);
-        assert_eq!(said(&fleet, &["lease", "list"]).lines().count(), 1);
+        said(&cluster, &["put", "barrier", ""]);
+        assert_eq!(said(&cluster, &["lease", "list"]).lines().count(), 1);
         kill_process(worker, Signal::KILL).unwrap();
         assert_eq!(job.end(), Some(128 + signal.as_raw()));
-        assert_eq!(said(&fleet, &["lease", "list"]), "");
+        assert_eq!(said(&cluster, &["lease", "list"]), "");
     }
 }
 
 #[test]
 fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holder() {
-    let fleet = started(1);
+    let cluster = started(1);
     let script =
         "(while kill -0 $$ 2>&-; do sleep 0.05; done; echo $RAFTWERK_LOCK_KEY; exec sleep 600) &";
     // `timeout` creates its own process group.
     for (wrapper, is_lost) in [("env", false), ("env", true), ("timeout 600", false)] {
-        let mut lock = command(&fleet, &[1], &["lock", "job", "--"]);
+        let mut lock = command(&cluster, &[1], &["lock", "job", "--"]);
         lock.args(wrapper.split(' ')).args(["sh", "-c", script]);
         // The kernel discards job control signals for an orphaned process group.
         lock.process_group(0);
@@ -184,7 +191,7 @@ fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holde
             job.signal(signal);
         }
         match is_lost {
-            true => drop(said(&fleet, &["del", &key])),
+            true => drop(said(&cluster, &["del", &key])),
             false => job.signal(Signal::TERM),
         }
         assert_eq!(job.end(), Some(if is_lost { 2 } else { 0 }));
@@ -192,42 +199,42 @@ fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holde
 }
 
 /// Runs a command that must succeed, and returns its output.
-pub fn output_of(fleet: &Fleet, line: &str) -> String {
+pub fn output_of(cluster: &Cluster, line: &str) -> String {
     said(
-        fleet,
+        cluster,
         &Vec::from_iter(line.split(' ').chain(["--timeout", "60"])),
     )
 }
 
-fn await_contenders(fleet: &Fleet, count: usize) {
-    until("the queue has the expected length", || {
-        (output_of(fleet, "list job/").lines().count() == count).then_some(())
+fn await_contenders(cluster: &Cluster, count: usize) {
+    wait_blocking("the queue has the expected length", || {
+        (output_of(cluster, "list job/").lines().count() == count).then_some(())
     });
 }
 
 #[test]
 fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
-    let fleet = started(1);
-    let listener = start(&fleet, "elect job --listen", "");
+    let cluster = started(1);
+    let listener = start(&cluster, "elect job --listen", "");
     assert_eq!(listener.line(), "");
-    let service = start(&fleet, "register web --port 80 --ttl 5", "");
+    let service = start(&cluster, "register web --port 80 --ttl 5", "");
     let record = service.line();
-    let registered = output_of(&fleet, &format!("list {record}"));
-    output_of(&fleet, "range add all ..");
-    let ada = start(&fleet, "elect job ada --ttl 5 --range all", "");
+    let registered = output_of(&cluster, &format!("list {record}"));
+    output_of(&cluster, "range add all ..");
+    let ada = start(&cluster, "elect job ada --ttl 5 --range all", "");
     ada.line();
     assert_eq!(listener.line(), "ada");
-    let bob = start(&fleet, "elect job bob --ttl 5", "");
-    await_contenders(&fleet, 2);
+    let bob = start(&cluster, "elect job bob --ttl 5", "");
+    await_contenders(&cluster, 2);
     for (change, range) in [
         ("split all j --new top", "all"),
         ("merge top all", "main"),
         ("remove all", "main"),
         ("add jobs j..k", "jobs"),
     ] {
-        output_of(&fleet, &format!("range {change}"));
+        output_of(&cluster, &format!("range {change}"));
         let late = start(
-            &fleet,
+            &cluster,
             &format!("lock job --wait 0 --range {range}"),
             "echo ran",
         );
@@ -235,10 +242,10 @@ fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
     }
     // This outlasts the TTL, so the others must have renewed their leases.
     assert_eq!(
-        start(&fleet, "lock job --wait 6", "echo ran").end(),
+        start(&cluster, "lock job --wait 6", "echo ran").end(),
         Some(3)
     );
-    assert_eq!(output_of(&fleet, &format!("list {record}")), registered);
+    assert_eq!(output_of(&cluster, &format!("list {record}")), registered);
     ada.signal(Signal::TERM);
     assert_eq!(ada.end(), Some(0));
     bob.line();
@@ -247,13 +254,19 @@ fn holders_waiters_and_listeners_follow_their_keys_through_range_operations() {
         holder.signal(Signal::TERM);
         assert_eq!(holder.end(), Some(0));
     }
-    assert_eq!(output_of(&fleet, "list"), "");
+    assert_eq!(output_of(&cluster, "list"), "");
 }
 
 #[test]
 fn a_split_inside_the_queue_keeps_one_holder_and_increasing_fencing_tokens() {
-    let fleet = started(1);
-    let contend = || start(&fleet, "lock job", "echo $RAFTWERK_LOCK_REVISION; read end");
+    let cluster = started(1);
+    let contend = || {
+        start(
+            &cluster,
+            "lock job",
+            "echo $RAFTWERK_LOCK_REVISION; read end",
+        )
+    };
     let mut holder = contend();
     let mut token: u64 = holder.line().parse().unwrap();
     for change in [
@@ -262,14 +275,14 @@ fn a_split_inside_the_queue_keeps_one_holder_and_increasing_fencing_tokens() {
         "remove top",
         "remove low",
     ] {
-        output_of(&fleet, &format!("range {change}"));
+        output_of(&cluster, &format!("range {change}"));
         assert_eq!(
-            start(&fleet, "lock job --wait 0", "echo ran").end(),
+            start(&cluster, "lock job --wait 0", "echo ran").end(),
             Some(3),
             "{change}"
         );
         let next = contend();
-        await_contenders(&fleet, 2);
+        await_contenders(&cluster, 2);
         holder.signal(Signal::TERM);
         assert_eq!(holder.end(), Some(128 + 15));
         let next_token = next.line().parse().unwrap();
@@ -280,13 +293,13 @@ fn a_split_inside_the_queue_keeps_one_holder_and_increasing_fencing_tokens() {
 
 #[test]
 fn a_range_used_as_a_separate_store_has_its_own_locks() {
-    let fleet = started(1);
-    output_of(&fleet, "range add app x..y");
-    let holder = start(&fleet, "lock job --range app", "");
+    let cluster = started(1);
+    output_of(&cluster, "range add app x..y");
+    let holder = start(&cluster, "lock job --range app", "");
     holder.line();
-    assert_eq!(start(&fleet, "lock job --wait 0", "true").end(), Some(0));
+    assert_eq!(start(&cluster, "lock job --wait 0", "true").end(), Some(0));
     assert_eq!(
-        start(&fleet, "lock job --wait 0 --range app", "true").end(),
+        start(&cluster, "lock job --wait 0 --range app", "true").end(),
         Some(3)
     );
 }

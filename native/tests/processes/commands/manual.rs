@@ -1,7 +1,7 @@
 //! Runs the tutorials exactly as the manual prints them.
 
 use crate::commands::PROGRAM;
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -91,14 +91,14 @@ fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
 /// A comment that is JSON or a single word is the expected response.
 #[tokio::test]
 async fn every_curl_of_the_http_page_works() {
-    let mut fleet = Fleet::down(3, &[]);
+    let mut cluster = Cluster::new(3, &[]);
     for id in 1..=3 {
-        fleet.restart(id);
+        cluster.restart(id);
     }
-    fleet.leader_of(&[1, 2, 3]).await;
+    cluster.leader_of(&[1, 2, 3]).await;
     let folder = tempfile::tempdir().unwrap();
     let page = blocks(HTTP).collect::<String>();
-    let page = page.replace("http://127.0.0.1:7001", &fleet.url(1));
+    let page = page.replace("http://127.0.0.1:7001", &cluster.url(1));
     assert!(
         !page.contains(":700"),
         "an address that this test does not know"

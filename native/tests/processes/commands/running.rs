@@ -1,6 +1,6 @@
 //! A command that keeps running while a test reads its lines.
 
-use crate::rig::BOUND;
+use crate::common::TIMEOUT;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -26,7 +26,7 @@ impl Running {
     }
 
     pub fn line(&self) -> String {
-        self.lines.recv_timeout(BOUND).expect("another line")
+        self.lines.recv_timeout(TIMEOUT).expect("another line")
     }
 
     pub fn signal(&self, signal: Signal) {
@@ -35,7 +35,7 @@ impl Running {
 
     /// Waits until it and all its children have ended without another line; returns its status.
     pub fn end(mut self) -> Option<i32> {
-        let line = self.lines.recv_timeout(BOUND);
+        let line = self.lines.recv_timeout(TIMEOUT);
         assert_eq!(line, Err(RecvTimeoutError::Disconnected));
         self.child.wait().unwrap().code()
     }

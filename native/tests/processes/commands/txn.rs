@@ -1,11 +1,12 @@
 //! `txn`, and reads of the past.
 
 use crate::commands::{code, run, said};
-use crate::rig::Fleet;
+use crate::common::Cluster;
+use crate::launcher::PROGRAM;
 
 #[tokio::test]
 async fn a_transaction_prints_what_it_did() {
-    let fleet = Fleet::start(1, &[]);
+    let cluster = Cluster::start(1, &[]);
     let take = |who: &str| {
         format!(
             r#"{{"if":[{{"key":"lock","version":0}}],
@@ -14,18 +15,18 @@ async fn a_transaction_prints_what_it_did() {
         )
     };
     let wait = ["--timeout", "60"];
-    let first = said(&fleet, &[&["txn", &take("me")], &wait[..]].concat());
+    let first = said(&cluster, &[&["txn", &take("me")], &wait[..]].concat());
     assert_eq!(first, "then, revision 2\ndeleted 0 keys\n");
-    let second = said(&fleet, &["txn", &take("you")]);
+    let second = said(&cluster, &["txn", &take("you")]);
     assert_eq!(second, "else, revision 2\nlock\tme\n");
-    said(&fleet, &["put", "lock", "you"]);
-    assert_eq!(said(&fleet, &["get", "lock", "--revision", "2"]), "me");
-    assert_eq!(said(&fleet, &["list", "--revision", "2"]), "lock\tme\n");
+    said(&cluster, &["put", "lock", "you"]);
+    assert_eq!(said(&cluster, &["get", "lock", "--revision", "2"]), "me");
+    assert_eq!(said(&cluster, &["list", "--revision", "2"]), "lock\tme\n");
     for wrong in ["", r#"{"if":[{"key":"lock"}]}"#] {
-        let output = run(&fleet, &["txn", wrong]);
+        let output = run(&cluster, &["txn", wrong]);
         assert_eq!(code(&output), 1, "{output:?}");
     }
-    assert_eq!(code(&run(&fleet, &["get", "lock", "--revision", "9"])), 2);
+    assert_eq!(code(&run(&cluster, &["get", "lock", "--revision", "9"])), 2);
 }
 
 #[test]
@@ -39,7 +40,7 @@ fn a_mistake_in_passing_a_transaction_is_named() {
         ("-", "\u{feff}{\"iff\":[]}", "iff"),
     ] {
         std::fs::write(&file, text).unwrap();
-        let mut txn = std::process::Command::new(crate::rig::PROGRAM);
+        let mut txn = std::process::Command::new(PROGRAM);
         txn.args(["txn", word])
             .stdin(std::fs::File::open(&file).unwrap());
         let output = txn.output().unwrap();

@@ -1,7 +1,7 @@
 //! What a command accepts takes effect, and what it is given by accident is refused.
 
 use crate::commands::{PROGRAM, code, command, said};
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -35,9 +35,9 @@ fn with_range(verb: &str) -> Vec<String> {
     all
 }
 
-fn run_in(folder: &Path, fleet: &Fleet, line: &str) -> Output {
+fn run_in(folder: &Path, cluster: &Cluster, line: &str) -> Output {
     let words = line.split_whitespace().map(|word| word.trim_matches('\''));
-    let mut command = command(fleet, &[1], &Vec::from_iter(words));
+    let mut command = command(cluster, &[1], &Vec::from_iter(words));
     command.current_dir(folder).output().unwrap()
 }
 
@@ -47,9 +47,9 @@ fn complaint(output: &Output) -> String {
 
 #[test]
 fn no_command_ignores_its_range() {
-    let (fleet, folder) = (Fleet::start(1, &[]), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::start(1, &[]), tempfile::tempdir().unwrap());
     assert_eq!(
-        code(&run_in(folder.path(), &fleet, "backup old --timeout 60")),
+        code(&run_in(folder.path(), &cluster, "backup old --timeout 60")),
         0
     );
     let verbs = with_range("");
@@ -64,19 +64,19 @@ fn no_command_ignores_its_range() {
         };
         let output = run_in(
             folder.path(),
-            &fleet,
+            &cluster,
             &format!("{verb} {arguments} --range nope"),
         );
         let why = complaint(&output);
         let is_refused = why.contains("--range has no effect") || why.contains("there is no range");
         assert!(code(&output) != 0 && is_refused, "{verb}: {output:?}");
     }
-    said(&fleet, &["member", "list", "--range", "main"]);
+    said(&cluster, &["member", "list", "--range", "main"]);
 }
 
 #[test]
 fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
-    let (fleet, folder) = (Fleet::down(1, &[]), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::new(1, &[]), tempfile::tempdir().unwrap());
     for (line, part) in [
         (
             "access --range main permit r read k",
@@ -105,7 +105,7 @@ fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
         ("recover ~/raft", "unexpanded"),
         ("man ~/man", "unexpanded"),
     ] {
-        let output = run_in(folder.path(), &fleet, line);
+        let output = run_in(folder.path(), &cluster, line);
         assert!(
             code(&output) == 1 && complaint(&output).contains(part),
             "{line}: {output:?}"
@@ -142,15 +142,15 @@ fn an_unknown_variable_gets_a_warning_and_fails_nothing() {
 
 #[tokio::test]
 async fn a_node_leaves_the_directory_of_etcd_as_it_is() {
-    let mut fleet = Fleet::down(1, &[]);
-    let snap = fleet.data(1).join("member/snap");
+    let mut cluster = Cluster::new(1, &[]);
+    let snap = cluster.data(1).join("member/snap");
     std::fs::create_dir_all(&snap).unwrap();
     std::fs::write(snap.join("db"), "").unwrap();
-    fleet.restart(1);
-    let (status, why) = fleet.end_of(1).await;
+    cluster.restart(1);
+    let (status, why) = cluster.wait_for_exit(1).await;
     assert!(
         status == Some(1) && why.contains("etcd data directory"),
         "{why}"
     );
-    assert_eq!(fleet.data(1).read_dir().unwrap().count(), 1);
+    assert_eq!(cluster.data(1).read_dir().unwrap().count(), 1);
 }

@@ -2,16 +2,16 @@
 
 use crate::commands::lock::{output_of, started};
 use crate::commands::{PROGRAM, run, said};
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use std::process::Command;
 
-fn stderr(fleet: &Fleet, line: &str) -> String {
-    String::from_utf8(run(fleet, &Vec::from_iter(line.split(' '))).stderr).unwrap()
+fn stderr(cluster: &Cluster, line: &str) -> String {
+    String::from_utf8(run(cluster, &Vec::from_iter(line.split(' '))).stderr).unwrap()
 }
 
 #[test]
 fn commands_from_other_tools_get_the_equivalent() {
-    let fleet = Fleet::down(1, &[]);
+    let cluster = Cluster::new(1, &[]);
     for (line, hint) in [
         ("get a --prefix", "raftwerk list"),
         ("snapshot save f", "raftwerk backup"),
@@ -23,15 +23,15 @@ fn commands_from_other_tools_get_the_equivalent() {
         ("range recover main", "raftwerk recover"),
         ("range add all --prefix=", "every key"),
     ] {
-        let text = stderr(&fleet, line);
+        let text = stderr(&cluster, line);
         assert!(
             text.contains(hint) && text.matches("tip:").count() <= 1,
             "{text}"
         );
     }
-    assert_eq!(said(&fleet, &["version"]), said(&fleet, &["--version"]));
-    assert!(said(&fleet, &["--help"]).contains("KEYS\n  put "));
-    let help = said(&fleet, &["range", "split", "-h"]);
+    assert_eq!(said(&cluster, &["version"]), said(&cluster, &["--version"]));
+    assert!(said(&cluster, &["--help"]).contains("KEYS\n  put "));
+    let help = said(&cluster, &["range", "split", "-h"]);
     assert!(
         help.contains("Examples:") && !help.contains("--range"),
         "{help}"
@@ -40,8 +40,8 @@ fn commands_from_other_tools_get_the_equivalent() {
 
 #[test]
 fn lists_are_tables_only_on_a_terminal() {
-    let fleet = started(1);
-    output_of(&fleet, "range add users --prefix user/");
+    let cluster = started(1);
+    output_of(&cluster, "range add users --prefix user/");
     for (list, piped, head) in [
         (
             "range list",
@@ -50,8 +50,8 @@ fn lists_are_tables_only_on_a_terminal() {
         ),
         ("member list", "1\tvoter, leads\thttp", "node  role"),
     ] {
-        assert!(output_of(&fleet, list).starts_with(piped));
-        let line = format!("'{PROGRAM}' {list} --endpoint {}", fleet.url(1));
+        assert!(output_of(&cluster, list).starts_with(piped));
+        let line = format!("'{PROGRAM}' {list} --endpoint {}", cluster.url(1));
         let output = Command::new("script")
             .args(["-qec", &line, "/dev/null"])
             .output();
@@ -62,23 +62,23 @@ fn lists_are_tables_only_on_a_terminal() {
 
 #[test]
 fn reports_account_for_ranges() {
-    let fleet = started(1);
-    assert_eq!(stderr(&fleet, "lease list"), "");
-    let file = fleet.data(9).display().to_string();
+    let cluster = started(1);
+    assert_eq!(stderr(&cluster, "lease list"), "");
+    let file = cluster.data(9).display().to_string();
     for line in [
         "range add users u..v",
         "put a 1",
         "put u 1",
         &format!("backup {file}"),
     ] {
-        output_of(&fleet, line);
+        output_of(&cluster, line);
     }
-    assert!(stderr(&fleet, "lease list").contains("--range for: users"));
-    let text = said(&fleet, &["inspect", &file]);
+    assert!(stderr(&cluster, "lease list").contains("--range for: users"));
+    let text = said(&cluster, &["inspect", &file]);
     for part in ["1 key, 0 leases in main", "total: 2 keys", "created 20"] {
         assert!(text.contains(part), "{text}");
     }
-    let text = stderr(&fleet, &format!("recover {}", fleet.data(1).display()));
+    let text = stderr(&cluster, &format!("recover {}", cluster.data(1).display()));
     assert!(
         text.contains("another process") && !text.contains("--data"),
         "{text}"
@@ -87,16 +87,16 @@ fn reports_account_for_ranges() {
 
 #[test]
 fn a_lock_needs_only_its_prefix_and_a_denial_names_the_missing_permission() {
-    let fleet = started(1);
-    output_of(&fleet, "range add jobs j..k");
-    let lease = output_of(&fleet, "lease grant 600").trim().to_string();
-    output_of(&fleet, &format!("put secret 1 --lease {lease}"));
+    let cluster = started(1);
+    output_of(&cluster, "range add jobs j..k");
+    let lease = output_of(&cluster, "lease grant 600").trim().to_string();
+    output_of(&cluster, &format!("put secret 1 --lease {lease}"));
     let setup = "add-user root pw,grant root root,add-user ada pw,add-role jobs,grant ada jobs,\
                  permit jobs readwrite job/ --prefix,enable";
     for change in setup.split(',') {
-        output_of(&fleet, &format!("access {change}"));
+        output_of(&cluster, &format!("access {change}"));
     }
-    said(&fleet, &["lock", "job", "--user", "ada:pw", "--", "true"]);
+    said(&cluster, &["lock", "job", "--user", "ada:pw", "--", "true"]);
     for (line, missing) in [
         ("put city 1", "write permission on city"),
         ("get joy", "read permission on joy"),
@@ -106,7 +106,7 @@ fn a_lock_needs_only_its_prefix_and_a_denial_names_the_missing_permission() {
             "write permission on a key of the lease",
         ),
     ] {
-        let text = stderr(&fleet, &format!("{line} --user ada:pw"));
+        let text = stderr(&cluster, &format!("{line} --user ada:pw"));
         assert!(
             text.contains(&format!("user \"ada\" lacks {missing}")),
             "{text}"
@@ -116,11 +116,11 @@ fn a_lock_needs_only_its_prefix_and_a_denial_names_the_missing_permission() {
 
 #[test]
 fn invisible_whitespace_in_a_password_file_gets_a_warning() {
-    let fleet = started(1);
+    let cluster = started(1);
     for (user, text, warns) in [("ada", "pw \r\n", true), ("bob", "p w\r\n", false)] {
-        let file = fleet.data(9);
+        let file = cluster.data(9);
         std::fs::write(&file, text).unwrap();
-        let mut add = super::command(&fleet, &[1], &["access", "add-user", user, "-"]);
+        let mut add = super::command(&cluster, &[1], &["access", "add-user", user, "-"]);
         add.stdin(std::fs::File::open(file).unwrap());
         let output = add.output().unwrap();
         assert!(output.status.success());

@@ -2,23 +2,21 @@
 
 use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
-use crate::rig::{BOUND, Fleet, problem};
-use hyper::http::{HeaderMap, Method};
-use raftwerk_net::client::{Limits, stream::begin};
+use crate::common::{Cluster, TIMEOUT, problem};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
 async fn every_revision_comes_once_although_the_node_is_killed_under_writes() {
-    let mut fleet = Fleet::start(3, &[]);
-    said(&fleet, &["put", "k", "0", "--timeout", "60"]);
+    let mut cluster = Cluster::start(3, &[]);
+    said(&cluster, &["put", "k", "0", "--timeout", "60"]);
     let words = ["watch", "k", "--from", "2", "--timeout", "60"];
-    let watch = Running::start(command(&fleet, &fleet.ids(), &words));
+    let watch = Running::start(command(&cluster, &cluster.ids(), &words));
     assert_eq!(watch.line(), "2\tput\tk\t0");
     // The command prefers the leader.
-    let (mut victim, end) = (1, Instant::now() + BOUND);
-    while fleet.metric(victim, "watches").await != Some(1) {
+    let (mut victim, end) = (1, Instant::now() + TIMEOUT);
+    while cluster.try_metric(victim, "watches").await != Some(1) {
         assert!(Instant::now() < end, "no node has the watch");
         victim = victim % 3 + 1;
     }
@@ -26,16 +24,16 @@ async fn every_revision_comes_once_although_the_node_is_killed_under_writes() {
         let mut done = 0;
         while done < 40 {
             assert!(Instant::now() < end, "writes do not continue");
-            let put = fleet.send(victim % 3 + 1, Method::PUT, "/v1/kv/k", &[], "1");
+            let put = cluster.client(victim % 3 + 1).try_put("/v1/kv/k", "1");
             done += u64::from(put.await.is_ok_and(|answer| answer.status == 200));
             if (writer, done) == (0, 20) {
-                fleet.signal(victim, Signal::KILL);
+                cluster.signal(victim, Signal::KILL);
             }
         }
     };
     tokio::join!(write(0), write(1), write(2));
-    fleet.kill(victim);
-    let last: Value = serde_json::from_str(&said(&fleet, &["del", "k", "--json"])).unwrap();
+    cluster.kill(victim);
+    let last: Value = serde_json::from_str(&said(&cluster, &["del", "k", "--json"])).unwrap();
     let last = last["revision"].as_u64().unwrap();
     for revision in 3..last {
         assert_eq!(watch.line(), format!("{revision}\tput\tk\t1"));
@@ -47,12 +45,12 @@ async fn every_revision_comes_once_although_the_node_is_killed_under_writes() {
 
 #[tokio::test]
 async fn the_past_is_printed_for_people_and_as_json() {
-    let mut fleet = Fleet::start(1, &[]);
-    said(&fleet, &["put", "a", "1\n", "--timeout", "60"]);
+    let mut cluster = Cluster::start(1, &[]);
+    said(&cluster, &["put", "a", "1\n", "--timeout", "60"]);
     for words in [&["put", "a", "2"][..], &["del", "a"], &["put", "b", "3"]] {
-        said(&fleet, words);
+        said(&cluster, words);
     }
-    let watch = |flags: &[&str]| said(&fleet, &[&["watch", "--from", "1"], flags].concat());
+    let watch = |flags: &[&str]| said(&cluster, &[&["watch", "--from", "1"], flags].concat());
     assert_eq!(
         watch(&["a", "--no-follow", "--prev"]),
         "2\tput\ta\t1\\n\n3\tput\ta\t2\t1\\n\n4\tdelete\ta\t2\n"
@@ -61,39 +59,30 @@ async fn the_past_is_printed_for_people_and_as_json() {
         watch(&["", "--prefix", "--only", "delete", "--count", "1", "--json"]),
         "{\"changes\":[{\"did\":\"delete\",\"key\":\"a\"}],\"revision\":4}\n"
     );
-    assert_eq!(code(&run(&fleet, &["watch", ""])), 1);
-    fleet.kill(1);
-    assert_eq!(code(&run(&fleet, &["watch", "a", "--timeout", "1"])), 1);
+    assert_eq!(code(&run(&cluster, &["watch", ""])), 1);
+    cluster.kill(1);
+    assert_eq!(code(&run(&cluster, &["watch", "a", "--timeout", "1"])), 1);
 }
 
 #[tokio::test]
 async fn watches_have_a_limit_leave_room_for_writes_and_end_with_their_clients() {
-    let mut fleet = Fleet::down(1, &[]);
-    fleet.files = Some("-n 128".to_string());
-    fleet.restart(1);
-    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
-    let url = format!("{}/v1/watch?key=a", fleet.url(1));
-    let open = async || {
-        begin(
-            &Default::default(),
-            &url,
-            HeaderMap::new(),
-            Limits::default(),
-        )
-        .await
-        .unwrap()
-    };
+    let mut cluster = Cluster::new(1, &[]);
+    cluster.files = Some("-n 128".to_string());
+    cluster.restart(1);
+    said(&cluster, &["put", "a", "1", "--timeout", "60"]);
+    let client = cluster.client(1);
+    let open = async || client.try_watch("key=a").await.unwrap();
     let mut watches = Vec::new();
     for _ in 0..32 {
         watches.push(open().await.unwrap());
     }
     assert_eq!(problem(&open().await.err().unwrap()).kind, "overloaded");
-    said(&fleet, &["put", "a", "2"]);
+    said(&cluster, &["put", "a", "2"]);
     drop(watches);
-    let end = Instant::now() + BOUND;
-    while fleet.metric(1, "watches").await != Some(0) {
+    let end = Instant::now() + TIMEOUT;
+    while cluster.try_metric(1, "watches").await != Some(0) {
         assert!(Instant::now() < end, "the watches stay open");
-        said(&fleet, &["put", "a", "3"]);
+        said(&cluster, &["put", "a", "3"]);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -1,6 +1,7 @@
 //! `raftwerk backup` and `raftwerk restore`.
 
-use super::{Fleet, content, done, fill, raftwerk, ready, records, said, text};
+use super::{content, done, fill, raftwerk, ready, records, said, text};
+use crate::common::{Cluster, wait_blocking};
 use raftwerk_wire::ranges::RangesView;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -8,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_a_busy_cluster_is_restored_into_a_new_one() {
     let place = tempfile::tempdir().unwrap();
-    let fleet = Fleet::start(3, &[]);
-    let leader = fleet.leader_of(&[1, 2, 3]).await;
-    fill(&fleet, 50).await;
-    let follower = fleet.url(leader % 3 + 1);
+    let cluster = Cluster::start(3, &[]);
+    let leader = cluster.leader_of(&[1, 2, 3]).await;
+    fill(&cluster, 50).await;
+    let follower = cluster.url(leader % 3 + 1);
     let file = place.path().join("all.backup");
 
     // Each round writes `a`, then `b`: at one revision they are equal, or `a` is one round ahead.
@@ -25,7 +26,7 @@ async fn a_backup_of_a_busy_cluster_is_restored_into_a_new_one() {
                         key,
                         &round.to_string(),
                         "--endpoint",
-                        &fleet.url(leader),
+                        &cluster.url(leader),
                     ]);
                 }
             }
@@ -59,7 +60,7 @@ async fn a_backup_of_a_busy_cluster_is_restored_into_a_new_one() {
     std::fs::write(place.path().join("piped"), piped.stdout).unwrap();
     assert_eq!(records(&place.path().join("piped")), records(&file));
 
-    let other = Fleet::start(1, &[]);
+    let other = Cluster::start(1, &[]);
     let url = other.url(1);
     ready(&url);
     done(&["del", "ready", "--endpoint", &url]);
@@ -106,14 +107,12 @@ fn restore_is_careful(url: &str, file: &std::path::Path, place: &std::path::Path
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_value_at_a_raised_request_limit_is_restored() {
-    let fleet = Fleet::start(1, &["--max-request-bytes", "3000020"]);
-    let (place, url) = (tempfile::tempdir().unwrap(), fleet.url(1));
+    let cluster = Cluster::start(1, &["--max-request-bytes", "3000020"]);
+    let (place, url) = (tempfile::tempdir().unwrap(), cluster.url(1));
     ready(&url);
     let put = format!(r#"{{"key":"Ymln","value":"{}"}}"#, "eHh4".repeat(1_000_000));
-    let put = fleet
-        .send(1, hyper::Method::POST, "/v3/kv/put", &[], &put)
-        .await;
-    assert_eq!(put.unwrap().status, 200);
+    let put = cluster.client(1).post("/v3/kv/put", &put).await;
+    assert_eq!(put.status, 200);
     let file = place.path().join("all.backup");
     for [command, argument] in [
         ["backup", text(&file)],
@@ -127,14 +126,14 @@ async fn a_value_at_a_raised_request_limit_is_restored() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn range_recovery_warns_about_a_foreign_backup_before_asking() {
-    let (place, mut fleet) = (tempfile::tempdir().unwrap(), Fleet::start(5, &[]));
-    let (file, mut other) = (place.path().join("foreign"), Fleet::down(1, &[]));
+    let (place, mut cluster) = (tempfile::tempdir().unwrap(), Cluster::start(5, &[]));
+    let (file, mut other) = (place.path().join("foreign"), Cluster::new(1, &[]));
     other.cluster = "f00".to_string();
     other.restart(1);
     ready(&other.url(1));
     done(&["backup", text(&file), "--endpoint", &other.url(1)]);
-    fleet.leader_of(&fleet.ids()).await;
-    let reach = ["--endpoint", &fleet.url(1), "--timeout", "60", "--json"].map(String::from);
+    cluster.leader().await;
+    let reach = ["--endpoint", &cluster.url(1), "--timeout", "60", "--json"].map(String::from);
     let run = |words: &[&str]| said(&[words, &reach.each_ref().map(String::as_str)].concat());
     assert_eq!(run(&["range", "add", "users", "u..v"]).0, 0);
     let view: RangesView = serde_json::from_str(&run(&["range", "list"]).1).unwrap();
@@ -145,8 +144,8 @@ async fn range_recovery_warns_about_a_foreign_backup_before_asking() {
     nodes
         .filter(|node| *node != 1)
         .take(2)
-        .for_each(|node| fleet.kill(node));
-    let output = crate::rig::until("the prompt is reached", || {
+        .for_each(|node| cluster.kill(node));
+    let output = wait_blocking("the prompt is reached", || {
         let (_, output) = run(&["range", "recover", "users", "--from", text(&file)]);
         output.contains("add --yes").then_some(output)
     });

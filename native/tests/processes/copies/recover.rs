@@ -1,6 +1,7 @@
 //! `raftwerk recover`: the way back when no majority is left.
 
-use super::{Fleet, PROGRAM, content, done, fill, ready, said, text};
+use super::{PROGRAM, content, done, fill, ready, said, text};
+use crate::common::Cluster;
 use raftwerk_launcher::{Process, free_port};
 use std::path::Path;
 use std::process::Command;
@@ -27,18 +28,18 @@ fn files(path: &Path) -> Vec<std::ffi::OsString> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
     let place = tempfile::tempdir().unwrap();
-    let mut fleet = Fleet::start(3, &["--snapshot-entries", "20"]);
-    fleet.leader_of(&[1, 2, 3]).await;
-    fill(&fleet, 70).await;
-    let all = content(&fleet.url(3), place.path());
-    let data = fleet.data(3);
+    let mut cluster = Cluster::start(3, &["--snapshot-entries", "20"]);
+    cluster.leader_of(&[1, 2, 3]).await;
+    fill(&cluster, 70).await;
+    let all = content(&cluster.url(3), place.path());
+    let data = cluster.data(3);
     let (status, why) = said(&["recover", text(&data), "--yes"]);
     assert!(status == 1 && why.contains("another process"), "{why}");
     for id in [1, 2, 3] {
-        fleet.kill(id);
+        cluster.kill(id);
     }
     for id in [1, 2] {
-        std::fs::remove_dir_all(fleet.data(id)).unwrap();
+        std::fs::remove_dir_all(cluster.data(id)).unwrap();
     }
 
     let before = files(&data);

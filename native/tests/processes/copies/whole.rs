@@ -1,8 +1,7 @@
 //! A backup gives a cluster without keys the whole store, and clients notice that it is another one.
 
-use super::{Fleet, PROGRAM, done, items, raftwerk, ready, said, text};
-use crate::rig::{problem, until, wait_for};
-use hyper::http::Method;
+use super::{PROGRAM, done, items, raftwerk, ready, said, text};
+use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use raftwerk_kv::MAX_KEY_BYTES;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -29,15 +28,15 @@ fn piped(args: &[&str], input: &[u8]) -> Output {
     child.wait_with_output().unwrap()
 }
 
-async fn post(fleet: &Fleet, path: &str, body: &str) {
-    let answer = fleet.send(1, Method::POST, path, &[], body).await.unwrap();
+async fn post(cluster: &Cluster, path: &str, body: &str) {
+    let answer = cluster.client(1).post(path, body).await;
     assert!(answer.status.is_success(), "{path}: {answer:?}");
 }
 
 /// One node with versions, the longest key, several pieces of values, leases and users.
-async fn original() -> Fleet {
-    let fleet = Fleet::start(1, &[]);
-    let url = fleet.url(1);
+async fn original() -> Cluster {
+    let cluster = Cluster::start(1, &[]);
+    let url = cluster.url(1);
     ready(&url);
     ready(&url);
     done(&[
@@ -49,19 +48,19 @@ async fn original() -> Fleet {
     ]);
     for key in ["/v1/kv/a", "/v1/kv/b", "/v1/kv/c"] {
         let value = "v".repeat(300_000);
-        let put = fleet.send(1, Method::PUT, key, &[], &value).await;
-        assert_eq!(put.unwrap().status, 200);
+        let put = cluster.client(1).put(key, &value).await;
+        assert_eq!(put.status, 200);
     }
-    post(&fleet, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
+    post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
     done(&["put", "lock", "held", "--lease", "7", "--endpoint", &url]);
     for change in [
         r#"{"do":"add_user","user":"root","password":"secret"}"#,
         r#"{"do":"grant","user":"root","role":"root"}"#,
         r#"{"do":"enable"}"#,
     ] {
-        post(&fleet, "/v1/access", change).await;
+        post(&cluster, "/v1/access", change).await;
     }
-    fleet
+    cluster
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,18 +81,18 @@ async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store()
         [6, 1, 1]
     );
 
-    let mut new = Fleet::start(3, &["--snapshot-entries", "4"]);
+    let mut new = Cluster::start(3, &["--snapshot-entries", "4"]);
     let leader = new.leader_of(&[1, 2, 3]).await;
     let url = new.url(leader % 3 + 1);
     let begin = async || {
-        let answer = new.send(1, Method::POST, "/v1/restore?do=begin&id=5", &[], "");
+        let answer = new.client(1).try_post("/v1/restore?do=begin&id=5", "");
         answer.await.is_ok_and(|answer| answer.status == 204)
     };
     wait_for("a restore begins", begin).await;
     for id in new.ids() {
         let refused = async || {
-            let answer = new.send(id, Method::PUT, "/v1/kv/a", &[], "mine").await;
-            problem(&answer.unwrap()).kind == "restoring"
+            let answer = new.client(id).put("/v1/kv/a", "mine").await;
+            problem(&answer).kind == "restoring"
         };
         wait_for("writes are refused", refused).await;
     }
@@ -110,8 +109,8 @@ async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store()
     assert!(items(&after) == items(&before));
     assert!(again["revision"].as_u64() > Some(1_000_000_000));
     assert!(again["revision"].as_u64() < Some(10_u64.pow(14)));
-    let anonymous = new.send(leader % 3 + 1, Method::GET, "/v1/kv/a?read=stale", &[], "");
-    assert_eq!(anonymous.await.unwrap().status, 401);
+    let anonymous = new.client(leader % 3 + 1).get("/v1/kv/a?read=stale");
+    assert_eq!(anonymous.await.status, 401);
     let (status, why) = said(&[&["watch", "a", "--from", "9"], &reach[..]].concat());
     assert!(status == 1 && why.contains("compacted"), "{why}");
     done(&[&["lease", "revoke", "7"], &reach[..]].concat());
@@ -133,12 +132,12 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
         version: 1,
         lease: 7,
     }]);
-    let fleet = Fleet::start(1, &[]);
-    fleet.leader_of(&[1]).await;
-    let url = fleet.url(1);
-    post(&fleet, "/v1/restore?do=begin&id=5", "").await;
-    let empty = fleet.send(1, Method::GET, "/v1/backup", &[], "").await;
-    assert_eq!(problem(&empty.unwrap()).kind, "restoring");
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let url = cluster.url(1);
+    post(&cluster, "/v1/restore?do=begin&id=5", "").await;
+    let empty = cluster.client(1).get("/v1/backup").await;
+    assert_eq!(problem(&empty).kind, "restoring");
     let (status, why) = said(&["range", "add", "users", "u..v", "--endpoint", &url]);
     assert!(status == 1 && why.contains("being restored"), "{why}");
     done(&["restore", "--abort", "--endpoint", &url]);
@@ -167,17 +166,17 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_does_not_ask_for_more_gets_format_1() {
     use raftwerk_disk::backup::{MEDIA_TYPE, Reader};
-    let fleet = Fleet::start(1, &[]);
-    ready(&fleet.url(1));
-    post(&fleet, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
+    let cluster = Cluster::start(1, &[]);
+    ready(&cluster.url(1));
+    post(&cluster, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
     let accept = |types: &str| vec![("accept", types.to_string())];
     for (headers, format, leases) in [
         (Vec::new(), 1, 0),
         (accept("*/*"), 1, 0),
         (accept(&format!("*/*;q=0.1, {MEDIA_TYPE}")), 2, 1),
     ] {
-        let answer = fleet.send(1, Method::GET, "/v1/backup", &headers, "");
-        let body = answer.await.unwrap().body;
+        let answer = cluster.client(1).with_headers(&headers).get("/v1/backup");
+        let body = answer.await.body;
         let mut backup = Reader::open(&body[..]).unwrap();
         assert_eq!(
             (backup.format, backup.preamble.leases.len()),
@@ -190,8 +189,8 @@ async fn a_client_that_does_not_ask_for_more_gets_format_1() {
 
 #[test]
 fn a_watch_and_a_lease_end_when_another_cluster_answers() {
-    let mut fleet = Fleet::start(1, &[]);
-    let url = fleet.url(1);
+    let mut cluster = Cluster::start(1, &[]);
+    let url = cluster.url(1);
     ready(&url);
     let reach = ["--endpoint", &url, "--timeout", "60"];
     let start = |args: &[&str]| {
@@ -206,12 +205,12 @@ fn a_watch_and_a_lease_end_when_another_cluster_answers() {
     // The lease must outlive the start of its keeper, also on a busy machine.
     let lease = json(&[&["lease", "grant", "15"], &reach[..]].concat())["lease"].to_string();
     let clients = [watch, start(&["lease", "keep", &lease])];
-    fleet.kill(1);
-    std::fs::remove_dir_all(fleet.data(1)).unwrap();
-    fleet.cluster = "abc2".to_string();
-    fleet.restart(1);
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.data(1)).unwrap();
+    cluster.cluster = "abc2".to_string();
+    cluster.restart(1);
     for (mut client, _output) in clients {
-        until("the client ends", || client.try_wait().unwrap());
+        wait_blocking("the client ends", || client.try_wait().unwrap());
         let why = String::from_utf8(client.wait_with_output().unwrap().stderr).unwrap();
         assert!(why.contains("the cluster was replaced"), "{why}");
     }
@@ -228,8 +227,12 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
         "--backup-keep",
         "1",
     ];
-    let mut fleet = Fleet::down(1, &flags);
-    let file = |rest: &str| place.path().join(format!("{}-node1-{rest}", fleet.cluster));
+    let mut cluster = Cluster::new(1, &flags);
+    let file = |rest: &str| {
+        place
+            .path()
+            .join(format!("{}-node1-{rest}", cluster.cluster))
+    };
     let kept = [
         file("1-r2.backup"),
         file("3-r99.backup"),
@@ -238,27 +241,27 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
     for path in &kept {
         std::fs::write(path, "").unwrap();
     }
-    let unrestored = place.path().join(format!("unrestored-{}", fleet.cluster));
+    let unrestored = place.path().join(format!("unrestored-{}", cluster.cluster));
     let written = || {
         let files = std::fs::read_dir(&unrestored).into_iter().flatten();
         Vec::from_iter(files.map(|file| file.unwrap().path()))
     };
-    fleet.restart(1);
+    cluster.restart(1);
     // Each scheduled attempt reads the store once.
     wait_for("two attempts", async || {
-        fleet.metric(1, "reads_total").await >= Some(2)
+        cluster.try_metric(1, "reads_total").await >= Some(2)
     })
     .await;
     assert!(written().is_empty(), "an unused cluster is not backed up");
     for revision in [2, 3] {
-        done(&["put", "a", "1", "--endpoint", &fleet.url(1)]);
+        done(&["put", "a", "1", "--endpoint", &cluster.url(1)]);
         let ending = format!("-r{revision}.backup");
-        until("only the newest backup is kept", || {
+        wait_blocking("only the newest backup is kept", || {
             matches!(&written()[..], [only] if text(only).ends_with(&ending)).then_some(())
         });
     }
-    assert!(fleet.metric(1, "backup_age_seconds").await.unwrap() < 3_600);
-    fleet.kill(1);
+    assert!(cluster.metric(1, "backup_age_seconds").await < 3_600);
+    cluster.kill(1);
     assert!(kept.iter().all(|path| path.exists()));
     assert_eq!(place.path().read_dir().unwrap().count(), kept.len() + 1);
     let new = written()
@@ -269,7 +272,7 @@ async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
-    let (old, new) = (Fleet::start(1, &[]), Fleet::start(1, &[]));
+    let (old, new) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     old.leader_of(&[1]).await;
     new.leader_of(&[1]).await;
     let (file, url) = (old.data(1).with_extension("backup"), new.url(1));
@@ -291,7 +294,7 @@ async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 
-    let (again, seen) = (Fleet::start(1, &[]), 10_u64.pow(15));
+    let (again, seen) = (Cluster::start(1, &[]), 10_u64.pow(15));
     again.leader_of(&[1]).await;
     std::fs::write(file.with_file_name(format!("c-node1-1-r{seen}.backup")), "").unwrap();
     let restored = json(&["restore", text(&file), "--endpoint", &again.url(1)]);

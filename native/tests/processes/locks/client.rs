@@ -1,26 +1,25 @@
-//! A client of the lock or election `cc`, on each face of etcd's API.
+//! Operations on the lock or election `cc`, over each transport of the etcd API.
 
-use crate::rig::{BOUND, Fleet};
+use crate::common::{Client, TIMEOUT, wait_until};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures_util::SinkExt;
-use hyper::http::{Method, Request};
+use raftwerk_api::etcd::proto::v3electionpb::CampaignRequest;
+use raftwerk_net::client::channel::{CallError, Responses};
 use raftwerk_wire::client::{Item, ListPage};
 use serde_json::{Value, json};
 use std::fmt::Debug;
-use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 /// The path of a method in gRPC, and in the gateway.
 pub type Paths = (&'static str, &'static str);
-pub const LOCK: Paths = ("/v3lockpb.Lock/Lock", "lock/lock");
-pub const CAMPAIGN: Paths = ("/v3electionpb.Election/Campaign", "election/campaign");
-pub const OBSERVE: Paths = ("/v3electionpb.Election/Observe", "election/observe");
+pub const LOCK: Paths = ("v3lockpb.Lock/Lock", "lock/lock");
+pub const CAMPAIGN: Paths = ("v3electionpb.Election/Campaign", "election/campaign");
+pub const OBSERVE: Paths = ("v3electionpb.Election/Observe", "election/observe");
 
 #[derive(Clone, Copy, Debug)]
-pub enum Face {
+pub enum Transport {
     Grpc,
     Gateway,
     WebSocket,
@@ -28,7 +27,7 @@ pub enum Face {
 
 /// A call in progress. Its client hangs up when this is dropped.
 pub enum Call {
-    Grpc(h2::client::ResponseFuture),
+    Grpc(Box<Responses>),
     Http(TcpStream),
 }
 
@@ -37,12 +36,11 @@ impl Call {
     pub async fn code(self) -> u64 {
         let code = async {
             match self {
-                Call::Grpc(response) => {
-                    let (head, mut body) = response.await.unwrap().into_parts();
-                    while body.data().await.is_some() {}
-                    let trailers = body.trailers().await.unwrap().unwrap_or(head.headers);
-                    trailers["grpc-status"].to_str().unwrap().parse().unwrap()
-                }
+                Call::Grpc(responses) => match responses.discard().await {
+                    Ok(()) => 0,
+                    Err(CallError::Refused(status)) => status.code as u64,
+                    Err(error) => panic!("{error}"),
+                },
                 Call::Http(mut socket) => {
                     let mut text = String::new();
                     socket.read_to_string(&mut text).await.unwrap();
@@ -52,31 +50,15 @@ impl Call {
                 }
             }
         };
-        timeout(BOUND, code).await.expect("the call ends")
+        timeout(TIMEOUT, code).await.expect("the call ends")
     }
 }
 
-#[derive(Clone)]
-pub struct Client<'a> {
-    pub fleet: &'a Fleet,
-    pub node: u64,
-    pub headers: Vec<(&'static str, String)>,
-}
+pub struct Contender(pub Client);
 
-impl<'a> Client<'a> {
-    pub fn new(fleet: &'a Fleet, node: u64) -> Client<'a> {
-        let headers = Vec::new();
-        Client {
-            fleet,
-            node,
-            headers,
-        }
-    }
-
-    pub fn sending(&self, name: &'static str, value: &str) -> Client<'a> {
-        let mut client = self.clone();
-        client.headers.push((name, value.to_string()));
-        client
+impl Contender {
+    pub fn sending(&self, name: &str, value: &str) -> Contender {
+        Contender(self.0.with_headers(&[(name, value)]))
     }
 
     /// Grants the leases 1 to 3, and lets the first one hold the lock.
@@ -96,21 +78,14 @@ impl<'a> Client<'a> {
     /// A call of the gateway that has to succeed.
     pub async fn post(&self, path: &str, body: Value) -> Value {
         let (path, body) = (format!("/v3/{path}"), body.to_string());
-        let answer = self
-            .fleet
-            .send(self.node, Method::POST, &path, &self.headers, &body);
-        let answer = answer.await.unwrap();
+        let answer = self.0.post(&path, &body).await;
         assert_eq!(answer.status, 200, "{path}: {:?}", answer.body);
         serde_json::from_slice(&answer.body).unwrap()
     }
 
     /// The keys of the queue, the holder first; `None`: the node cannot read them now.
     pub async fn queue(&self) -> Option<Vec<Item>> {
-        let path = "/v1/kv?prefix=cc/";
-        let answer = self
-            .fleet
-            .send(self.node, Method::GET, path, &self.headers, "");
-        let mut page: ListPage = serde_json::from_slice(&answer.await.ok()?.body).ok()?;
+        let mut page: ListPage = self.0.try_json("/v1/kv?prefix=cc/").await?;
         page.items.sort_by_key(|item| item.create_revision);
         Some(page.items)
     }
@@ -126,27 +101,28 @@ impl<'a> Client<'a> {
                     .collect::<Vec<_>>(),
             )
         };
-        until(look, |queue| queue.as_deref() == Some(expected)).await;
+        wait_until(look, |queue| queue.as_deref() == Some(expected)).await;
     }
 
     /// Begins a call on a connection of its own.
-    pub async fn begin(&self, face: Face, paths: Paths, lease: u8, value: &str) -> Call {
+    pub async fn begin(&self, transport: Transport, paths: Paths, lease: u8, value: &str) -> Call {
         let body = request(lease, value).to_string();
-        match face {
-            Face::Grpc => {
-                let start = [10, 2, b'c', b'c', 16, lease, 26, value.len() as u8];
-                self.grpc(paths.0, &[&start, value.as_bytes()].concat())
-                    .await
+        match transport {
+            Transport::Grpc => {
+                // The lock and observe requests are subsets of this message.
+                let request = CampaignRequest {
+                    name: "cc".into(),
+                    lease: lease.into(),
+                    value: value.to_string().into(),
+                };
+                let client = self.0.with_url(&self.0.url);
+                Call::Grpc(Box::new(client.grpc(paths.0, request).await))
             }
-            Face::Gateway => Call::Http(self.http(&format!("POST /v3/{}", paths.1), &body).await),
-            Face::WebSocket => {
-                let url = self.fleet.url(self.node).replace("http", "ws") + "/v3/" + paths.1;
-                let mut request = url.into_client_request().unwrap();
-                for (name, value) in &self.headers {
-                    request.headers_mut().insert(*name, value.parse().unwrap());
-                }
-                let opened = tokio_tungstenite::client_async(request, self.connect().await);
-                let (mut socket, _) = opened.await.unwrap();
+            Transport::Gateway => {
+                Call::Http(self.http(&format!("POST /v3/{}", paths.1), &body).await)
+            }
+            Transport::WebSocket => {
+                let mut socket = self.0.websocket(&format!("/v3/{}", paths.1)).await;
                 // The call takes only the first.
                 for _ in 0..4 {
                     socket.feed(body.as_str().into()).await.unwrap();
@@ -160,48 +136,16 @@ impl<'a> Client<'a> {
     /// Sends a request of HTTP/1.1, and returns its connection.
     pub async fn http(&self, start: &str, body: &str) -> TcpStream {
         let mut text = format!("{start} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n");
-        for (name, value) in &self.headers {
-            text += &format!("{name}: {value}\r\n");
+        for (name, value) in &self.0.headers {
+            text += &format!("{name}: {}\r\n", value.to_str().unwrap());
         }
         text += &format!("content-length: {}\r\n\r\n{body}", body.len());
-        let mut socket = self.connect().await;
+        let mut socket = self.0.tcp().await;
         socket.write_all(text.as_bytes()).await.unwrap();
         socket
-    }
-
-    async fn grpc(&self, path: &str, message: &[u8]) -> Call {
-        let (mut sender, driver) = h2::client::handshake(self.connect().await).await.unwrap();
-        tokio::spawn(driver);
-        let mut request = Request::post(self.fleet.url(self.node) + path);
-        for (name, value) in &self.headers {
-            request = request.header(*name, value);
-        }
-        let request = request.header("content-type", "application/grpc").body(());
-        let (response, mut stream) = sender.send_request(request.unwrap(), false).unwrap();
-        let framed = [&[0, 0, 0, 0, message.len() as u8], message].concat();
-        stream.send_data(framed.into(), true).unwrap();
-        Call::Grpc(response)
-    }
-
-    async fn connect(&self) -> TcpStream {
-        let address = self.fleet.url(self.node).replace("http://", "");
-        TcpStream::connect(address).await.unwrap()
     }
 }
 
 pub fn request(lease: u8, value: &str) -> Value {
     json!({"name": "Y2M=", "lease": lease, "value": BASE64_STANDARD.encode(value)})
-}
-
-/// Looks at something until it is as wanted.
-pub async fn until<T: Debug>(look: impl AsyncFn() -> T, is_wanted: impl Fn(&T) -> bool) {
-    let end = Instant::now() + BOUND;
-    loop {
-        let seen = look().await;
-        if is_wanted(&seen) {
-            return;
-        }
-        assert!(Instant::now() < end, "it stays at {seen:?}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
 }

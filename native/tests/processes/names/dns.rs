@@ -1,8 +1,8 @@
 //! `--dns` and `register`.
 
+use crate::common::wait_blocking;
 use crate::names::joining::SAME;
 use crate::names::network::{Network, sh, status, try_sh};
-use crate::rig::until;
 use std::net::UdpSocket;
 use std::time::Duration;
 
@@ -170,10 +170,10 @@ fn a_lease_bounds_the_ttl_at_every_node_and_no_leader_is_needed() {
         line.split_whitespace().nth(1)?.parse::<u32>().ok()
     };
     for n in 1..=3 {
-        assert!(until("a time to live", || ttl(n, "web").filter(|ttl| *ttl > 0)) < 200);
+        assert!(wait_blocking("a time to live", || ttl(n, "web").filter(|ttl| *ttl > 0)) < 200);
     }
     (2..=3).for_each(|n| net.kill(n));
-    until("no leader", || {
+    wait_blocking("no leader", || {
         status(1).filter(|status| status.leader.is_none())
     });
     assert_eq!(dig("web.shop.test"), "192.0.2.1");
@@ -194,11 +194,11 @@ fn a_record_lives_as_long_as_its_program() {
     let pid = sh(&format!(
         "{register} --ttl 4 --text hi >key 2>>log & echo $!"
     ));
-    until("its key", || try_sh("test -s key").ok());
+    wait_blocking("its key", || try_sh("test -s key").ok());
     sh("raftwerk lease revoke $(raftwerk lease list | cut -f1)");
-    until("the record again", || {
+    wait_blocking("the record again", || {
         (dig(&format!("{name} TXT")) == "\"hi\"").then_some(())
     });
     sh(&format!("kill {pid}"));
-    until("no record", || dig(name).is_empty().then_some(()));
+    wait_blocking("no record", || dig(name).is_empty().then_some(()));
 }

@@ -1,7 +1,7 @@
 //! The same command on every node.
 
+use crate::common::wait_blocking;
 use crate::names::network::{Network, logged, sh, status, try_sh};
-use crate::rig::until;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -63,7 +63,7 @@ fn new_nodes_wait_for_a_cluster_that_has_no_leader() {
     (1..=3).for_each(|n| net.start(n, n, SAME));
     net.united();
     (2..=3).for_each(|n| net.kill(n));
-    until("no leader", || {
+    wait_blocking("no leader", || {
         status(1).filter(|status| status.leader.is_none())
     });
     net.list([1, 4, 5, 6]);
@@ -88,7 +88,7 @@ fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
     net.kill(3);
     // One of three is drained only after it is known to be silent.
     let drain = format!("raftwerk drain {old} --timeout 60");
-    until("the drain", || try_sh(&drain).ok());
+    wait_blocking("the drain", || try_sh(&drain).ok());
     sh(&format!("raftwerk member remove {old} --timeout 60"));
     net.start(3, 3, &same);
     assert_eq!(net.united()[&3], 4);

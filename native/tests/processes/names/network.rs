@@ -1,6 +1,7 @@
 //! A private network for one test, like that of containers: machine N has the address 10.9.0.N.
 
-use crate::rig::{PROGRAM, until};
+use crate::common::wait_blocking;
+use crate::launcher::PROGRAM;
 use raftwerk_launcher::Process;
 use raftwerk_wire::client::Status;
 use std::collections::BTreeMap;
@@ -97,7 +98,7 @@ impl Network {
     /// Waits until the running nodes are exactly the members of one cluster, and all are connected.
     /// Returns their ids by machine.
     pub fn united(&self) -> BTreeMap<u8, u64> {
-        until("one cluster of all nodes", || {
+        wait_blocking("one cluster of all nodes", || {
             let id = |machine: &u8| {
                 let status = status(*machine)?;
                 let whole = status.members.len() == self.0.len()
@@ -136,7 +137,7 @@ pub fn sh(script: &str) -> String {
 
 /// Waits until the nodes have logged a text this often.
 pub fn logged(text: &str, times: usize) {
-    until(text, || {
+    wait_blocking(text, || {
         (fs::read_to_string("log").ok()?.matches(text).count() >= times).then_some(())
     });
 }

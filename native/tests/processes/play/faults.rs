@@ -1,8 +1,8 @@
 //! Crashes, freezes and cuts: what the page asks for happens to real processes.
 
-use super::rig::{Play, runs};
-use crate::rig::{PROGRAM, until, wait_for};
-use hyper::http::Method;
+use super::supervisor::{Supervisor, runs};
+use crate::common::{wait_blocking, wait_for};
+use crate::launcher::PROGRAM;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView};
 use raftwerk_wire::view::NodeCondition;
 use rustix::process::Signal;
@@ -12,8 +12,8 @@ use std::process::Command;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
     let place = tempfile::tempdir().unwrap();
-    let mut play = Play::start(place.path(), 3);
-    play.said(&["put", "city", "Basel"]);
+    let mut play = Supervisor::start(place.path(), 3);
+    play.cli_ok(&["put", "city", "Basel"]);
     let (first, term) = play.leader(3, 0).await;
 
     play.fault("crash", first).await;
@@ -22,16 +22,17 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
         .await;
     assert_eq!(status, 409, "{text}");
     let pinned = play
-        .ask(Method::GET, &format!("/v1/kv/city?node={first}"), &[], "")
+        .client()
+        .get(&format!("/v1/kv/city?node={first}"))
         .await;
     assert_eq!(pinned.status.as_u16(), 503);
     let (second, _) = play.leader(3, term + 1).await;
     assert_ne!(first, second);
-    assert_eq!(play.said(&["get", "city"]), "Basel");
-    play.said(&["put", "river", "Rhine"]);
+    assert_eq!(play.cli_ok(&["get", "city"]), "Basel");
+    play.cli_ok(&["put", "river", "Rhine"]);
 
     play.fault("restart", first).await;
-    until("the answer of the restarted node", || {
+    wait_blocking("the answer of the restarted node", || {
         let text = play.cli(&["status", "--json"]).stdout;
         let status: Value = serde_json::from_slice(&text).unwrap_or_default();
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
@@ -43,10 +44,13 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
     assert!(play.end().success());
     assert!(!pids.iter().any(|pid| runs(*pid)), "{pids:?}");
 
-    let play = Play::start(place.path(), 3);
-    assert_eq!(play.said(&["get", "city"]), "Basel");
-    assert_eq!(play.said(&["get", "river", "--read", "follower"]), "Rhine");
-    assert_eq!(play.said(&["list"]), "city\tBasel\nriver\tRhine\n");
+    let play = Supervisor::start(place.path(), 3);
+    assert_eq!(play.cli_ok(&["get", "city"]), "Basel");
+    assert_eq!(
+        play.cli_ok(&["get", "river", "--read", "follower"]),
+        "Rhine"
+    );
+    assert_eq!(play.cli_ok(&["list"]), "city\tBasel\nriver\tRhine\n");
     let mut busy = Command::new(PROGRAM);
     busy.args(["play", "--no-open", "--port", "0", "--data"]);
     let busy = busy.arg(place.path()).output().unwrap();
@@ -57,8 +61,8 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
 #[tokio::test(flavor = "multi_thread")]
 async fn faults_are_real_and_the_stream_reports_them() {
     let place = tempfile::tempdir().unwrap();
-    let play = Play::start(place.path(), 3);
-    play.said(&["put", "a", "1"]);
+    let play = Supervisor::start(place.path(), 3);
+    play.cli_ok(&["put", "a", "1"]);
     let (leader, term) = play.leader(3, 0).await;
 
     play.fault("freeze", leader).await;
@@ -79,7 +83,7 @@ async fn faults_are_real_and_the_stream_reports_them() {
         items.iter().any(old),
         "the last word of the frozen node is passed on"
     );
-    assert_eq!(play.said(&["get", "a"]), "1");
+    assert_eq!(play.cli_ok(&["get", "a"]), "1");
     play.fault("thaw", leader).await;
 
     // The old leader is back as a follower; cut off, the new one must lose its office.
@@ -91,7 +95,7 @@ async fn faults_are_real_and_the_stream_reports_them() {
     // Cuts outlive a restart of the node that carries them out.
     play.fault("crash", next).await;
     play.fault("restart", next).await;
-    play.said(&["put", "a", "2"]);
+    play.cli_ok(&["put", "a", "2"]);
     let behind = || async {
         play.status(next)
             .await
@@ -100,7 +104,7 @@ async fn faults_are_real_and_the_stream_reports_them() {
     wait_for("the node that is cut off knows no leader", behind).await;
     assert_eq!(play.chaos(r#"{"fault":"heal"}"#).await.0, 200);
     let words = ["get", "a", "--read", "follower"];
-    assert_eq!(play.said(&words), "2");
+    assert_eq!(play.cli_ok(&words), "2");
     play.fault("time_out", third).await;
     play.leader(3, term).await;
 

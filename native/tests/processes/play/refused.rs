@@ -1,7 +1,8 @@
 //! Strangers, errors, and what cannot be done.
 
-use super::rig::{Play, runs};
-use crate::rig::{PROGRAM, wait_for};
+use super::supervisor::{Supervisor, runs};
+use crate::common::wait_for;
+use crate::launcher::PROGRAM;
 use hyper::http::{HeaderValue, Method};
 use rustix::process::Signal;
 use std::process::Command;
@@ -10,8 +11,8 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
     let place = tempfile::tempdir().unwrap();
-    let mut play = Play::start(place.path(), 2);
-    play.said(&["put", "a", "1"]);
+    let mut play = Supervisor::start(place.path(), 2);
+    play.cli_ok(&["put", "a", "1"]);
     let evil = [("origin", "http://evil.example")];
     for (method, path) in [
         (Method::POST, "/v1/chaos"),
@@ -19,7 +20,11 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
         (Method::DELETE, "/v1/kv/a"),
         (Method::POST, "/v1/sessions"),
     ] {
-        let answer = play.ask(method, path, &evil, r#"{"fault":"heal"}"#).await;
+        let answer = play
+            .client()
+            .with_headers(&evil)
+            .send(method, path, r#"{"fault":"heal"}"#)
+            .await;
         assert_eq!(answer.status.as_u16(), 403, "{path}");
     }
     let url = play.url.replace("http://", "ws://") + "/v1/observe";
@@ -30,13 +35,15 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
     assert!(tokio_tungstenite::connect_async(foreign).await.is_err());
     let own = [("origin", play.url.as_str())];
     assert_eq!(
-        play.ask(Method::PUT, "/v1/kv/a", &own, "2")
+        play.client()
+            .with_headers(&own)
+            .put("/v1/kv/a", "2")
             .await
             .status
             .as_u16(),
         200
     );
-    assert_eq!(play.said(&["get", "a"]), "2");
+    assert_eq!(play.cli_ok(&["get", "a"]), "2");
 
     // One is frozen, so only the system can end it.
     play.fault("freeze", 1).await;
@@ -50,8 +57,8 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_have_one_form_and_say_what_to_do() {
     let place = tempfile::tempdir().unwrap();
-    let play = Play::start(place.path(), 1);
-    play.said(&["put", "a", "1"]);
+    let play = Supervisor::start(place.path(), 1);
+    play.cli_ok(&["put", "a", "1"]);
     let (long, longer) = ("x".repeat((1 << 20) + 1), "x".repeat(4 << 20));
     for (method, path, body, status, says) in [
         (Method::PUT, "/v1/kv/", "1", 400, "the key is empty"),
@@ -85,7 +92,7 @@ async fn errors_have_one_form_and_say_what_to_do() {
         (Method::GET, "/metrics", "", 404, "/metrics"),
         (Method::GET, "/v1/", "", 404, "no route for"),
     ] {
-        let answer = play.ask(method.clone(), path, &[], body).await;
+        let answer = play.client().send(method.clone(), path, body).await;
         let said = String::from_utf8_lossy(&answer.body).into_owned();
         assert_eq!(answer.status, status, "{method} {path}: {said}");
         let form = &answer.headers["content-type"];

@@ -1,15 +1,14 @@
 //! Requests that wait for a node that does not go on.
 
-use super::rig::{Play, pid};
-use crate::rig::until_unread;
-use hyper::http::Method;
+use super::supervisor::{Supervisor, pid};
+use crate::launcher::wait_for_unread;
 use rustix::process::{Signal, kill_process};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_without_an_answer_is_reported_as_unknown() {
     let place = tempfile::tempdir().unwrap();
-    let play = Play::start(place.path(), 1);
-    play.said(&["put", "a", "1"]);
+    let play = Supervisor::start(place.path(), 1);
+    play.cli_ok(&["put", "a", "1"]);
     // Stopped behind the back of the supervisor, which therefore sends the request there.
     let node = play.pids().await[0];
     kill_process(pid(node), Signal::STOP).unwrap();
@@ -36,8 +35,8 @@ async fn a_write_without_an_answer_is_reported_as_unknown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_stands_still_is_not_waited_for() {
     let place = tempfile::tempdir().unwrap();
-    let play = Play::start(place.path(), 3);
-    play.said(&["put", "a", "1"]);
+    let play = Supervisor::start(place.path(), 3);
+    play.cli_ok(&["put", "a", "1"]);
     let (processes, _) = play.observe(1).await;
     let process = |node| processes.iter().find(|one| one.node == node).unwrap();
 
@@ -48,7 +47,7 @@ async fn a_node_that_stands_still_is_not_waited_for() {
         (leader, term) = play.leader(3, term + u64::from(leader > 0)).await;
         let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
-        let put = play.ask(Method::PUT, "/v1/kv/a", &[], "2").await;
+        let put = play.client().put("/v1/kv/a", "2").await;
         let said = String::from_utf8_lossy(&put.body).into_owned();
         assert!(matches!(put.status.as_u16(), 200 | 504), "{put:?}");
         if put.status == 504 && said.contains("another leader") {
@@ -62,15 +61,15 @@ async fn a_node_that_stands_still_is_not_waited_for() {
     // Frozen from the page while a request waits for exactly this node. The request is known by its
     // length: other nodes send far less.
     let (path, value) = (format!("/v1/kv/a?node={leader}"), "3".repeat(30_000));
-    let (put, ()) = tokio::join!(play.ask(Method::PUT, &path, &[], &value), async {
-        until_unread(&process(leader).url, 1, value.len()).await;
+    let (put, ()) = tokio::join!(play.client().put(&path, &value), async {
+        wait_for_unread(&process(leader).url, 1, value.len()).await;
         play.fault("freeze", leader).await;
     });
     let said = String::from_utf8_lossy(&put.body).into_owned();
     assert!(put.status == 504 && said.contains("was frozen"), "{put:?}");
 
     // Once it is known to be frozen, nothing is sent to it.
-    let put = play.ask(Method::PUT, &path, &[], "4").await;
+    let put = play.client().put(&path, "4").await;
     let said = String::from_utf8_lossy(&put.body).into_owned();
     assert!(put.status == 503 && said.contains("is frozen"), "{put:?}");
     play.fault("thaw", leader).await;

@@ -1,12 +1,9 @@
 //! One backup of all groups, and one restore.
 
 use super::outsider;
-use crate::commands::tls::site::Site;
-use crate::rig::{Fleet, problem};
-use axum::http::{HeaderMap, Method};
+use crate::common::{Cluster, problem, wait_blocking};
 use raftwerk_disk::backup::{Preamble, Reader};
 use raftwerk_kv::KeyValue;
-use raftwerk_net::client::Limits;
 use std::path::Path;
 
 /// The stores in a backup, that of `main` first.
@@ -21,7 +18,7 @@ pub fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
     stores
 }
 
-impl Fleet {
+impl Cluster {
     fn backup(&self, node: u64) -> Vec<(Preamble, Vec<KeyValue>)> {
         let file = self.data(9);
         self.run(node, &format!("backup {} --force", file.display()))
@@ -32,7 +29,7 @@ impl Fleet {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_restore_brings_back_ranges_keys_and_leases() {
-    let (old, view) = Fleet::partitioned().await;
+    let (old, view) = Cluster::partitioned().await;
     let lease = old.run(1, "lease grant 3600 --range low").unwrap();
     let leased = format!("put lock held --range low --lease {}", lease.trim());
     for line in ["put a 1", "put c 1", "put c 2", "put n 1", &leased] {
@@ -40,8 +37,8 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     }
     for key in ["/v1/kv/d", "/v1/kv/e"] {
         let value = "v".repeat(400_000);
-        let put = old.send(1, Method::PUT, key, &[], &value).await;
-        assert_eq!(put.unwrap().status, 200);
+        let put = old.client(1).put(key, &value).await;
+        assert_eq!(put.status, 200);
     }
     let before = old.backup(outsider(&view, "low"));
     let file = old.data(9).display().to_string();
@@ -52,14 +49,17 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     assert!(inspected.contains("range low, b..f, revision 8: 4 keys, 1 lease\n"));
 
     // It has one of the ranges already, and an interrupted restore.
-    let new = Fleet::start(4, &[]);
-    new.leader_of(&new.ids()).await;
+    let new = Cluster::start(4, &[]);
+    new.leader().await;
     new.run(1, "range add high m..t").unwrap();
     let named = [("raftwerk-range", "high".to_string())];
-    let begun = new.send(1, Method::POST, "/v1/restore?do=begin&id=5", &named, "");
-    assert_eq!(begun.await.unwrap().status, 204);
-    let refused = new.send(1, Method::PUT, "/v1/kv/n", &[], "mine").await;
-    assert_eq!(problem(&refused.unwrap()).kind, "restoring");
+    let begun = new
+        .client(1)
+        .with_headers(&named)
+        .post("/v1/restore?do=begin&id=5", "");
+    assert_eq!(begun.await.status, 204);
+    let refused = new.client(1).put("/v1/kv/n", "mine").await;
+    assert_eq!(problem(&refused).kind, "restoring");
     let said = new.run(4, &format!("restore {file}")).unwrap();
     assert!(said.starts_with("wrote 6 of 6 keys"), "{said}");
     let after = new.backup(2);
@@ -81,7 +81,7 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_backup() {
-    let (old, new) = (Fleet::start(1, &[]), Fleet::start(1, &[]));
+    let (old, new) = (Cluster::start(1, &[]), Cluster::start(1, &[]));
     for line in ["range add low b..f", "range add high m..t"] {
         old.run(1, line).unwrap();
         new.run(1, line).unwrap();
@@ -101,13 +101,9 @@ async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_back
         ("low", "add", Preamble::default().with_keys(&stores[1].1)),
         ("low", "finish&keys=1&revision=9", empty),
     ] {
-        let url = format!("{}/v1/restore?id={id}&do={step}", new.url(1));
-        let mut named = HeaderMap::new();
-        named.insert("raftwerk-range", range.parse().unwrap());
-        let answer = new
-            .client
-            .request(Method::POST, &url, named, piece, Limits::default());
-        assert_eq!(answer.await.unwrap().status, 204, "{range} {step}");
+        let client = new.client(1).with_headers(&[("raftwerk-range", range)]);
+        let answer = client.post(&format!("/v1/restore?id={id}&do={step}"), &piece);
+        assert_eq!(answer.await.status, 204, "{range} {step}");
     }
     let refused = new.run(1, &format!("restore {other}")).unwrap_err();
     assert!(refused.contains("with the original backup"), "{refused}");
@@ -120,35 +116,35 @@ async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_back
 
 #[test]
 fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
-    let site = Site::new();
+    let cluster = Cluster::new(4, &[]);
     let ca = "--cacert n1/tls/ca.pem";
     let flags = |id| {
         let backups = format!("--backup-dir saved{id} --backup-interval 1");
         let founders = "--initial-cluster 1=@1,2=@2,3=@3";
         format!("--listen https://@{id} --tls-dir n1/tls {founders} {backups}")
     };
-    let [_survivor, lost @ ..] = [1, 2, 3].map(|id| site.node(id, &flags(id)));
+    let [_survivor, lost @ ..] = [1, 2, 3].map(|id| cluster.launch_node(id, &flags(id)));
     let root = |id| format!("{ca} --endpoint https://@{id} --user root:secret");
     for line in ["range add users u..v", "put user/1 Ada"] {
-        site.says(&format!("{line} {ca} --endpoint https://@1"), "status: 0");
+        cluster.expect_cli(&format!("{line} {ca} --endpoint https://@1"), "status: 0");
     }
     for change in [
         r#"{"do":"add_user","user":"root","password":"secret"}"#,
         r#"{"do":"grant","user":"root","role":"root"}"#,
         r#"{"do":"enable"}"#,
     ] {
-        site.answers(
+        cluster.expect_curl(
             &format!("{ca} --http1.1 -m 60 -d {change} https://@1/v1/access"),
             "HTTP/1.1 204",
         );
     }
     for id in [1, 2] {
-        site.says(
+        cluster.expect_cli(
             &format!("backup copy{id} {}", root(id)),
             "1 key in main and 1 range",
         );
-        crate::rig::until("a scheduled backup has the users and the range", || {
-            let files = std::fs::read_dir(site.path().join(format!("saved{id}"))).ok()?;
+        wait_blocking("a scheduled backup has the users and the range", || {
+            let files = std::fs::read_dir(cluster.directory().join(format!("saved{id}"))).ok()?;
             let files = files.map(|file| file.unwrap().path());
             let newest = files
                 .filter(|path| path.extension().unwrap() == "backup")
@@ -158,9 +154,9 @@ fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
         });
     }
     for (id, line) in [(1, "range split users user/"), (2, "range remove users-2")] {
-        site.says(&format!("{line} {}", root(id)), "status: 0");
+        cluster.expect_cli(&format!("{line} {}", root(id)), "status: 0");
     }
-    site.says(&format!("get user/1 --range main {}", root(1)), "Ada");
+    cluster.expect_cli(&format!("get user/1 --range main {}", root(1)), "Ada");
 
     // With one voter, `main` outlives the loss of two nodes, but the range does not.
     for line in [
@@ -170,32 +166,32 @@ fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
         "member demote 2",
         "member demote 3",
     ] {
-        site.says(&format!("{line} {}", root(1)), "status: 0");
+        cluster.expect_cli(&format!("{line} {}", root(1)), "status: 0");
     }
     drop(lost);
-    site.says(&format!("range list {}", root(1)), "range recover users");
-    site.says(
+    cluster.expect_cli(&format!("range list {}", root(1)), "range recover users");
+    cluster.expect_cli(
         &format!("range recover users --yes {ca} --endpoint https://@1"),
         "authentication is enabled",
     );
-    site.says(
+    cluster.expect_cli(
         &format!("range recover users --yes {}", root(1)),
         "status: 0",
     );
-    site.says(&format!("get u {}", root(1)), "kept");
+    cluster.expect_cli(&format!("get u {}", root(1)), "kept");
 
-    let _new = site.node(
+    let _new = cluster.launch_node(
         4,
         "--listen https://@4 --tls-dir n1/tls --initial-cluster 4=@4",
     );
     let anonymous = format!("{ca} --endpoint https://@4");
-    site.says(
+    cluster.expect_cli(
         &format!("restore copy2 {anonymous}"),
         "authentication is now enabled",
     );
-    site.answers(
+    cluster.expect_curl(
         &format!("{ca} --http1.1 https://@4/v1/kv/user/1"),
         "401 Unauthorized",
     );
-    site.says(&format!("get user/1 {}", root(4)), "Ada");
+    cluster.expect_cli(&format!("get user/1 {}", root(4)), "Ada");
 }

@@ -1,7 +1,6 @@
 //! Folders, search and versions reach across ranges, and show a user only what it may read.
 
-use crate::rig::Fleet;
-use axum::http::Method;
+use crate::common::Cluster;
 use serde_json::{Value, json};
 
 /// root:pw and ada:pw.
@@ -9,13 +8,13 @@ const ROOT: &str = "Basic cm9vdDpwdw==";
 const ADA: &str = "Basic YWRhOnB3";
 
 /// The entries of all pages, as `name=count` or `name=value`, and the count of all keys.
-async fn browse(fleet: &Fleet, node: u64, user: &str, query: &str) -> String {
+async fn browse(cluster: &Cluster, node: u64, user: &str, query: &str) -> String {
     let (mut words, mut next) = (String::new(), String::new());
     loop {
         let path = format!("/v1/browse?limit=2&next={next}&{query}");
         let headers = [("authorization", user.to_string())];
-        let answer = fleet.send(node, Method::GET, &path, &headers, "").await;
-        let page: Value = serde_json::from_slice(&answer.unwrap().body).unwrap();
+        let answer = cluster.client(node).with_headers(&headers).get(&path).await;
+        let page: Value = serde_json::from_slice(&answer.body).unwrap();
         for item in page["items"].as_array().unwrap_or_else(|| panic!("{page}")) {
             let more = item.get("keys").unwrap_or(&item["value"]);
             words += &format!("{}={more} ", item["key"]).replace('"', "");
@@ -29,32 +28,32 @@ async fn browse(fleet: &Fleet, node: u64, user: &str, query: &str) -> String {
 
 #[tokio::test]
 async fn any_node_browses_all_ranges_as_far_as_the_user_may() {
-    let (fleet, _) = Fleet::partitioned().await;
-    fleet.run(1, "range add half u/m..v").unwrap();
-    fleet.settled(1, 5).await;
+    let (cluster, _) = Cluster::partitioned().await;
+    cluster.run(1, "range add half u/m..v").unwrap();
+    cluster.settled(1, 5).await;
     for key in [
         "a", "b/1", "b/2", "b/gone", "m/ada", "u/ada", "u/bob", "u/zed",
     ] {
-        fleet.run(1, &format!("put {key} v")).unwrap();
+        cluster.run(1, &format!("put {key} v")).unwrap();
     }
-    fleet.run(1, "del b/gone").unwrap();
-    fleet.run(1, "put x/ada hidden --range low").unwrap();
+    cluster.run(1, "del b/gone").unwrap();
+    cluster.run(1, "put x/ada hidden --range low").unwrap();
     let versions = async |node, user: &str, key: &str| {
         let (path, headers) = (
             format!("/v1/versions?key={key}"),
             [("authorization", user.to_string())],
         );
-        let answer = fleet.send(node, Method::GET, &path, &headers, "").await;
-        serde_json::from_slice::<Value>(&answer.unwrap().body).unwrap()
+        let answer = cluster.client(node).with_headers(&headers).get(&path).await;
+        serde_json::from_slice::<Value>(&answer.body).unwrap()
     };
-    for node in fleet.ids() {
+    for node in cluster.ids() {
         for (query, wanted) in [
             ("show=folders", "a=v b/=2 m/=1 u/=3 of 7"),
             ("show=folders&prefix=b/", "b/1=v b/2=v of 2"),
             ("contains=ADA", "m/ada=v u/ada=v of 7"),
             ("show=deleted", "b/gone=v of 1"),
         ] {
-            assert_eq!(browse(&fleet, node, "", query).await, wanted, "S{node}");
+            assert_eq!(browse(&cluster, node, "", query).await, wanted, "S{node}");
         }
         let gone = versions(node, "", "b/gone").await;
         assert!(gone["items"][0]["deleted"].is_u64() && gone["items"][1]["value"] == "v");
@@ -75,18 +74,18 @@ async fn any_node_browses_all_ranges_as_far_as_the_user_may() {
         json!({"do": "enable"}),
     ] {
         let body = change.to_string();
-        let answer = fleet.send(1, Method::POST, "/v1/access", &[], &body).await;
-        assert!(answer.unwrap().status.is_success(), "{change}");
+        let answer = cluster.client(1).post("/v1/access", &body).await;
+        assert!(answer.status.is_success(), "{change}");
     }
-    for node in fleet.ids() {
+    for node in cluster.ids() {
         // A node that has just heard of users checks them from its next request on.
-        browse(&fleet, node, ROOT, "").await;
+        browse(&cluster, node, ROOT, "").await;
         for (query, wanted) in [
             ("show=folders", "b/=1 u/=2 of 3"),
             ("contains=v&values", "b/1=v u/ada=v u/zed=v of 3"),
             ("show=deleted", "of 0"),
         ] {
-            assert_eq!(browse(&fleet, node, ADA, query).await, wanted, "S{node}");
+            assert_eq!(browse(&cluster, node, ADA, query).await, wanted, "S{node}");
         }
         assert_eq!(versions(node, ADA, "b/gone").await["status"], 403);
         assert_eq!(versions(node, ADA, "b/1").await["items"][0]["value"], "v");

@@ -1,8 +1,8 @@
 //! The etcd API serves a range as a whole store, with the rights of its users, at any node.
 
-use crate::locks::client::Client;
+use crate::common::Cluster;
+use crate::locks::client::Contender;
 use crate::ranges::outsider;
-use crate::rig::Fleet;
 use axum::http::Method;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
@@ -10,13 +10,15 @@ use std::process::{Command, Stdio};
 
 #[tokio::test]
 async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
-    let (fleet, view) = Fleet::partitioned().await;
+    let (cluster, view) = Cluster::partitioned().await;
     let node = outsider(&view, "low");
     let post = async |path: &str, headers: &[(&'static str, String)], body: Value| -> Value {
-        let answer = fleet
-            .send(node, Method::POST, path, headers, &body.to_string())
+        let answer = cluster
+            .client(node)
+            .with_headers(headers)
+            .post(path, &body.to_string())
             .await;
-        serde_json::from_slice(&answer.unwrap().body).unwrap()
+        serde_json::from_slice(&answer.body).unwrap()
     };
     // The keys are b and c, and the value is v.
     let (b, c) = (
@@ -32,7 +34,7 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
         post("/v3/kv/put", std::slice::from_ref(&low), c.clone()).await["header"]["revision"],
         "5"
     );
-    assert_eq!(fleet.run(1, "get b").unwrap(), "v");
+    assert_eq!(cluster.run(1, "get b").unwrap(), "v");
     let future = post(
         "/ranges/low/v3/kv/range",
         &[],
@@ -107,13 +109,13 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
         post("/v3/kv/put", &headers[..1], b).await["message"],
         "etcdserver: user name is empty"
     );
-    fleet.run(node, "put b w --user app:a").unwrap();
-    fleet.run(node, "put c w --user app:a").unwrap_err();
-    fleet
+    cluster.run(node, "put b w --user app:a").unwrap();
+    cluster.run(node, "put c w --user app:a").unwrap_err();
+    cluster
         .run(node, "watch c --from 4 --no-follow --user app:a")
         .unwrap_err();
     assert_eq!(
-        fleet
+        cluster
             .run(node, "watch b --from 7 --no-follow --user app:a")
             .unwrap(),
         "low:7\tput\tb\tw\n"
@@ -142,8 +144,12 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
     }
     for method in [Method::GET, Method::POST, Method::DELETE] {
         for (headers, succeeds) in [(&headers, false), (&root, true)] {
-            let answer = fleet.send(node, method.clone(), "/v1/leases/7", headers, "");
-            let status = answer.await.unwrap().status;
+            let answer =
+                cluster
+                    .client(node)
+                    .with_headers(headers)
+                    .send(method.clone(), "/v1/leases/7", "");
+            let status = answer.await.status;
             let is_right = if succeeds {
                 status.is_success()
             } else {
@@ -153,20 +159,20 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
         }
     }
     // A node of e3c4c09 asks for this without a user, and sends its requests one by one after a 404.
-    let line = fleet.send(node, Method::GET, "/v1/forward", &[], "").await;
-    assert_eq!(line.unwrap().status, 404);
+    let line = cluster.client(node).get("/v1/forward").await;
+    assert_eq!(line.status, 404);
 }
 
 #[tokio::test]
 async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy() {
-    let fleet = Fleet::start(1, &[]);
-    fleet.leader_of(&[1]).await;
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
     // The key is h, which the range takes, or a.
     let watch = |key: &str| {
         let request = json!({"create_request": {"key": key}}).to_string();
         let mut curl = Command::new("curl")
             .args(["-sN", "--noproxy", "*", "-m", "60", "-d", &request])
-            .arg(fleet.url(1) + "/v3/watch")
+            .arg(cluster.url(1) + "/v3/watch")
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
@@ -175,8 +181,8 @@ async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy
         (curl, lines)
     };
     let watches = [watch("aA=="), watch("YQ==")];
-    fleet.run(1, "range add middle g..k").unwrap();
-    fleet.run(1, "put a v").unwrap();
+    cluster.run(1, "range add middle g..k").unwrap();
+    cluster.run(1, "put a v").unwrap();
     let expected = [
         ["\"canceled\":true", "compact_revision"],
         ["events", "YQ=="],
@@ -187,17 +193,18 @@ async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy
         curl.kill().unwrap();
         curl.wait().unwrap();
     }
-    fleet.run(1, "put health good").unwrap();
+    cluster.run(1, "put health good").unwrap();
     for (line, succeeds) in [("endpoint health", true), ("get health", false)] {
-        let output = run_etcdctl(&fleet.url(1), line);
+        let output = run_etcdctl(&cluster.url(1), line);
         assert_eq!(output.status.success(), succeeds, "{output:?}");
     }
 }
 
 #[tokio::test]
 async fn a_waiter_at_a_node_without_a_replica_leaves_the_queue_when_it_gives_up() {
-    let (fleet, view) = Fleet::partitioned().await;
-    let outside = Client::new(&fleet, outsider(&view, "low")).sending("raftwerk-range", "low");
+    let (cluster, view) = Cluster::partitioned().await;
+    let outside =
+        Contender(cluster.client(outsider(&view, "low"))).sending("raftwerk-range", "low");
     outside.hold().await;
     crate::locks::waiters_give_up(&outside).await;
 }
@@ -213,22 +220,22 @@ fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
 
 #[tokio::test]
 async fn etcdctl_gets_the_range_of_a_listener_wherever_its_replicas_are() {
-    let (mut fleet, view) = Fleet::partitioned().await;
-    let (node, spare) = (outsider(&view, "low"), Fleet::down(1, &[]).url(1));
-    fleet.kill(node);
+    let (mut cluster, view) = Cluster::partitioned().await;
+    let (node, spare) = (outsider(&view, "low"), Cluster::new(1, &[]).url(1));
+    cluster.kill(node);
     let range = format!("--etcd-range={}=low", spare.rsplit(':').next().unwrap());
-    fleet
+    cluster
         .flags
         .extend([format!("--etcd-listen={spare}"), range]);
-    fleet.restart(node);
-    fleet.settled(node, 5).await;
+    cluster.restart(node);
+    cluster.settled(node, 5).await;
     let etcdctl = |line: &str| {
         let output = run_etcdctl(&spare, line);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
     etcdctl("put b v");
-    assert_eq!(fleet.run(1, "get b").unwrap(), "v");
+    assert_eq!(cluster.run(1, "get b").unwrap(), "v");
     // The second lock needs a lease that is kept alive and a watch, both of them streams.
     std::thread::scope(|threads| {
         threads.spawn(|| etcdctl("lock zoo sleep 1"));

@@ -4,8 +4,7 @@
 //! power failure in that phase would have left.
 
 use super::recovery::nodes;
-use crate::rig::{Fleet, problem};
-use axum::http::Method;
+use crate::common::{Cluster, problem};
 use raftwerk_core::{Entry, EntryBody, LogId, NodeId, Write, WriteSeq};
 use raftwerk_disk::recover::Survivor;
 use raftwerk_disk::wal::{DirFiles, Sizes, Wal};
@@ -18,7 +17,7 @@ const SPLIT: &str = r#"{"do":"split","name":"low","at":"d","new":"top"}"#;
 /// The lowest revision at which a target may go on.
 const SWITCHED_AT: u64 = 99;
 
-impl Fleet {
+impl Cluster {
     /// Stops all nodes as if this change had begun, and the source had sealed its keys. If the map has been
     /// `switched`, the replicas of the target have missed the whole copy. Returns the view with that map.
     fn stop_during(&mut self, mut view: RangesView, change: &str, switched: bool) -> RangesView {
@@ -97,17 +96,17 @@ impl Fleet {
     }
 
     /// Five nodes with these ranges, and the keys `c` and `e`.
-    async fn with_keys_in(ranges: &str) -> (Fleet, RangesView) {
-        let fleet = Fleet::start(5, &["--autopilot-stable-ms=500"]);
-        fleet.leader_of(&fleet.ids()).await;
+    async fn with_keys_in(ranges: &str) -> (Cluster, RangesView) {
+        let cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+        cluster.leader().await;
         for range in ranges.split(',') {
-            fleet.run(1, &format!("range add {range}")).unwrap();
+            cluster.run(1, &format!("range add {range}")).unwrap();
         }
-        let view = fleet.settled(1, 5).await;
+        let view = cluster.settled(1, 5).await;
         for line in ["put c own", "put e handed"] {
-            fleet.run(1, line).unwrap();
+            cluster.run(1, line).unwrap();
         }
-        (fleet, view)
+        (cluster, view)
     }
 
     /// Starts all nodes but two of a range, and returns its third when that has noticed the loss.
@@ -136,74 +135,75 @@ impl Fleet {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_target_that_is_lost_after_the_switch_gets_the_sealed_keys_of_its_source() {
-    let (mut fleet, view) = Fleet::with_keys_in("low b..d,top d..f").await;
-    let whole = fleet.data(8);
+    let (mut cluster, view) = Cluster::with_keys_in("low b..d,top d..f").await;
+    let whole = cluster.data(8);
     let backup = format!("backup {}", whole.display());
-    fleet.run(1, &backup).unwrap();
+    cluster.run(1, &backup).unwrap();
     let merge = r#"{"do":"merge","name":"top","into":"low"}"#;
-    let view = fleet.stop_during(view, merge, true);
-    let node = fleet.start_without(&view, "low", "top").await;
+    let view = cluster.stop_during(view, merge, true);
+    let node = cluster.start_without(&view, "low", "top").await;
 
     // The first attempt ends after the group was replaced. The source has to keep its keys.
-    let file = fleet.data(9).display().to_string();
+    let file = cluster.data(9).display().to_string();
     let backup = format!("backup {file} --range low --read stale --uncommitted");
-    fleet.run(node, &backup).unwrap();
-    let saved = super::backup::stores(&fleet.data(9));
+    cluster.run(node, &backup).unwrap();
+    let saved = super::backup::stores(&cluster.data(9));
     assert!(saved[0].0.head.revision >= SWITCHED_AT);
-    fleet.replace_low(node).await;
-    let refused = fleet.run(node, &format!("restore {} --range low", whole.display()));
+    cluster.replace_low(node).await;
+    let refused = cluster.run(node, &format!("restore {} --range low", whole.display()));
     assert!(refused.unwrap_err().contains("`raftwerk range recover low"));
-    fleet.recover(node, &format!("low --from {file}")).unwrap();
-    fleet.until(node, |view| view.map.hand_over.is_none()).await;
-    assert_eq!(fleet.run(node, "get c").unwrap(), "own");
-    assert_eq!(fleet.run(node, "get e").unwrap(), "handed");
+    cluster
+        .recover(node, &format!("low --from {file}"))
+        .unwrap();
+    cluster
+        .until(node, |view| view.map.hand_over.is_none())
+        .await;
+    assert_eq!(cluster.run(node, "get c").unwrap(), "own");
+    assert_eq!(cluster.run(node, "get e").unwrap(), "handed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_split_whose_target_is_lost_stops_no_backup_and_names_its_remedy() {
-    let (mut fleet, view) = Fleet::with_keys_in("low b..f").await;
-    let view = fleet.stop_during(view, SPLIT, false);
-    let node = fleet.start_without(&view, "top", "low").await;
+    let (mut cluster, view) = Cluster::with_keys_in("low b..f").await;
+    let view = cluster.stop_during(view, SPLIT, false);
+    let node = cluster.start_without(&view, "top", "low").await;
 
-    let (waits, backup) = (fleet.url(node), fleet.data(9));
-    let client = fleet.client.clone();
-    let read =
-        async move { crate::rig::ask(&client, &waits, Method::GET, "/v1/kv/e", &[], "").await };
-    let read = tokio::spawn(read);
-    fleet
+    let backup = cluster.data(9);
+    let read = tokio::spawn(cluster.client(node).try_get("/v1/kv/e"));
+    cluster
         .run(node, &format!("backup {}", backup.display()))
         .unwrap();
     let saved = super::backup::stores(&backup);
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([0, 2]));
     let remedy = "`raftwerk range abort`";
-    assert!(fleet.recover(node, "top").unwrap_err().contains(remedy));
+    assert!(cluster.recover(node, "top").unwrap_err().contains(remedy));
     assert!(
         problem(&read.await.unwrap().unwrap())
             .detail
             .contains(remedy)
     );
-    fleet.run(node, "range abort").unwrap();
-    assert_eq!(fleet.run(node, "get e").unwrap(), "handed");
+    cluster.run(node, "range abort").unwrap();
+    assert_eq!(cluster.run(node, "get e").unwrap(), "handed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_keeps_the_sealed_keys_for_a_target_without_a_replica() {
-    let mut fleet = Fleet::start(1, &[]);
-    fleet.leader_of(&[1]).await;
+    let mut cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
     for line in ["range add low b..f", "put c own", "put e handed"] {
-        fleet.run(1, line).unwrap();
+        cluster.run(1, line).unwrap();
     }
-    let view = fleet.until(1, |view| view.reports.len() == 1).await;
-    fleet.stop_during(view, SPLIT, true);
-    let (said, _node) = fleet.recover_cluster(1, &[]);
+    let view = cluster.until(1, |view| view.reports.len() == 1).await;
+    cluster.stop_during(view, SPLIT, true);
+    let (said, _node) = cluster.recover_cluster(1, &[]);
     assert!(said.contains("`raftwerk range recover top`"), "{said}");
 
     let waits = |view: &RangesView| view.map.named("top").is_some_and(|it| view.awaits_keys(it));
-    fleet.until(1, waits).await;
-    assert_eq!(fleet.run(1, "get c").unwrap(), "own");
-    fleet.recover(1, "top --empty").unwrap();
-    fleet.until(1, |view| view.map.hand_over.is_none()).await;
-    assert_eq!(fleet.run(1, "get e").unwrap(), "handed");
-    let refused = fleet.run(1, "put e unseen --range low").unwrap_err();
+    cluster.until(1, waits).await;
+    assert_eq!(cluster.run(1, "get c").unwrap(), "own");
+    cluster.recover(1, "top --empty").unwrap();
+    cluster.until(1, |view| view.map.hand_over.is_none()).await;
+    assert_eq!(cluster.run(1, "get e").unwrap(), "handed");
+    let refused = cluster.run(1, "put e unseen --range low").unwrap_err();
     assert!(refused.contains("handed over"), "{refused}");
 }

@@ -1,17 +1,16 @@
 //! A lease stays one lease, wherever hand-overs and restores take its keys.
 
-use crate::load::everything;
-use crate::rig::{Fleet, wait_for};
+use crate::common::{Cluster, wait_for};
 use axum::http::Method;
 use serde_json::{Value, json};
 
-impl Fleet {
+impl Cluster {
     /// One node that has run these commands.
-    pub(super) async fn after(lines: &[&str]) -> Fleet {
-        let fleet = Fleet::start(1, &[]);
-        fleet.leader_of(&[1]).await;
-        fleet.run_all(lines);
-        fleet
+    pub(super) async fn after(lines: &[&str]) -> Cluster {
+        let cluster = Cluster::start(1, &[]);
+        cluster.leader_of(&[1]).await;
+        cluster.run_all(lines);
+        cluster
     }
 
     pub(super) fn run_all(&self, lines: &[&str]) {
@@ -29,8 +28,12 @@ impl Fleet {
         body: Value,
     ) -> Value {
         let (named, body) = ([("raftwerk-range", range.to_string())], body.to_string());
-        let answer = self.send(1, method, path, &named, &body).await;
-        serde_json::from_slice(&answer.expect("it runs").body).expect("it is JSON")
+        let answer = self
+            .client(1)
+            .with_headers(&named)
+            .send(method, path, &body)
+            .await;
+        serde_json::from_slice(&answer.body).expect("it is JSON")
     }
 
     /// Enables users: `root` with the password `r`, and `app` with `a`.
@@ -77,44 +80,44 @@ const SPREAD: [&str; 5] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removal_takes_leases_without_keys_along_and_a_revocation_ends_all_copies() {
-    let fleet = Fleet::after(&SPREAD).await;
-    fleet.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
-    assert_eq!(fleet.run(1, "lease list").unwrap().lines().count(), 2);
+    let cluster = Cluster::after(&SPREAD).await;
+    cluster.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
+    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 2);
     // No key is there, but lease 8 is looked for there.
-    fleet.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
-    assert_eq!(fleet.run(1, "lease list").unwrap().lines().count(), 1);
+    cluster.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
+    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 1);
 
     let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
-    let revoked = fleet.json_in("high", Method::POST, path, id).await;
+    let revoked = cluster.json_in("high", Method::POST, path, id).await;
     assert!(revoked["header"].is_object(), "{revoked}");
-    assert_eq!(everything(&fleet, 1).await.len(), 0);
+    assert_eq!(cluster.all_keys(1).await.len(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copies_are_one_lease_after_a_restore() {
-    let old = Fleet::after(&SPREAD).await;
+    let old = Cluster::after(&SPREAD).await;
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
-    let new = Fleet::after(&[&format!("restore {file}")]).await;
+    let new = Cluster::after(&[&format!("restore {file}")]).await;
     new.renewal_reaches("main", "high").await;
     new.run_all(&["range merge high low", "lease revoke 7"]);
-    assert_eq!(everything(&new, 1).await.len(), 0);
+    assert_eq!(new.all_keys(1).await.len(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_that_has_lost_a_copy_ends_with_its_next_renewal() {
-    let fleet = Fleet::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
-    fleet.run_all(&["put a leased --lease 7", "range add high m.."]);
-    let file = fleet.data(9).display().to_string();
-    fleet.run_all(&[&format!("backup {file}")]);
+    let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
+    cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
+    let file = cluster.data(9).display().to_string();
+    cluster.run_all(&[&format!("backup {file}")]);
 
     // Here `main` has another lease with that id, instead of the copy.
-    let new = Fleet::after(&["range add high m..", "lease grant 3600 --id 7"]).await;
+    let new = Cluster::after(&["range add high m..", "lease grant 3600 --id 7"]).await;
     new.run_all(&[
         "put b other --lease 7",
         &format!("restore {file} --range high"),
     ]);
-    assert_eq!(everything(&new, 1).await.len(), 2);
+    assert_eq!(new.all_keys(1).await.len(), 2);
     assert!(
         new.run(1, "range remove high")
             .unwrap_err()
@@ -126,54 +129,57 @@ async fn a_lease_that_has_lost_a_copy_ends_with_its_next_renewal() {
         kept["result"]["ID"] == "7" && kept["result"]["TTL"].is_null(),
         "{kept}"
     );
-    assert_eq!(everything(&new, 1).await.len(), 1);
+    assert_eq!(new.all_keys(1).await.len(), 1);
     assert_eq!(new.run(1, "get b").unwrap(), "other");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rights_for_a_lease_cover_all_keys_of_its_copies() {
-    let fleet = Fleet::after(&["lease grant 3600 --id 7"]).await;
+    let cluster = Cluster::after(&["lease grant 3600 --id 7"]).await;
     // More than a page, before the one key that the user must not write.
     for batch in 0..9 {
         let put = |key| json!({"request_put": {"key": format!("bQ{batch}{key:05}"), "lease": 7}});
         let puts = json!({"success": Vec::from_iter((0..128).map(put))});
-        let done = fleet
+        let done = cluster
             .json_in("main", Method::POST, "/v3/kv/txn", puts)
             .await;
         assert_eq!(done["succeeded"], true, "{done}");
     }
-    fleet.run_all(&["put z leased --lease 7", "range add high m.."]);
-    fleet.add_users().await;
+    cluster.run_all(&["put z leased --lease 7", "range add high m.."]);
+    cluster.add_users().await;
     for line in ["put a mine --lease 7", "lease revoke 7"] {
-        let refusal = fleet.run(1, &format!("{line} --user app:a")).unwrap_err();
+        let refusal = cluster.run(1, &format!("{line} --user app:a")).unwrap_err();
         assert!(refusal.contains("permission denied"), "{refusal}");
     }
-    fleet.run_all(&["del z --user root:r", "lease revoke 7 --user app:a"]);
+    cluster.run_all(&["del z --user root:r", "lease revoke 7 --user app:a"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys() {
-    let fleet = Fleet::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
+    let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     // The rights of root are not checked in other groups.
-    fleet.add_users().await;
+    cluster.add_users().await;
     let (path, user) = (
         "/v3/auth/authenticate",
         json!({"name": "app", "password": "a"}),
     );
-    let login = fleet.json_in("main", Method::POST, path, user).await;
+    let login = cluster.json_in("main", Method::POST, path, user).await;
     let token = [(
         "authorization",
         login["token"].as_str().unwrap().to_string(),
     )];
     for line in ["range add high m..", "range split high n --new top"] {
-        let mut change = fleet
+        let mut change = cluster
             .command(1, &format!("{line} --user root:r"))
             .spawn()
             .unwrap();
         while change.try_wait().unwrap().is_none() {
             let put = r#"{"key":"YQ==","lease":7}"#;
-            let answer = fleet.send(1, Method::POST, "/v3/kv/put", &token, put);
-            let answer = answer.await.unwrap();
+            let answer = cluster
+                .client(1)
+                .with_headers(&token)
+                .post("/v3/kv/put", put)
+                .await;
             assert_eq!(answer.status, 200, "{:?}", answer.body);
         }
         assert!(change.wait().unwrap().success());
@@ -182,24 +188,27 @@ async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
-    let mut fleet = Fleet::start(5, &[]);
-    fleet.leader_of(&fleet.ids()).await;
-    fleet
+    let mut cluster = Cluster::start(5, &[]);
+    cluster.leader().await;
+    cluster
         .until(1, |view| {
             view.nodes.iter().all(|node| node.health.is_alive())
         })
         .await;
-    fleet.run_all(&SPREAD);
-    let map = fleet.until(1, |_| true).await.map;
+    cluster.run_all(&SPREAD);
+    let map = cluster.until(1, |_| true).await.map;
     let holds = |name, node| map.named(name).unwrap().on(node).is_some();
     let (lost, alive): (Vec<u64>, _) =
         (1..=5).partition(|id| holds("low", *id) && !holds("high", *id));
     assert_eq!(lost.len(), 2);
-    lost.into_iter().for_each(|id| fleet.kill(id));
+    lost.into_iter().for_each(|id| cluster.kill(id));
     for range in ["main", "low", "high"] {
         let named = [("raftwerk-range", range.to_string())];
         wait_for("the lease is renewed", async || {
-            let renewed = fleet.send(alive[0], Method::POST, "/v1/leases/7", &named, "");
+            let renewed = cluster
+                .client(alive[0])
+                .with_headers(&named)
+                .try_post("/v1/leases/7", "");
             renewed.await.is_ok_and(|response| response.status == 200)
         })
         .await;
@@ -210,22 +219,19 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
     ];
     for node in &alive {
         wait_for("an etcd client renews it", async || {
-            let renewed = fleet.send(
-                *node,
-                Method::POST,
-                "/v3/lease/keepalive",
-                &headers,
-                r#"{"ID":7}"#,
-            );
+            let renewed = cluster
+                .client(*node)
+                .with_headers(&headers)
+                .try_post("/v3/lease/keepalive", r#"{"ID":7}"#);
             renewed
                 .await
                 .is_ok_and(|it| String::from_utf8_lossy(&it.body).contains(r#""TTL":"3600""#))
         })
         .await;
     }
-    fleet.run(alive[0], "lease revoke 7").unwrap();
+    cluster.run(alive[0], "lease revoke 7").unwrap();
     wait_for("its key is deleted", async || {
-        let found = fleet.send(alive[0], Method::GET, "/v1/kv/n", &[], "");
+        let found = cluster.client(alive[0]).try_get("/v1/kv/n");
         found.await.is_ok_and(|response| response.status == 404)
     })
     .await;
@@ -233,15 +239,15 @@ async fn a_lease_does_not_need_a_range_that_its_key_has_left() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn generated_ids_do_not_prevent_a_merge() {
-    let fleet = Fleet::start(1, &["--ranges=low=a..n,high=n.."]);
-    fleet.until(1, |view| view.reports.len() == 2).await;
-    fleet.run_all(&[
+    let cluster = Cluster::start(1, &["--ranges=low=a..n,high=n.."]);
+    cluster.until(1, |view| view.reports.len() == 2).await;
+    cluster.run_all(&[
         "lease grant 600 --range low",
         "lease grant 600 --range high",
         "range merge high low",
     ]);
     assert_eq!(
-        fleet
+        cluster
             .run(1, "lease list --range low")
             .unwrap()
             .lines()

@@ -1,14 +1,13 @@
 //! Range changes are validated and measured before they are announced.
 
 use super::outsider;
-use crate::rig::{Fleet, problem};
-use axum::http::Method;
+use crate::common::{Cluster, problem};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rejected_change_prints_no_notice() {
-    let fleet = Fleet::start(1, &["--quota-bytes=100000"]);
-    let run = |line: &str| fleet.run(1, line).unwrap();
+    let cluster = Cluster::start(1, &["--quota-bytes=100000"]);
+    let run = |line: &str| cluster.run(1, line).unwrap();
     let put = |key, bytes| run(&format!("put {key} {}", "x".repeat(bytes)));
     for line in [
         "range add low m..t",
@@ -30,22 +29,16 @@ async fn a_rejected_change_prints_no_notice() {
         ("remove top", "--quota-bytes"),
     ] {
         for flag in ["", " --dry-run"] {
-            let error = fleet.run(1, &format!("range {change}{flag}")).unwrap_err();
+            let error = cluster
+                .run(1, &format!("range {change}{flag}"))
+                .unwrap_err();
             assert!(error.contains(why) && error.lines().count() == 1, "{error}");
         }
     }
-    let direct = fleet.send(
-        1,
-        Method::POST,
-        "/v1/ranges",
-        &[],
-        r#"{"do":"remove","name":"top"}"#,
-    );
-    assert!(
-        problem(&direct.await.unwrap())
-            .detail
-            .contains("--quota-bytes")
-    );
+    let direct = cluster
+        .client(1)
+        .post("/v1/ranges", r#"{"do":"remove","name":"top"}"#);
+    assert!(problem(&direct.await).detail.contains("--quota-bytes"));
     put("t", 30_000);
     assert!(run("range merge top low --dry-run").contains("Warning: low will hold"));
     run("range merge top low");
@@ -54,8 +47,8 @@ async fn a_rejected_change_prints_no_notice() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_a_replica_plans_and_compacts() {
-    let (fleet, view) = Fleet::partitioned().await;
-    let run = |line: &str| fleet.run(outsider(&view, "low"), line);
+    let (cluster, view) = Cluster::partitioned().await;
+    let run = |line: &str| cluster.run(outsider(&view, "low"), line);
     for key in ["b", "c", "d", "e"] {
         run(&format!("put {key} 1234")).unwrap();
     }

@@ -1,6 +1,7 @@
 //! The ways back for a range, and for a cluster with ranges, when no majority is left.
 
-use crate::rig::{Fleet, PROGRAM, problem};
+use crate::common::{Cluster, problem, wait_blocking, wait_for};
+use crate::launcher::PROGRAM;
 use axum::http::Method;
 use raftwerk_disk::backup::Reader;
 use raftwerk_launcher::Process;
@@ -16,7 +17,7 @@ pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
     range.replicas.iter().map(|replica| replica.node).collect()
 }
 
-impl Fleet {
+impl Cluster {
     /// Kills two nodes of `low`, and returns the third when it has noticed. It has the last write.
     async fn lose_low(&mut self, view: &RangesView) -> u64 {
         let nodes = nodes(view, "low");
@@ -35,10 +36,13 @@ impl Fleet {
     pub(super) async fn replace_low(&self, node: u64) {
         let named = [("raftwerk-range", "low".to_string())];
         let replace = async || {
-            let answer = self.send(node, Method::POST, "/v1/restore?do=recover", &named, "");
+            let answer = self
+                .client(node)
+                .with_headers(&named)
+                .try_post("/v1/restore?do=recover", "");
             answer.await.is_ok_and(|answer| answer.status == 204)
         };
-        crate::rig::wait_for("the group is replaced", replace).await;
+        wait_for("the group is replaced", replace).await;
         let waits = |view: &RangesView| view.awaits_keys(view.map.named("low").unwrap());
         self.until(node, waits).await;
     }
@@ -81,78 +85,83 @@ impl Fleet {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
-    let (mut fleet, view) = Fleet::partitioned().await;
-    fleet.run(1, "put c kept").unwrap();
-    let refused = fleet.run(1, "range recover low --yes").unwrap_err();
+    let (mut cluster, view) = Cluster::partitioned().await;
+    cluster.run(1, "put c kept").unwrap();
+    let refused = cluster.run(1, "range recover low --yes").unwrap_err();
     assert!(refused.contains("has a majority"), "{refused}");
-    let survivor = fleet.lose_low(&view).await;
+    let survivor = cluster.lose_low(&view).await;
     let (lost, remedy) = (&nodes(&view, "low")[1..], "`raftwerk range recover low`");
 
-    let refused = fleet
+    let refused = cluster
         .run(survivor, &format!("drain {}", lost[0]))
         .unwrap_err();
     assert!(refused.contains(remedy) && !refused.contains("still in progress"));
-    crate::rig::until("a removal names the remedy", || {
-        let refused = fleet.run(survivor, &format!("member remove {}", lost[0]));
+    wait_blocking("a removal names the remedy", || {
+        let refused = cluster.run(survivor, &format!("member remove {}", lost[0]));
         refused.unwrap_err().contains(remedy).then_some(())
     });
-    crate::rig::until("status names the remedy", || {
-        let status = fleet.command(survivor, "status --check").output().unwrap();
+    wait_blocking("status names the remedy", || {
+        let status = cluster
+            .command(survivor, "status --check")
+            .output()
+            .unwrap();
         assert!(!status.status.success());
         let said = String::from_utf8(status.stdout).unwrap();
         said.contains(remedy).then_some(())
     });
-    let write = fleet.send(survivor, Method::PUT, "/v1/kv/d", &[], "").await;
-    assert!(problem(&write.unwrap()).detail.contains(remedy));
-    let figures = fleet
-        .send(survivor, Method::GET, "/v1/figures", &[], "")
-        .await;
-    let figures: Figures = serde_json::from_slice(&figures.unwrap().body).unwrap();
+    let write = cluster.client(survivor).put("/v1/kv/d", "").await;
+    assert!(problem(&write).detail.contains(remedy));
+    let figures = cluster.client(survivor).get("/v1/figures").await;
+    let figures: Figures = serde_json::from_slice(&figures.body).unwrap();
     assert!(figures.ranges[1].stopped && figures.ranges[1].name == "low");
-    fleet.write(survivor, "a");
+    cluster.write(survivor, "a");
 
     let folder = tempfile::tempdir().unwrap();
     let line = format!("range recover low --save-to {}", folder.path().display());
-    assert!(fleet.run(survivor, &line).unwrap_err().contains("--yes"));
-    let nowhere = fleet.run(survivor, &format!("{line}/missing --yes --accept-loss"));
+    assert!(cluster.run(survivor, &line).unwrap_err().contains("--yes"));
+    let nowhere = cluster.run(survivor, &format!("{line}/missing --yes --accept-loss"));
     assert!(nowhere.unwrap_err().contains("Use --save-to"));
-    fleet.run(survivor, &format!("{line} --yes")).unwrap();
+    cluster.run(survivor, &format!("{line} --yes")).unwrap();
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
-    assert_eq!(fleet.run(survivor, "get c").unwrap(), "kept");
-    assert!(fleet.write(survivor, "e") > 1_000_000_000);
+    assert_eq!(cluster.run(survivor, "get c").unwrap(), "kept");
+    assert!(cluster.write(survivor, "e") > 1_000_000_000);
 
     // They return together, with their old map, and meet no node that could tell them.
-    let others = Vec::from_iter(fleet.ids().into_iter().filter(|id| !lost.contains(id)));
-    others.iter().for_each(|id| fleet.signal(*id, Signal::STOP));
-    lost.iter().for_each(|id| fleet.restart(*id));
+    let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
+    others
+        .iter()
+        .for_each(|id| cluster.signal(*id, Signal::STOP));
+    lost.iter().for_each(|id| cluster.restart(*id));
     for node in lost {
         let campaigns =
-            async || fleet.range_metric(*node, "low", "elections_total").await > Some(0);
-        crate::rig::wait_for("the old replica campaigns", campaigns).await;
+            async || cluster.range_metric(*node, "low", "elections_total").await > Some(0);
+        wait_for("the old replica campaigns", campaigns).await;
     }
-    let write = fleet.send(lost[0], Method::PUT, "/v1/kv/e", &[], "").await;
-    assert!(problem(&write.unwrap()).detail.contains("low is paused"));
-    others.iter().for_each(|id| fleet.signal(*id, Signal::CONT));
+    let write = cluster.client(lost[0]).put("/v1/kv/e", "").await;
+    assert!(problem(&write).detail.contains("low is paused"));
+    others
+        .iter()
+        .for_each(|id| cluster.signal(*id, Signal::CONT));
     for node in lost {
         let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
-        fleet.until(*node, is_new).await;
-        assert_eq!(fleet.run(*node, "get e").unwrap(), "new");
+        cluster.until(*node, is_new).await;
+        assert_eq!(cluster.run(*node, "get e").unwrap(), "new");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_survivor_is_saved_before_a_backup_replaces_it() {
-    let (mut fleet, view) = Fleet::partitioned().await;
-    let file = fleet.data(9).display().to_string();
+    let (mut cluster, view) = Cluster::partitioned().await;
+    let file = cluster.data(9).display().to_string();
     for line in ["put c saved", &format!("backup {file}"), "put c later"] {
-        fleet.run(1, line).unwrap();
+        cluster.run(1, line).unwrap();
     }
-    let survivor = fleet.lose_low(&view).await;
+    let survivor = cluster.lose_low(&view).await;
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().display();
     let line = format!("range recover low --yes --from {file} --save-to {place}");
-    fleet.run(survivor, &line).unwrap();
-    assert_eq!(fleet.run(survivor, "get c").unwrap(), "saved");
+    cluster.run(survivor, &line).unwrap();
+    assert_eq!(cluster.run(survivor, "get c").unwrap(), "saved");
 
     let saved = std::fs::read_dir(folder.path()).unwrap().next().unwrap();
     let mut saved = Reader::open(std::fs::File::open(saved.unwrap().path()).unwrap()).unwrap();
@@ -162,13 +171,13 @@ async fn a_survivor_is_saved_before_a_backup_replaces_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
-    let (mut fleet, view) = Fleet::partitioned().await;
-    let file = fleet.data(9).display().to_string();
+    let (mut cluster, view) = Cluster::partitioned().await;
+    let file = cluster.data(9).display().to_string();
     for line in ["put c saved", &format!("backup {file}"), "put c later"] {
-        fleet.run(1, line).unwrap();
+        cluster.run(1, line).unwrap();
     }
-    let survivor = fleet.lose_low(&view).await;
-    fleet.replace_low(survivor).await;
+    let survivor = cluster.lose_low(&view).await;
+    cluster.replace_low(survivor).await;
     let named = [("raftwerk-range", "low".to_string())];
     for (method, path) in [
         (Method::GET, "/v1/kv/c"),
@@ -178,8 +187,11 @@ async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
         (Method::POST, "/v1/restore?do=abort"),
     ] {
         let is_refused = async || {
-            let answer = fleet.send(survivor, method.clone(), path, &named, "").await;
-            let answer = answer.unwrap();
+            let answer = cluster
+                .client(survivor)
+                .with_headers(&named)
+                .send(method.clone(), path, "")
+                .await;
             assert!(
                 answer.status.is_server_error(),
                 "{method} {path}: {answer:?}"
@@ -188,40 +200,42 @@ async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
                 .detail
                 .contains("range recover low --from FILE")
         };
-        crate::rig::wait_for(path, is_refused).await;
+        wait_for(path, is_refused).await;
     }
-    let refused = fleet.run(survivor, "range recover low --yes").unwrap_err();
+    let refused = cluster
+        .run(survivor, "range recover low --yes")
+        .unwrap_err();
     assert!(refused.contains("--from FILE"), "{refused}");
     let line = format!("range recover low --yes --from {file}");
-    fleet.run(survivor, &line).unwrap();
-    assert_eq!(fleet.run(survivor, "get c").unwrap(), "saved");
-    assert!(fleet.write(survivor, "c") > 1_000_000_000);
+    cluster.run(survivor, &line).unwrap();
+    assert_eq!(cluster.run(survivor, "get c").unwrap(), "saved");
+    assert!(cluster.write(survivor, "c") > 1_000_000_000);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
-    let mut fleet = Fleet::start(3, &["--snapshot-entries=4", "--autopilot-stable-ms=500"]);
-    fleet.leader_of(&fleet.ids()).await;
+    let mut cluster = Cluster::start(3, &["--snapshot-entries=4", "--autopilot-stable-ms=500"]);
+    cluster.leader().await;
     for line in [
         "range add low b..f",
         "range add high m..t",
         "put a 1",
         "put n 1",
     ] {
-        fleet.run(1, line).unwrap();
+        cluster.run(1, line).unwrap();
     }
-    let view = fleet.settled(1, 3).await;
+    let view = cluster.settled(1, 3).await;
     assert_eq!(nodes(&view, "low").len(), 3);
-    fleet.run(1, "get n --read follower").unwrap();
-    fleet.kill(1);
+    cluster.run(1, "get n --read follower").unwrap();
+    cluster.kill(1);
     for count in 0..6 {
-        fleet.run(2, &format!("put c {count}")).unwrap();
+        cluster.run(2, &format!("put c {count}")).unwrap();
     }
-    fleet.kill(2);
-    fleet.kill(3);
+    cluster.kill(2);
+    cluster.kill(3);
     let mut held = Vec::new();
     for node in [1, 2] {
-        let found = raftwerk_disk::recover::Survivor::read(&fleet.data(node)).unwrap();
+        let found = raftwerk_disk::recover::Survivor::read(&cluster.data(node)).unwrap();
         held.push(((found.main.last.term, found.main.last.index), node));
     }
     // With equal logs of `main`, this is node 1, which lacks the writes to `low`.
@@ -230,21 +244,21 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     } else {
         (1, 2)
     };
-    let _node = fleet.recover_cluster(node, &[other]);
+    let _node = cluster.recover_cluster(node, &[other]);
     for (key, value) in [("a", "1"), ("c", "5"), ("n", "1")] {
-        assert_eq!(fleet.run(node, &format!("get {key}")).unwrap(), value);
-        assert!(fleet.write(node, key) > 1_000_000_000);
+        assert_eq!(cluster.run(node, &format!("get {key}")).unwrap(), value);
+        assert!(cluster.write(node, key) > 1_000_000_000);
     }
-    let view = fleet.until(node, |view| view.reports.len() == 2).await;
+    let view = cluster.until(node, |view| view.reports.len() == 2).await;
     assert_eq!(nodes(&view, "low"), [node]);
 }
 
 /// `low` grows by a merge and shrinks by a split after the backups, so each has too many keys and too few.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_them_back() {
-    let mut fleet = Fleet::start(5, &["--autopilot-stable-ms=500"]);
-    fleet.leader_of(&fleet.ids()).await;
-    let [cluster, range] = [8, 9].map(|id| fleet.data(id).display().to_string());
+    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    cluster.leader().await;
+    let [full, range] = [8, 9].map(|id| cluster.data(id).display().to_string());
     for line in [
         "range add first b..d",
         "range add low d..x",
@@ -252,46 +266,42 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
         "put e low",
         "put n old",
         "put z outside --range low",
-        &format!("backup {cluster}"),
+        &format!("backup {full}"),
         &format!("backup {range} --range low"),
         "range merge first low",
         "range split low m --new top",
     ] {
-        fleet.run(1, line).unwrap();
+        cluster.run(1, line).unwrap();
     }
-    let view = fleet.settled(1, 5).await;
-    let node = fleet.lose_low(&view).await;
+    let view = cluster.settled(1, 5).await;
+    let node = cluster.lose_low(&view).await;
 
-    let refused = fleet
+    let refused = cluster
         .recover(node, &format!("low --from {range}"))
         .unwrap_err();
     assert!(
         refused.contains("may lack keys in") && refused.contains("full cluster backup"),
         "{refused}"
     );
-    fleet
-        .recover(node, &format!("low --from {cluster}"))
+    cluster
+        .recover(node, &format!("low --from {full}"))
         .unwrap();
-    let page = fleet
-        .send(
-            node,
-            Method::GET,
-            "/v1/kv",
-            &[("raftwerk-range", "low".into())],
-            "",
-        )
+    let page = cluster
+        .client(node)
+        .with_headers(&[("raftwerk-range", "low")])
+        .get("/v1/kv")
         .await;
-    let page: ListPage = serde_json::from_slice(&page.unwrap().body).unwrap();
+    let page: ListPage = serde_json::from_slice(&page.body).unwrap();
     assert!(page.items.iter().map(|item| &item.key).eq(["c", "e", "z"]));
-    let refused = fleet.run(node, "put n unseen --range low").unwrap_err();
+    let refused = cluster.run(node, "put n unseen --range low").unwrap_err();
     assert!(refused.contains("handed over"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
-    let fleet = &mut Fleet::start(5, &["--autopilot-stable-ms=500"]);
-    fleet.leader_of(&fleet.ids()).await;
-    let file = fleet.data(9).display().to_string();
+    let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    cluster.leader().await;
+    let file = cluster.data(9).display().to_string();
     for line in [
         "lease grant 3600 --id 7",
         "put n leased --lease 7",
@@ -307,18 +317,18 @@ async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
         "range remove high",
         "range add low ..f",
     ] {
-        fleet.run(1, line).expect(line);
+        cluster.run(1, line).expect(line);
     }
-    let view = fleet.settled(1, 5).await;
-    let survivor = fleet.lose_low(&view).await;
-    fleet
+    let view = cluster.settled(1, 5).await;
+    let survivor = cluster.lose_low(&view).await;
+    cluster
         .recover(survivor, &format!("low --from {file}"))
         .unwrap();
-    let renewed = fleet.send(survivor, Method::POST, "/v1/leases/7", &[], "");
-    assert_eq!(renewed.await.unwrap().status, 200);
-    assert_eq!(fleet.run(survivor, "get n").unwrap(), "leased");
-    fleet.run(survivor, "lease revoke 7 --range low").unwrap();
-    assert!(fleet.run(survivor, "get n").is_err());
-    fleet.run(survivor, "lease revoke 8 --range low").unwrap();
-    assert_eq!(fleet.run(survivor, "get z").unwrap(), "other");
+    let renewed = cluster.client(survivor).post("/v1/leases/7", "");
+    assert_eq!(renewed.await.status, 200);
+    assert_eq!(cluster.run(survivor, "get n").unwrap(), "leased");
+    cluster.run(survivor, "lease revoke 7 --range low").unwrap();
+    assert!(cluster.run(survivor, "get n").is_err());
+    cluster.run(survivor, "lease revoke 8 --range low").unwrap();
+    assert_eq!(cluster.run(survivor, "get z").unwrap(), "other");
 }

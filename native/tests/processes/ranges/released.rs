@@ -4,67 +4,68 @@
 
 use super::moving::FLAGS;
 use super::{PARTITIONED, outsider};
-use crate::load::Writers;
-use crate::rig::{Fleet, wait_for};
+use crate::common::{Cluster, Writers, wait_for};
 use rustix::process::Signal;
 
 /// Writes between two steps.
 const BETWEEN: u64 = 150;
 
 /// So many nodes of the released program.
-fn released(count: usize, flags: &[&str]) -> Fleet {
+fn released(count: usize, flags: &[&str]) -> Cluster {
     let released = std::env::var("RAFTWERK_RELEASED")
         .expect("RAFTWERK_RELEASED names the released program: run `cargo xtask test upgrade`");
-    let mut fleet = Fleet::down(count, flags);
-    for id in fleet.ids() {
-        fleet.programs.insert(id, released.clone());
-        fleet.restart(id);
+    let mut cluster = Cluster::new(count, flags);
+    for id in cluster.ids() {
+        cluster.programs.insert(id, released.clone());
+        cluster.restart(id);
     }
-    fleet
+    cluster
 }
 
-async fn upgrade_node(fleet: &mut Fleet, id: u64) {
-    fleet.signal(id, Signal::TERM);
-    let (status, last) = fleet.end_of(id).await;
+async fn upgrade_node(cluster: &mut Cluster, id: u64) {
+    cluster.signal(id, Signal::TERM);
+    let (status, last) = cluster.wait_for_exit(id).await;
     assert_eq!(status, Some(0), "{last}");
-    fleet.programs.remove(&id);
-    fleet.restart(id);
-    fleet.settled(id, fleet.ids().len()).await;
+    cluster.programs.remove(&id);
+    cluster.restart(id);
+    cluster.settled(id, cluster.ids().len()).await;
 }
 
 /// Each node converts its log when it starts, and then serves its ranges beside older nodes.
 async fn upgrade(leader_first: bool) {
-    let mut fleet = released(3, &FLAGS);
-    let view = fleet.until(1, |view| view.reports.len() == 4).await;
-    fleet.settled(1, 3).await;
-    let writers = Writers::start(&fleet);
-    writers.go_on(BETWEEN).await;
+    let mut cluster = released(3, &FLAGS);
+    let view = cluster.until(1, |view| view.reports.len() == 4).await;
+    cluster.settled(1, 3).await;
+    let writers = Writers::start(&cluster);
+    writers.wait_for_writes(BETWEEN).await;
 
-    let leader = fleet.leader_of(&fleet.ids()).await;
+    let leader = cluster.leader().await;
     // Key migration needs feature level 6 on every node.
-    let can_migrate = fleet.status(leader).await.unwrap().level >= 6;
-    let mut order = fleet.ids();
+    let can_migrate = cluster.status(leader).await.level >= 6;
+    let mut order = cluster.ids();
     order.sort_by_key(|id| (*id == leader) != leader_first);
     for (id, is_first) in order.into_iter().zip([true, false, false]) {
-        upgrade_node(&mut fleet, id).await;
+        upgrade_node(&mut cluster, id).await;
         if is_first && !can_migrate {
             let name = &view.map.ranges[0].name;
-            let refusal = fleet.run(id, &format!("range remove {name}")).unwrap_err();
+            let refusal = cluster
+                .run(id, &format!("range remove {name}"))
+                .unwrap_err();
             assert!(refusal.contains("upgrade it first"), "{refusal}");
         }
-        writers.go_on(BETWEEN).await;
+        writers.wait_for_writes(BETWEEN).await;
     }
     // The converted logs open again.
-    fleet.ids().into_iter().for_each(|id| fleet.kill(id));
-    fleet.ids().into_iter().for_each(|id| fleet.restart(id));
-    writers.go_on(BETWEEN).await;
+    cluster.ids().into_iter().for_each(|id| cluster.kill(id));
+    cluster.ids().into_iter().for_each(|id| cluster.restart(id));
+    writers.wait_for_writes(BETWEEN).await;
     // Keys that the released program has stored are handed over, and back.
-    fleet.settled(1, 3).await;
+    cluster.settled(1, 3).await;
     for line in ["range split one --new half", "range merge half one"] {
-        fleet.run(1, line).unwrap();
-        writers.go_on(BETWEEN).await;
+        cluster.run(1, line).unwrap();
+        writers.wait_for_writes(BETWEEN).await;
     }
-    writers.finish(&fleet).await;
+    writers.finish(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -83,32 +84,32 @@ async fn the_leader_of_main_is_upgraded_last() {
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn a_node_without_a_replica_gets_its_streams_from_nodes_of_the_other_version() {
     for is_newer in [true, false] {
-        let mut fleet = released(5, &PARTITIONED);
-        let node = outsider(&fleet.partition().await, "low");
-        for id in fleet
+        let mut cluster = released(5, &PARTITIONED);
+        let node = outsider(&cluster.partition().await, "low");
+        for id in cluster
             .ids()
             .into_iter()
             .filter(|id| (*id == node) == is_newer)
         {
-            upgrade_node(&mut fleet, id).await;
+            upgrade_node(&mut cluster, id).await;
         }
-        let view = fleet.settled(node, 5).await;
+        let view = cluster.settled(node, 5).await;
         assert!(view.map.named("low").unwrap().on(node).is_none());
-        fleet.enable_users().await;
-        fleet.check_streams(node).await;
+        cluster.enable_users().await;
+        cluster.check_streams(node).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
-    let mut fleet = released(3, &PARTITIONED);
-    let leader = fleet.leader_of(&fleet.ids()).await;
+    let mut cluster = released(3, &PARTITIONED);
+    let leader = cluster.leader().await;
     // Earlier releases cannot split a range.
-    if fleet.status(leader).await.unwrap().level < 6 {
+    if cluster.status(leader).await.level < 6 {
         return;
     }
-    fleet.run_all(&[
+    cluster.run_all(&[
         "lease grant 3600 --id 7",
         "put n leased --lease 7",
         "range add low b..t",
@@ -117,32 +118,32 @@ async fn shared_leases_and_out_of_bounds_keys_survive_the_upgrade() {
     ]);
     // The leader of `main` is old, then new with an old follower, and finally all nodes are new.
     for (id, leader) in [(1, 3), (2, 1), (3, 2)] {
-        upgrade_node(&mut fleet, id).await;
+        upgrade_node(&mut cluster, id).await;
         let transfer = format!("transfer {leader}");
         wait_for("the leader changes", async || {
-            fleet.run(1, &transfer).is_ok()
+            cluster.run(1, &transfer).is_ok()
         })
         .await;
-        fleet.renewal_reaches("main", "top").await;
+        cluster.renewal_reaches("main", "top").await;
         for (lease, seconds) in [(10 + id, 3600), (20 + id, 6)] {
-            fleet.run_all(&[
+            cluster.run_all(&[
                 &format!("lease grant {seconds} --id {lease}"),
                 &format!("put x{lease} leased --lease {lease}"),
             ]);
         }
-        fleet.run_all(&["range add last x..", &format!("lease revoke {}", 10 + id)]);
-        let is_empty = async || fleet.run(1, "list x").is_ok_and(|keys| keys.is_empty());
+        cluster.run_all(&["range add last x..", &format!("lease revoke {}", 10 + id)]);
+        let is_empty = async || cluster.run(1, "list x").is_ok_and(|keys| keys.is_empty());
         wait_for("the other lease expires", is_empty).await;
         let is_alone = async || {
-            fleet
+            cluster
                 .run(1, "lease list --range main")
                 .is_ok_and(|all| all.lines().count() == 1)
         };
         wait_for("its copy in main expires", is_alone).await;
-        fleet.run_all(&["range remove last"]);
+        cluster.run_all(&["range remove last"]);
     }
-    assert!(fleet.run(1, "put c again --range top").is_err());
-    assert_eq!(fleet.run(1, "get c --range top").unwrap(), "hidden");
-    fleet.run_all(&["del c --range top", "range merge top low", "lease revoke 7"]);
-    assert!(fleet.run(1, "get n").is_err());
+    assert!(cluster.run(1, "put c again --range top").is_err());
+    assert_eq!(cluster.run(1, "get c --range top").unwrap(), "hidden");
+    cluster.run_all(&["del c --range top", "range merge top low", "lease revoke 7"]);
+    assert!(cluster.run(1, "get n").is_err());
 }

@@ -1,49 +1,48 @@
 //! Any node serves any key.
 
+use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use crate::ranges::outsider;
-use crate::rig::{Fleet, problem};
-use axum::http::Method;
 use raftwerk_wire::client::{ListPage, ReadMode};
 use raftwerk_wire::ranges::RangesView;
 use std::io::{BufRead, BufReader};
 
 #[tokio::test]
 async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
-    let (fleet, view) = Fleet::partitioned().await;
-    let listed = fleet.run(1, "range list").unwrap();
+    let (cluster, view) = Cluster::partitioned().await;
+    let listed = cluster.run(1, "range list").unwrap();
     assert!(
         listed.contains("low") && listed.contains("high"),
         "{listed}"
     );
     let mut keys = Vec::new();
     for letter in ["a", "b", "g", "m", "z"] {
-        for node in fleet.ids() {
+        for node in cluster.ids() {
             keys.push(format!("{letter}{node}"));
-            fleet
+            cluster
                 .run(node, &format!("put {letter}{node} {node}"))
                 .unwrap();
         }
     }
     // Only a client that names the range sees what lies outside its bounds.
-    fleet.run(1, "put x hidden --range low").unwrap();
-    for node in fleet.ids() {
+    cluster.run(1, "put x hidden --range low").unwrap();
+    for node in cluster.ids() {
         for mode in ReadMode::ALL
             .into_iter()
             .filter(|mode| *mode != ReadMode::Lease)
         {
             assert_eq!(
-                fleet
+                cluster
                     .run(node, &format!("get b2 --read {}", mode.name()))
                     .unwrap(),
                 "2"
             );
         }
-        assert_eq!(fleet.run(node, "get x --range low").unwrap(), "hidden");
+        assert_eq!(cluster.run(node, "get x --range low").unwrap(), "hidden");
         for limit in [1, 4, 5, 100] {
             let (mut next, mut listed) = (Some(String::new()), Vec::new());
             while let Some(cursor) = next {
                 let path = format!("/v1/kv?limit={limit}&next={cursor}");
-                let answer = fleet.send(node, Method::GET, &path, &[], "").await.unwrap();
+                let answer = cluster.client(node).get(&path).await;
                 let page: ListPage = serde_json::from_slice(&answer.body).unwrap();
                 assert!(page.items.len() <= limit);
                 let covered = page
@@ -58,22 +57,17 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         }
     }
 
-    let (node, file) = (outsider(&view, "low"), fleet.data(9));
+    let (node, file) = (outsider(&view, "low"), cluster.data(9));
     let txn = r#"{"if":[{"key":"b1","value":"1"}],"then":[{"do":"put","key":"m1","value":"2"}]}"#;
-    let refused = problem(
-        &fleet
-            .send(node, Method::POST, "/v1/txn", &[], txn)
-            .await
-            .unwrap(),
-    );
+    let refused = problem(&cluster.client(node).post("/v1/txn", txn).await);
     assert!(refused.kind == "across_ranges" && refused.detail.contains("low and high"));
-    let inside = fleet
-        .send(node, Method::POST, "/v1/txn", &[], &txn.replace("m1", "c1"))
-        .await
-        .unwrap();
+    let inside = cluster
+        .client(node)
+        .post("/v1/txn", &txn.replace("m1", "c1"))
+        .await;
     assert_eq!(inside.headers["raftwerk-range"], "low");
-    assert_eq!(fleet.run(1, "get c1").unwrap(), "2");
-    let lease = fleet.run(node, "lease grant 60 --range low").unwrap();
+    assert_eq!(cluster.run(1, "get c1").unwrap(), "2");
+    let lease = cluster.run(node, "lease grant 60 --range low").unwrap();
     let leased = format!("put d 1 --lease {}", lease.trim());
     let backup = format!("backup {}", file.display());
     for (line, why) in [
@@ -84,7 +78,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         ("range add wide c..g", "overlaps range low"),
         ("range add low u..v", "is taken"),
     ] {
-        let error = fleet.run(node, line).unwrap_err();
+        let error = cluster.run(node, line).unwrap_err();
         assert!(error.contains(why), "{line}: {error}");
     }
     for line in [
@@ -93,26 +87,26 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         "del b3",
         &format!("restore {}", file.display()),
     ] {
-        fleet.run(node, &format!("{line} --range low")).unwrap();
+        cluster.run(node, &format!("{line} --range low")).unwrap();
     }
-    assert_eq!(fleet.run(1, "get b3").unwrap(), "3");
+    assert_eq!(cluster.run(1, "get b3").unwrap(), "3");
     // Without the name, each key goes to the range that has it.
-    let restored = fleet
+    let restored = cluster
         .run(node, &format!("restore {}", file.display()))
         .unwrap();
     assert!(restored.starts_with("wrote 1 of 8 keys"), "{restored}");
-    assert_eq!(fleet.run(1, "get x").unwrap(), "hidden");
+    assert_eq!(cluster.run(1, "get x").unwrap(), "hidden");
 }
 
 #[tokio::test]
 async fn the_list_has_the_size_of_each_group_and_advises_a_split() {
-    let fleet = Fleet::start(1, &["--quota-bytes=100000"]);
-    fleet.run(1, "range add low b..f").unwrap();
-    fleet
+    let cluster = Cluster::start(1, &["--quota-bytes=100000"]);
+    cluster.run(1, "range add low b..f").unwrap();
+    cluster
         .run(1, &format!("put c {}", "v".repeat(90_000)))
         .unwrap();
-    let listed = crate::rig::until("the split is advised", || {
-        let output = fleet.command(1, "range list").output().unwrap();
+    let listed = wait_blocking("the split is advised", || {
+        let output = cluster.command(1, "range list").output().unwrap();
         let note = String::from_utf8(output.stderr).unwrap();
         note.contains("raftwerk range split low")
             .then_some(output.stdout)
@@ -131,9 +125,9 @@ async fn the_list_has_the_size_of_each_group_and_advises_a_split() {
 
 #[tokio::test]
 async fn any_node_transfers_the_lead_of_a_range_and_placement_leaves_it_there() {
-    let (fleet, view) = Fleet::partitioned().await;
+    let (cluster, view) = Cluster::partitioned().await;
     let (asked, low) = (outsider(&view, "low"), view.map.named("low").unwrap());
-    let refused = fleet.run(asked, &format!("transfer {asked} --range low"));
+    let refused = cluster.run(asked, &format!("transfer {asked} --range low"));
     assert!(refused.unwrap_err().contains("has no replica"));
     let mut others = low.replicas.iter().filter(|one| one.id != low.preferred);
     for over_etcd in [false, true] {
@@ -142,30 +136,30 @@ async fn any_node_transfers_the_lead_of_a_range_and_placement_leaves_it_there() 
         let path = "/ranges/low/v3/maintenance/transfer-leadership";
         let body = format!(r#"{{"targetID":{}}}"#, to.node);
         let is_transferred = async || match over_etcd {
-            false => fleet.run(asked, &line) == Ok(format!("node {} leads\n", to.node)),
+            false => cluster.run(asked, &line) == Ok(format!("node {} leads\n", to.node)),
             true => {
-                let answer = fleet.send(asked, Method::POST, path, &[], &body).await;
+                let answer = cluster.client(asked).try_post(path, &body).await;
                 answer.is_ok_and(|answer| answer.status == 200)
             }
         };
-        crate::rig::wait_for("the lead is transferred", is_transferred).await;
+        wait_for("the lead is transferred", is_transferred).await;
         let is_kept = |view: &RangesView| {
             let (low, report) = (view.map.named("low").unwrap(), view.report(low.group));
             low.leader_pinned
                 && low.preferred == to.id
                 && report.is_some_and(|it| it.replica == to.id)
         };
-        fleet.until(asked, is_kept).await;
+        cluster.until(asked, is_kept).await;
     }
 }
 
 #[tokio::test]
 async fn a_watch_over_ranges_outlives_a_move_and_ends_as_compacted_at_a_new_range() {
-    let fleet = Fleet::start(5, &[super::PARTITIONED[0], "--ranges=low=b..f,high=m..t"]);
-    fleet.until(1, |view| view.reports.len() == 2).await;
-    let view = fleet.settled(1, 5).await;
+    let cluster = Cluster::start(5, &[super::PARTITIONED[0], "--ranges=low=b..f,high=m..t"]);
+    cluster.until(1, |view| view.reports.len() == 2).await;
+    let view = cluster.settled(1, 5).await;
     let node = view.map.named("low").unwrap().replicas[0].node;
-    let mut watch = fleet
+    let mut watch = cluster
         .command(node, "watch --prefix  --from 1 --count 6")
         .stderr(std::process::Stdio::piped())
         .spawn()
@@ -173,14 +167,14 @@ async fn a_watch_over_ranges_outlives_a_move_and_ends_as_compacted_at_a_new_rang
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     let mut all = Vec::new();
     let mut put = |key: &str, revision: &str| {
-        fleet.run(2, &format!("put {key} v")).unwrap();
+        cluster.run(2, &format!("put {key} v")).unwrap();
         all.push(lines.next().unwrap().unwrap());
         assert_eq!(all[all.len() - 1], format!("{revision}\tput\t{key}\tv"));
     };
     put("a", "main:2");
     put("b", "low:2");
     put("m", "high:2");
-    fleet
+    cluster
         .run(
             1,
             &format!("range move low {node} {}", outsider(&view, "low")),
@@ -188,7 +182,7 @@ async fn a_watch_over_ranges_outlives_a_move_and_ends_as_compacted_at_a_new_rang
         .unwrap();
     put("c", "low:3");
     put("g", "main:3");
-    let past = fleet
+    let past = cluster
         .run(3, "watch --prefix  --from 1 --no-follow")
         .unwrap();
     let mut past: Vec<&str> = past.lines().collect();
@@ -196,7 +190,7 @@ async fn a_watch_over_ranges_outlives_a_move_and_ends_as_compacted_at_a_new_rang
     all.sort();
     assert_eq!(past, all);
 
-    fleet.run(1, "range add last x..").unwrap();
+    cluster.run(1, "range add last x..").unwrap();
     let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
     assert!(error.contains("compacted"), "{error}");
 }

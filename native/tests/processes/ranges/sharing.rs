@@ -1,15 +1,13 @@
 //! All groups of a node share one log, one sync and the writes to each connection.
 
-use crate::load::Writers;
-use crate::rig::{BOUND, Fleet};
-use axum::http::Method;
+use crate::common::{Cluster, Writers, wait_until};
 use raftwerk_core::rng::Rng;
 use raftwerk_disk::inspect::Inspected;
 use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::record::HEADER_BYTES;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn files(folder: impl AsRef<Path>) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).unwrap();
@@ -25,7 +23,7 @@ fn damage(file: &Path, text: &str, after: usize) {
     std::fs::write(file, bytes).unwrap();
 }
 
-impl Fleet {
+impl Cluster {
     fn log_threads(&self, node: u64) -> usize {
         let threads = files(format!("/proc/{}/task", self.pid(node))).into_iter();
         let names = threads.flat_map(|thread| std::fs::read_to_string(thread.join("comm")));
@@ -42,9 +40,7 @@ impl Fleet {
             numbers.map(|number| number.parse::<u64>().unwrap()).sum()
         };
         for node in self.ids() {
-            let metrics = self.send(node, Method::GET, "/metrics", &[], "").await;
-            let name = format!("messages_sent_total{{node=\"{node}\",kind=\"Append\"}}");
-            appends += sum(&metrics.unwrap().body, &name);
+            appends += self.messages_sent(node, "Append").await;
             let to = ["-tinH", "dst", &self.url(node)["http://".len()..]];
             let sockets = Command::new("ss").args(to).output().unwrap();
             segments += sum(&sockets.stdout, "data_segs_out:");
@@ -62,49 +58,49 @@ async fn nothing_acknowledged_is_lost_by_kills_while_replicas_move() {
         "--snapshot-entries=40",
         "--snapshot-keep=2",
     ];
-    let mut fleet = Fleet::start(3, &flags);
-    fleet.leader_of(&fleet.ids()).await;
-    fleet.run(1, "range add two w2..w3").unwrap();
-    fleet.run(1, "range add three w3..w4").unwrap();
-    let (writers, mut random) = (Writers::start(&fleet), Rng::new(1));
-    writers.go_on(200).await;
+    let mut cluster = Cluster::start(3, &flags);
+    cluster.leader().await;
+    cluster.run(1, "range add two w2..w3").unwrap();
+    cluster.run(1, "range add three w3..w4").unwrap();
+    let (writers, mut random) = (Writers::start(&cluster), Rng::new(1));
+    writers.wait_for_writes(200).await;
     // These move under the writes, or are killed while they do.
-    let _ = (fleet.join(1), fleet.join(1));
-    fleet
+    let _ = (cluster.join(1), cluster.join(1));
+    cluster
         .until(1, |view| {
             view.map.held_by(4).count() + view.map.held_by(5).count() > 0
         })
         .await;
     for round in 0..8 {
-        let mut victims = fleet.ids();
+        let mut victims = cluster.ids();
         victims.retain(|_| round % 4 == 0 || random.below(3) == 0);
-        victims.iter().for_each(|node| fleet.kill(*node));
-        victims.iter().for_each(|node| fleet.restart(*node));
-        writers.go_on(100).await;
+        victims.iter().for_each(|node| cluster.kill(*node));
+        victims.iter().for_each(|node| cluster.restart(*node));
+        writers.wait_for_writes(100).await;
     }
-    fleet.settled(1, 5).await;
-    writers.finish(&fleet).await;
-    for node in fleet.ids() {
-        assert_eq!(fleet.log_threads(node), 1);
+    cluster.settled(1, 5).await;
+    writers.finish(&cluster).await;
+    for node in cluster.ids() {
+        assert_eq!(cluster.log_threads(node), 1);
     }
 }
 
 #[tokio::test]
 async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
-    let mut fleet = Fleet::start(1, &["--snapshot-entries=5"]);
-    let data = fleet.data(1);
-    fleet.run(1, "put a before").unwrap();
+    let mut cluster = Cluster::start(1, &["--snapshot-entries=5"]);
+    let data = cluster.data(1);
+    cluster.run(1, "put a before").unwrap();
     assert!(inspect(&data, None).unwrap().shared.is_none() && !data.join("ranges").exists());
-    fleet.run(1, "range add low b..f").unwrap();
-    fleet.until(1, |view| !view.reports.is_empty()).await;
+    cluster.run(1, "range add low b..f").unwrap();
+    cluster.until(1, |view| !view.reports.is_empty()).await;
     for key in ["b", "x", "y", "z", "x", "y", "z"] {
-        fleet.run(1, &format!("put {key} after")).unwrap();
+        cluster.run(1, &format!("put {key} after")).unwrap();
     }
-    while fleet.metric(1, "snapshot_index").await == Some(0) {
-        fleet.run(1, "put x after").unwrap();
+    while cluster.try_metric(1, "snapshot_index").await == Some(0) {
+        cluster.run(1, "put x after").unwrap();
     }
-    let last = fleet.status(1).await.unwrap().commit;
-    fleet.kill(1);
+    let last = cluster.status(1).await.commit;
+    cluster.kill(1);
     let found = inspect(&data, None).unwrap();
     assert!(
         found.damage.is_empty() && found.log.last >= last,
@@ -114,7 +110,7 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
     let shared = found.shared.unwrap();
     assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 5);
     assert_eq!(shared.replicas[0].range.as_deref(), Some("low"));
-    let mut command = std::process::Command::new(fleet.program(1));
+    let mut command = std::process::Command::new(cluster.program(1));
     command.args(["inspect", "--entries", "3..", "--of", "low"]);
     let said = String::from_utf8(command.arg(&data).output().unwrap().stdout).unwrap();
     let last = said.lines().last().unwrap();
@@ -128,25 +124,25 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
         ("log", "its files were deleted"),
         ("identity.json", "identity.json is missing"),
     ] {
-        std::fs::rename(data.join(part), fleet.data(2)).unwrap();
+        std::fs::rename(data.join(part), cluster.data(2)).unwrap();
         assert!(!inspect(&data, None).unwrap().damage.is_empty(), "{part}");
-        fleet.restart(1);
-        let words = fleet.last_words(1).await;
+        cluster.restart(1);
+        let words = cluster.last_log_line(1).await;
         assert!(words.contains(refusal), "{words}");
         let _ = std::fs::remove_dir_all(data.join(part));
-        std::fs::rename(fleet.data(2), data.join(part)).unwrap();
+        std::fs::rename(cluster.data(2), data.join(part)).unwrap();
     }
-    fleet.restart(1);
+    cluster.restart(1);
     for (key, value) in [("a", "before"), ("b", "after"), ("z", "after")] {
-        assert_eq!(fleet.run(1, &format!("get {key}")).unwrap(), value);
+        assert_eq!(cluster.run(1, &format!("get {key}")).unwrap(), value);
     }
-    fleet.kill(1);
+    cluster.kill(1);
     let log = data.join("log").join(&shared.files[0].0);
     damage(&log, "RWL1", HEADER_BYTES);
     let found = inspect(&data, None).unwrap();
     assert!(found.damage[0].place.starts_with("log/"), "{found:?}");
-    fleet.restart(1);
-    assert!(fleet.last_words(1).await.contains("no other voter"));
+    cluster.restart(1);
+    assert!(cluster.last_log_line(1).await.contains("no other voter"));
 }
 
 /// Whether `main` and the only range are suspect.
@@ -160,50 +156,48 @@ fn suspects(found: &Inspected) -> [bool; 2] {
 
 /// Waits until the directory of a running node shows something.
 async fn until_on_disk(data: &Path, so: impl Fn(&Inspected) -> bool) {
-    let end = Instant::now() + BOUND;
-    while !inspect(data, None).is_ok_and(|found| so(&found)) {
-        assert!(Instant::now() < end, "{:?}", inspect(data, None));
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let probe = async || inspect(data, None);
+    let found = wait_until(probe, |found| found.as_ref().is_ok_and(&so));
+    found.await.unwrap();
 }
 
 /// Three nodes with the range `b..f`, which has the key `c`. `main` has `a`.
-async fn with_a_range(flags: &[&str]) -> Fleet {
-    let fleet = Fleet::start(3, &[&["--ranges=low=b..f", "--expect=3"], flags].concat());
-    fleet.leader_of(&fleet.ids()).await;
-    fleet.until(1, |view| !view.reports.is_empty()).await;
-    fleet.run(1, "put c early").unwrap();
-    fleet.run(1, "put a later").unwrap();
-    assert_eq!(fleet.run(3, "get c --read follower").unwrap(), "early");
-    assert_eq!(fleet.run(3, "get a --read follower").unwrap(), "later");
-    fleet
+async fn with_a_range(flags: &[&str]) -> Cluster {
+    let cluster = Cluster::start(3, &[&["--ranges=low=b..f", "--expect=3"], flags].concat());
+    cluster.leader().await;
+    cluster.until(1, |view| !view.reports.is_empty()).await;
+    cluster.run(1, "put c early").unwrap();
+    cluster.run(1, "put a later").unwrap();
+    assert_eq!(cluster.run(3, "get c --read follower").unwrap(), "early");
+    assert_eq!(cluster.run(3, "get a --read follower").unwrap(), "later");
+    cluster
 }
 
 /// Waits until the third node has recovered everything.
-async fn recovers(fleet: &Fleet) {
-    until_on_disk(&fleet.data(3), |found| suspects(found) == [false; 2]).await;
-    assert_eq!(fleet.run(3, "get c --read follower").unwrap(), "early");
-    assert_eq!(fleet.run(3, "get a --read follower").unwrap(), "later");
+async fn recovers(cluster: &Cluster) {
+    until_on_disk(&cluster.data(3), |found| suspects(found) == [false; 2]).await;
+    assert_eq!(cluster.run(3, "get c --read follower").unwrap(), "early");
+    assert_eq!(cluster.run(3, "get a --read follower").unwrap(), "later");
 }
 
 #[tokio::test]
 async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
-    let mut fleet = with_a_range(&[]).await;
-    let data = fleet.data(3);
+    let mut cluster = with_a_range(&[]).await;
+    let data = cluster.data(3);
     until_on_disk(&data, |found| found.log.last >= 3).await;
-    fleet.signal(3, rustix::process::Signal::TERM);
-    fleet.end_of(3).await;
-    fleet.kill(1);
-    fleet.kill(2);
+    cluster.signal(3, rustix::process::Signal::TERM);
+    cluster.wait_for_exit(3).await;
+    cluster.kill(1);
+    cluster.kill(2);
     let before = inspect(&data, None).unwrap();
     damage(&data.join("log").join(&before.log.files[0].0), "early", 0);
 
-    fleet.restart(3);
-    fleet.restart(2);
-    assert!(fleet.condition_of(3).await.starts_with("suspect"));
+    cluster.restart(3);
+    cluster.restart(2);
+    assert!(cluster.disk_status(3).await.starts_with("suspect"));
     // With its vote, the two would be a majority.
     for key in ["z", "d"] {
-        let mut put = Command::new(fleet.program(2));
+        let mut put = Command::new(cluster.program(2));
         put.args([
             "put",
             key,
@@ -211,7 +205,7 @@ async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
             "--timeout",
             "2",
             "--endpoint",
-            &fleet.url(2),
+            &cluster.url(2),
         ]);
         assert!(!put.output().unwrap().status.success());
     }
@@ -222,28 +216,28 @@ async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
         [(of.term, of.vote), (range.term, range.vote)]
     };
     assert_eq!(votes(&found), votes(&before));
-    fleet.restart(1);
-    recovers(&fleet).await;
+    cluster.restart(1);
+    recovers(&cluster).await;
 }
 
 #[tokio::test]
 async fn lost_snapshots_of_main_and_of_a_range_are_fetched_again() {
-    let mut fleet = with_a_range(&["--snapshot-entries=5", "--snapshot-keep=1"]).await;
-    let (data, value) = (fleet.data(3), "v".repeat(50_000));
+    let mut cluster = with_a_range(&["--snapshot-entries=5", "--snapshot-keep=1"]).await;
+    let (data, value) = (cluster.data(3), "v".repeat(50_000));
     let is_trimmed = |found: Inspected| {
         found.log.first > 1 && found.shared.is_some_and(|log| log.replicas[0].first > 1)
     };
     while !inspect(&data, None).is_ok_and(is_trimmed) {
-        fleet.run(1, &format!("put x {value}")).unwrap();
-        fleet.run(1, &format!("put d {value}")).unwrap();
+        cluster.run(1, &format!("put x {value}")).unwrap();
+        cluster.run(1, &format!("put d {value}")).unwrap();
     }
-    fleet.kill(3);
+    cluster.kill(3);
     std::fs::remove_dir_all(data.join("snapshots")).unwrap();
     std::fs::remove_dir_all(data.join("ranges")).unwrap();
-    fleet.restart(3);
-    assert!(fleet.condition_of(3).await.starts_with("suspect"));
+    cluster.restart(3);
+    assert!(cluster.disk_status(3).await.starts_with("suspect"));
     until_on_disk(&data, |found| found.damage.is_empty()).await;
-    recovers(&fleet).await;
+    recovers(&cluster).await;
 }
 
 #[tokio::test]
@@ -251,15 +245,15 @@ async fn the_heartbeats_of_idle_groups_share_the_writes_to_a_socket() {
     const GROUPS: u64 = 48;
     let ranges = (10..10 + GROUPS).map(|n| format!("r{n}={n}..{}", n + 1));
     let ranges = format!("--ranges={}", ranges.collect::<Vec<_>>().join(","));
-    let fleet = Fleet::start(3, &[&ranges, "--autopilot-stable-ms=500"]);
-    fleet
+    let cluster = Cluster::start(3, &[&ranges, "--autopilot-stable-ms=500"]);
+    cluster
         .until(1, |view| view.reports.len() as u64 == GROUPS)
         .await;
-    fleet.settled(1, 3).await;
-    let before = fleet.appends_and_segments().await;
+    cluster.settled(1, 3).await;
+    let before = cluster.appends_and_segments().await;
     let (appends, segments) = loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let now = fleet.appends_and_segments().await;
+        let now = cluster.appends_and_segments().await;
         if now.0 - before.0 >= 30 * GROUPS {
             break (now.0 - before.0, now.1 - before.1);
         }

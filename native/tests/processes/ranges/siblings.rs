@@ -1,13 +1,13 @@
 //! A key is written in only one group, whichever group a client selects.
 
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use axum::http::Method;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore() {
-    let old = Fleet::after(&[
+    let old = Cluster::after(&[
         "range add low b..t",
         "range split low m --new top",
         "range split main x --new last",
@@ -16,8 +16,8 @@ async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let restore = format!("restore {file}");
-    let used = Fleet::after(&["put a v", "del a", &restore]).await;
-    for fleet in [old, Fleet::after(&[&restore]).await, used] {
+    let used = Cluster::after(&["put a v", "del a", &restore]).await;
+    for cluster in [old, Cluster::after(&[&restore]).await, used] {
         for (range, key, base64) in [
             ("low", "n", "bg=="),
             ("top", "c", "Yw=="),
@@ -26,43 +26,47 @@ async fn both_sides_of_a_split_reject_the_keys_of_the_other_also_after_a_restore
             let path = format!("/v1/kv/{key}");
             for method in [Method::PUT, Method::GET, Method::DELETE] {
                 let named = [("raftwerk-range", range.to_string())];
-                let response = fleet.send(1, method, &path, &named, "").await.unwrap();
+                let response = cluster
+                    .client(1)
+                    .with_headers(&named)
+                    .send(method, &path, "")
+                    .await;
                 assert_eq!(response.status, 409, "{key} in {range}");
             }
             for path in ["/v3/kv/put", "/v3/kv/range"] {
-                let response = fleet
+                let response = cluster
                     .json_in(range, Method::POST, path, json!({"key": base64}))
                     .await;
                 assert!(response["code"].is_number(), "{response}");
             }
         }
         // Outside the interval that was split, a range is still a separate store.
-        fleet.run_all(&[
+        cluster.run_all(&[
             "put z own --range top",
             "range merge low top",
             "put c v --range top",
         ]);
-        assert_eq!(fleet.run(1, "get z --range top").unwrap(), "own");
+        assert_eq!(cluster.run(1, "get z --range top").unwrap(), "own");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_merge_keeps_rejecting_the_keys_that_its_source_gave_away() {
-    let fleet = Fleet::after(&[
+    let cluster = Cluster::after(&[
         "range add a a..m",
         "range add b m..z",
         "range split b t --new c",
         "range merge b a",
     ])
     .await;
-    let error = fleet.run(1, "put u hidden --range a").unwrap_err();
+    let error = cluster.run(1, "put u hidden --range a").unwrap_err();
     assert!(error.contains("in range c"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_write_that_main_rejected_is_not_executed_when_its_key_returns() {
-    let fleet = Fleet::after(&[]).await;
-    let opened = fleet
+    let cluster = Cluster::after(&[]).await;
+    let opened = cluster
         .json_in("main", Method::POST, "/v1/sessions", json!({}))
         .await;
     let put = async |sequence: u64| {
@@ -70,16 +74,17 @@ async fn a_session_write_that_main_rejected_is_not_executed_when_its_key_returns
             (HEADER_SESSION, opened["session"].to_string()),
             (HEADER_SEQUENCE, sequence.to_string()),
         ];
-        fleet
-            .send(1, Method::PUT, "/v1/kv/n", &tag, "late")
+        cluster
+            .client(1)
+            .with_headers(&tag)
+            .put("/v1/kv/n", "late")
             .await
-            .unwrap()
             .status
     };
-    fleet.run_all(&["range add top m.."]);
+    cluster.run_all(&["range add top m.."]);
     assert_eq!(put(1).await, 409);
-    fleet.run_all(&["put n newer", "range remove top"]);
+    cluster.run_all(&["put n newer", "range remove top"]);
     assert_eq!(put(1).await, 409);
-    assert_eq!(fleet.run(1, "get n").unwrap(), "newer");
+    assert_eq!(cluster.run(1, "get n").unwrap(), "newer");
     assert_eq!(put(2).await, 200);
 }

@@ -1,20 +1,23 @@
 //! A node without a replica forwards the calls of etcd, watches and backups, with the rights of their users.
 
 use super::outsider;
-use crate::rig::Fleet;
-use axum::http::Method;
+use crate::common::Cluster;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 /// Longer than the first piece of a stream.
 const VALUE_BYTES: usize = 300_000;
 
-impl Fleet {
+impl Cluster {
     async fn gateway(&self, node: u64, path: &str, token: Option<&str>, body: Value) -> Value {
         let token = Vec::from_iter(token.map(|token| ("authorization", token.to_string())));
         let body = body.to_string();
-        let answer = self.send(node, Method::POST, path, &token, &body).await;
-        serde_json::from_slice(&answer.unwrap().body).unwrap()
+        let answer = self
+            .client(node)
+            .with_headers(&token)
+            .post(path, &body)
+            .await;
+        serde_json::from_slice(&answer.body).unwrap()
     }
 
     /// Enables the users root and app, whose passwords are their names. app may use the key b.
@@ -88,7 +91,7 @@ impl Fleet {
 
 #[tokio::test]
 async fn long_answers_come_whole_and_only_to_those_who_may_have_them() {
-    let (fleet, view) = Fleet::partitioned().await;
-    fleet.enable_users().await;
-    fleet.check_streams(outsider(&view, "low")).await;
+    let (cluster, view) = Cluster::partitioned().await;
+    cluster.enable_users().await;
+    cluster.check_streams(outsider(&view, "low")).await;
 }

@@ -1,23 +1,21 @@
 //! What the last node of a cluster with ranges shows, and what its backups hold.
 
-use crate::rig::{BOUND, Fleet};
-use axum::http::Method;
+use crate::common::{Cluster, wait_until};
 use raftwerk_disk::backup::Reader;
 use raftwerk_wire::client::ListPage;
 use rustix::process::Signal;
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
 /// Each group, and the prefix of its keys.
 const GROUPS: [(&str, &str); 2] = [("main", "a"), ("users", "u")];
 
-impl Fleet {
+impl Cluster {
     /// Three nodes with the range `users`. A leader that is left alone goes on for a while.
-    async fn with_users() -> Fleet {
-        let fleet = Fleet::start(3, &["--ranges=users=u..v", "--election-ms-min=1500"]);
-        fleet.leader_of(&fleet.ids()).await;
-        fleet.until(1, |view| view.reports.len() == 1).await;
-        fleet
+    async fn with_users() -> Cluster {
+        let cluster = Cluster::start(3, &["--ranges=users=u..v", "--election-ms-min=1500"]);
+        cluster.leader().await;
+        cluster.until(1, |view| view.reports.len() == 1).await;
+        cluster
     }
 
     async fn write_to_both(&self, numbers: std::ops::Range<u64>) {
@@ -31,25 +29,15 @@ impl Fleet {
     /// The number of keys in a stale list, as soon as the node gives one.
     async fn listed(&self, node: u64, prefix: &str) -> usize {
         let path = format!("/v1/kv?read=stale&prefix={prefix}");
-        let end = Instant::now() + BOUND;
-        loop {
-            let answer = self.send(node, Method::GET, &path, &[], "").await;
-            let page = answer.as_ref().ok().filter(|answer| answer.status == 200);
-            if let Some(page) = page {
-                let page: ListPage = serde_json::from_slice(&page.body).unwrap();
-                return page.items.len();
-            }
-            assert!(Instant::now() < end, "{answer:?}");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let send = || self.client(node).try_get(&path);
+        let response = wait_until(send, |sent| sent.as_ref().is_ok_and(|it| it.status == 200));
+        let page: ListPage = serde_json::from_slice(&response.await.unwrap().body).unwrap();
+        page.items.len()
     }
 
     /// Waits until a node has applied the writes of so many keys.
     async fn until_listed(&self, node: u64, keys: usize) {
-        let end = Instant::now() + BOUND;
-        while self.listed(node, "").await < keys {
-            assert!(Instant::now() < end, "node {node} does not catch up");
-        }
+        wait_until(|| self.listed(node, ""), |listed| *listed >= keys).await;
     }
 
     /// Takes a stale backup. Returns its keys, and the entries that it says it lacks.
@@ -75,23 +63,23 @@ impl Fleet {
 /// Node 3 gets most entries in one append, and nothing is written after them.
 #[tokio::test]
 async fn a_survivor_shows_after_a_restart_what_it_showed_before() {
-    let mut fleet = Fleet::with_users().await;
-    fleet.write_to_both(0..2).await;
-    fleet.signal(3, Signal::TERM);
-    fleet.end_of(3).await;
-    fleet.write_to_both(2..10).await;
-    fleet.restart(3);
-    fleet.until_listed(3, 20).await;
-    fleet.kill(1);
-    fleet.kill(2);
-    fleet.signal(3, Signal::TERM);
-    fleet.end_of(3).await;
-    fleet.restart(3);
-    assert_eq!(fleet.listed(3, "").await, 20);
+    let mut cluster = Cluster::with_users().await;
+    cluster.write_to_both(0..2).await;
+    cluster.signal(3, Signal::TERM);
+    cluster.wait_for_exit(3).await;
+    cluster.write_to_both(2..10).await;
+    cluster.restart(3);
+    cluster.until_listed(3, 20).await;
+    cluster.kill(1);
+    cluster.kill(2);
+    cluster.signal(3, Signal::TERM);
+    cluster.wait_for_exit(3).await;
+    cluster.restart(3);
+    assert_eq!(cluster.listed(3, "").await, 20);
     for (range, prefix) in GROUPS {
         let get = format!("get {prefix}9 --read stale");
-        assert_eq!(fleet.run(3, &get).unwrap(), "v");
-        assert_eq!(fleet.stale_backup(3, range, ""), (10, 0), "{range}");
+        assert_eq!(cluster.run(3, &get).unwrap(), "v");
+        assert_eq!(cluster.stale_backup(3, range, ""), (10, 0), "{range}");
     }
 }
 
@@ -99,27 +87,30 @@ async fn a_survivor_shows_after_a_restart_what_it_showed_before() {
 /// or followed, each key that it holds is in its backup or is counted, and a majority holds all of them.
 #[tokio::test]
 async fn no_acknowledged_write_is_left_out_of_a_backup_in_silence() {
-    let mut fleet = Fleet::with_users().await;
-    fleet.write_to_both(0..1).await;
-    for node in fleet.ids() {
-        fleet.until_listed(node, 2).await;
+    let mut cluster = Cluster::with_users().await;
+    cluster.write_to_both(0..1).await;
+    for node in cluster.ids() {
+        cluster.until_listed(node, 2).await;
     }
-    fleet.write_to_both(1..5).await;
-    fleet.ids().into_iter().for_each(|node| fleet.kill(node));
+    cluster.write_to_both(1..5).await;
+    cluster
+        .ids()
+        .into_iter()
+        .for_each(|node| cluster.kill(node));
     let mut complete = [0; GROUPS.len()];
-    for node in fleet.ids() {
-        fleet.restart(node);
-        let listed = fleet.listed(node, "").await;
+    for node in cluster.ids() {
+        cluster.restart(node);
+        let listed = cluster.listed(node, "").await;
         let mut saved = 0;
         for ((range, _), complete) in GROUPS.into_iter().zip(&mut complete) {
-            let (keys, omitted) = fleet.stale_backup(node, range, "");
-            let (held, none) = fleet.stale_backup(node, range, " --uncommitted");
+            let (keys, omitted) = cluster.stale_backup(node, range, "");
+            let (held, none) = cluster.stale_backup(node, range, " --uncommitted");
             assert!(held <= keys + omitted && none == 0, "{range} at {node}");
             *complete += u32::from(held == 5);
             saved += keys;
         }
         assert_eq!(listed as u64, saved);
-        fleet.kill(node);
+        cluster.kill(node);
     }
     assert!(complete.iter().all(|nodes| *nodes >= 2), "{complete:?}");
 }
@@ -127,31 +118,31 @@ async fn no_acknowledged_write_is_left_out_of_a_backup_in_silence() {
 /// A deposed leader has the longer log and the higher revision, but lacks an acknowledged write.
 #[tokio::test]
 async fn the_advised_choice_among_survivors_has_the_acknowledged_writes() {
-    let mut fleet = Fleet::with_users().await;
-    fleet.write_to_both(0..1).await;
-    let deposed = fleet.leader_of(&fleet.ids()).await;
-    let mut others = fleet.ids();
+    let mut cluster = Cluster::with_users().await;
+    cluster.write_to_both(0..1).await;
+    let deposed = cluster.leader().await;
+    let mut others = cluster.ids();
     others.retain(|node| *node != deposed);
-    others.iter().for_each(|node| fleet.kill(*node));
+    others.iter().for_each(|node| cluster.kill(*node));
     let paths: Vec<String> = (1..9).map(|key| format!("/v1/kv/a{key}")).collect();
-    let put = |path| fleet.send(deposed, Method::PUT, path, &[], "v");
+    let put = |path| cluster.client(deposed).try_put(path, "v");
     for write in futures_util::future::join_all(paths.iter().map(String::as_str).map(put)).await {
         assert_ne!(write.unwrap().status, 200);
     }
-    fleet.kill(deposed);
-    others.iter().for_each(|node| fleet.restart(*node));
-    let leader = fleet.leader_of(&others).await;
-    fleet.run(leader, "put acknowledged v").unwrap();
-    others.iter().for_each(|node| fleet.kill(*node));
+    cluster.kill(deposed);
+    others.iter().for_each(|node| cluster.restart(*node));
+    let leader = cluster.leader_of(&others).await;
+    cluster.run(leader, "put acknowledged v").unwrap();
+    others.iter().for_each(|node| cluster.kill(*node));
 
     let mut saved = Vec::new();
     for node in [deposed, leader] {
-        fleet.restart(node);
-        fleet.listed(node, "a").await;
-        let file = fleet.data(9).display().to_string();
+        cluster.restart(node);
+        cluster.listed(node, "a").await;
+        let file = cluster.data(9).display().to_string();
         let line = format!("backup {file} --force --read stale --uncommitted --range main");
-        let said = fleet.run(node, &line).unwrap();
-        fleet.kill(node);
+        let said = cluster.run(node, &line).unwrap();
+        cluster.kill(node);
         let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
         let head = &reader.preamble.head;
         let (term, index) = (head.last_term.unwrap(), head.last_index.unwrap());
@@ -165,40 +156,40 @@ async fn the_advised_choice_among_survivors_has_the_acknowledged_writes() {
 /// A leader that is left alone cannot tell its last entry from one that was acknowledged.
 #[tokio::test]
 async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request() {
-    let mut fleet = Fleet::with_users().await;
-    fleet.write_to_both(0..2).await;
-    let view = fleet.settled(1, 3).await;
+    let mut cluster = Cluster::with_users().await;
+    cluster.write_to_both(0..2).await;
+    let view = cluster.settled(1, 3).await;
     let (range, report) = (view.map.named("users").unwrap(), &view.reports[0]);
     let leads = range.replicas.iter().find(|one| one.id == report.replica);
     let leader = leads.unwrap().node;
-    for node in fleet.ids().into_iter().filter(|node| *node != leader) {
-        fleet.kill(node);
+    for node in cluster.ids().into_iter().filter(|node| *node != leader) {
+        cluster.kill(node);
     }
-    let write = fleet.send(leader, Method::PUT, "/v1/kv/u2", &[], "v").await;
-    assert_eq!(write.unwrap().status, 504);
-    fleet.kill(leader);
-    fleet.restart(leader);
-    assert_eq!(fleet.listed(leader, "u").await, 2);
+    let write = cluster.client(leader).put("/v1/kv/u2", "v").await;
+    assert_eq!(write.status, 504);
+    cluster.kill(leader);
+    cluster.restart(leader);
+    assert_eq!(cluster.listed(leader, "u").await, 2);
     assert_eq!(
-        fleet.stale_backup(leader, "users", " --uncommitted"),
+        cluster.stale_backup(leader, "users", " --uncommitted"),
         (3, 0)
     );
-    assert_eq!(fleet.listed(leader, "u").await, 2, "only the copy has it");
-    assert_eq!(fleet.stale_backup(leader, "users", ""), (2, 1));
+    assert_eq!(cluster.listed(leader, "u").await, 2, "only the copy has it");
+    assert_eq!(cluster.stale_backup(leader, "users", ""), (2, 1));
 
-    let warning = |fleet: &Fleet, node, line: &str| {
-        let output = fleet.command(node, line).output().unwrap();
+    let warning = |cluster: &Cluster, node, line: &str| {
+        let output = cluster.command(node, line).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
-    let file = fleet.data(9).display().to_string();
+    let file = cluster.data(9).display().to_string();
     for target in [&format!("{file} --force"), "-"] {
         let line = format!("backup {target} --read stale --range users");
-        let said = warning(&fleet, leader, &line);
+        let said = warning(&cluster, leader, &line);
         assert!(said.contains("omits 1 entry") && said.contains("--uncommitted"));
     }
-    let fresh = fleet.run(leader, "backup - --range users --uncommitted");
+    let fresh = cluster.run(leader, "backup - --range users --uncommitted");
     assert!(fresh.unwrap_err().contains("read=stale"));
-    let new = Fleet::start(1, &[]);
+    let new = Cluster::start(1, &[]);
     assert!(warning(&new, 1, &format!("restore {file}")).contains("omits 1 entry"));
 }

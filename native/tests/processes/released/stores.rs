@@ -4,8 +4,8 @@
 //! released binary's responses in `LAYOUT.json`.
 
 use super::{RELEASES, copy, folder, hex, recording};
+use crate::common::{Cluster, wait_for};
 use crate::contract::ask;
-use crate::rig::Fleet;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_REVISION, HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
@@ -47,25 +47,28 @@ struct Read {
 
 /// A single-node cluster, and the credentials that requests use.
 struct Node {
-    fleet: Fleet,
+    cluster: Cluster,
     login: Option<&'static str>,
 }
 
 impl Node {
-    async fn start(cluster: &str, prepare: impl FnOnce(&mut Fleet)) -> Node {
+    async fn start(cluster_id: &str, prepare: impl FnOnce(&mut Cluster)) -> Node {
         let flags = ["--disk-reserve=0", "--snapshot-entries=40"];
-        let mut fleet = Fleet::down(1, &flags);
-        fleet.cluster = cluster.to_string();
-        prepare(&mut fleet);
-        fleet.restart(1);
-        let url = fleet.url(1);
-        crate::rig::wait_for("the node listens", async || {
-            fleet.process(1).must_run().unwrap();
-            std::net::TcpStream::connect(("127.0.0.1", fleet.port(1))).is_ok()
+        let mut cluster = Cluster::new(1, &flags);
+        cluster.cluster = cluster_id.to_string();
+        prepare(&mut cluster);
+        cluster.restart(1);
+        let url = cluster.url(1);
+        wait_for("the node listens", async || {
+            cluster.process(1).must_run().unwrap();
+            std::net::TcpStream::connect(("127.0.0.1", cluster.port(1))).is_ok()
         })
         .await;
         assert_eq!(ask(&url, "GET", "/readyz", &[], "").await.status, 200);
-        Node { fleet, login: None }
+        Node {
+            cluster,
+            login: None,
+        }
     }
 
     fn headers(&self) -> Vec<(&'static str, String)> {
@@ -74,7 +77,7 @@ impl Node {
     }
 
     async fn send(&self, method: &str, path: &str, body: &str) -> Response {
-        ask(&self.fleet.url(1), method, path, &self.headers(), body).await
+        ask(&self.cluster.url(1), method, path, &self.headers(), body).await
     }
 
     async fn write(&self, method: &str, path: &str, body: &str) -> Response {
@@ -87,7 +90,7 @@ impl Node {
         let mut headers = self.headers();
         headers.push((HEADER_SESSION, session.to_string()));
         headers.push((HEADER_SEQUENCE, "1".to_string()));
-        let response = ask(&self.fleet.url(1), "PUT", "/v1/kv/once", &headers, "1").await;
+        let response = ask(&self.cluster.url(1), "PUT", "/v1/kv/once", &headers, "1").await;
         assert_eq!(response.status, 200);
     }
 
@@ -103,9 +106,9 @@ impl Node {
     }
 
     fn run(&self, line: &str, file: Option<&Path>) {
-        let mut command = Command::new(self.fleet.program(1));
+        let mut command = Command::new(self.cluster.program(1));
         command.args(line.split(' ')).args(file);
-        command.args(["--endpoint", &self.fleet.url(1)]);
+        command.args(["--endpoint", &self.cluster.url(1)]);
         command.args(self.login.map(|login| format!("--user={login}")));
         let output = command.output().unwrap();
         assert!(output.status.success(), "{line}: {output:?}");
@@ -128,7 +131,7 @@ impl Node {
         self.write("DELETE", LEASE, "").await;
         for path in &recorded.leased {
             let is_gone = async || self.read(path).await.status == 404;
-            crate::rig::wait_for("the key is deleted with its lease", is_gone).await;
+            wait_for("the key is deleted with its lease", is_gone).await;
         }
         for path in ["/v1/kv/shop/1", "/v1/kv/user/1", "/v1/kv/user/8"] {
             self.write("PUT", path, "new").await;
@@ -147,7 +150,7 @@ async fn released_data_directories_open() {
     for release in &RELEASES[1..] {
         for fixture in LAYOUTS.map(|layout| folder(release).join(layout)) {
             let recorded = recorded(&fixture);
-            let mut node = Node::start("5eed", |fleet| copy(&fixture, &fleet.data(1))).await;
+            let mut node = Node::start("5eed", |cluster| copy(&fixture, &cluster.data(1))).await;
             node.login = Some(ROOT);
             for (path, expected) in &recorded.history {
                 assert_eq!(node.read(path).await, *expected, "{path}");
@@ -187,7 +190,7 @@ async fn record_fixtures() {
     let (release, binary) = recording();
     let is_full = has_splits_and_full_backups(&release);
     for layout in LAYOUTS {
-        let use_release = |fleet: &mut Fleet| drop(fleet.programs.insert(1, binary.clone()));
+        let use_release = |cluster: &mut Cluster| drop(cluster.programs.insert(1, binary.clone()));
         let mut node = Node::start("5eed", use_release).await;
         let is_sharded = layout == "sharded";
         let recorded = populate(&mut node, is_sharded, is_full).await;
@@ -195,9 +198,9 @@ async fn record_fixtures() {
         if is_full || !is_sharded {
             node.run("backup", Some(&fixture.with_extension("backup")));
         }
-        node.fleet.signal(1, Signal::TERM);
-        assert_eq!(node.fleet.end_of(1).await.0, Some(0));
-        copy(&node.fleet.data(1), &fixture);
+        node.cluster.signal(1, Signal::TERM);
+        assert_eq!(node.cluster.wait_for_exit(1).await.0, Some(0));
+        copy(&node.cluster.data(1), &fixture);
         trim_preallocation(&fixture);
         let json = serde_json::to_string_pretty(&recorded).unwrap();
         fs::write(fixture.with_extension("json"), json + "\n").unwrap();

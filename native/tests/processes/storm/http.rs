@@ -1,113 +1,84 @@
-//! Requests and watches over HTTP.
+//! Maps the checker's actions and watches to the HTTP API.
 
 use super::check::{Action, Answer, Change, Outcome};
 use super::client::number;
-use crate::rig::{ask, problem};
-use hyper::http::{HeaderMap, Method};
+use crate::common::{Client, problem};
+use hyper::http::Method;
+use raftwerk_net::client::ClientError;
 use raftwerk_net::client::events::{EventReader, WatchEvent};
-use raftwerk_net::client::{Client, ClientError, Limits, stream};
-use raftwerk_wire::client::{HEADER_REVISION, HEADER_SEQUENCE, HEADER_SESSION};
-use raftwerk_wire::client::{SessionOpened, WriteResult};
+use raftwerk_wire::client::HEADER_REVISION;
+use raftwerk_wire::client::WriteResult;
 use raftwerk_wire::watch::WatchChange;
 
 /// The reads that are linearizable.
 pub const READS: [&str; 4] = ["leader", "lease", "follower", "quorum"];
 
-/// To one node.
-pub struct Connection {
-    client: Client,
-    url: String,
+/// Sends one request. An error says whether it may have taken effect.
+pub async fn send(
+    client: &Client,
+    key: u64,
+    action: Action,
+    mode: &str,
+    session: Option<(u64, u64)>,
+) -> Result<Answer, Outcome> {
+    let (method, query, value) = match action {
+        Action::Get => (Method::GET, format!("?read={mode}"), None),
+        Action::Put(value) => (Method::PUT, String::new(), Some(value)),
+        Action::PutIf { revision, value } => {
+            (Method::PUT, format!("?if_revision={revision}"), Some(value))
+        }
+        Action::Delete => (Method::DELETE, String::new(), None),
+    };
+    let client = session.map_or(client.clone(), |(id, sequence)| {
+        client.with_session(id, sequence)
+    });
+    let path = format!("/v1/kv/{key}{query}");
+    let body = value.map(|value| value.to_string()).unwrap_or_default();
+    let answer = match client.try_send(method, &path, &body).await {
+        Ok(answer) => answer,
+        Err(ClientError::NotSent(_)) => return Err(Outcome::Refused),
+        Err(_) => return Err(Outcome::Unknown),
+    };
+    let (store, key, value) = match (answer.status.as_u16(), action) {
+        (200, Action::Get) => {
+            let revision = number(&answer.headers[HEADER_REVISION]);
+            (None, Some(revision), Some(number(&answer.body)))
+        }
+        (404, Action::Get) => (None, Some(0), None),
+        (412, Action::PutIf { .. }) => (None, problem(&answer).revision, None),
+        (200, _) => {
+            let result: WriteResult = serde_json::from_slice(&answer.body).unwrap();
+            if result.deleted != Some(false) {
+                return Ok(Answer::Changed(result.revision));
+            }
+            (Some(result.revision), Some(0), None)
+        }
+        (503, _) => return Err(Outcome::Refused),
+        (504, _) => return Err(Outcome::Unknown),
+        _ => panic!("{action:?} at {}: {answer:?}", client.url),
+    };
+    Ok(Answer::Unchanged { store, key, value })
 }
 
-impl Connection {
-    pub fn new(url: String) -> Connection {
-        let client = Client::default();
-        Connection { client, url }
-    }
-
-    pub async fn open_session(&self) -> Option<u64> {
-        let answer = ask(
-            &self.client,
-            &self.url,
-            Method::POST,
-            "/v1/sessions",
-            &[],
-            "",
-        )
-        .await;
-        let opened: SessionOpened = serde_json::from_slice(&answer.ok()?.body).ok()?;
-        Some(opened.session)
-    }
-
-    /// The error is what follows from a request without an answer.
-    pub async fn send(
-        &self,
-        key: u64,
-        action: Action,
-        mode: &str,
-        session: Option<(u64, u64)>,
-    ) -> Result<Answer, Outcome> {
-        let (method, query, value) = match action {
-            Action::Get => (Method::GET, format!("?read={mode}"), None),
-            Action::Put(value) => (Method::PUT, String::new(), Some(value)),
-            Action::PutIf { revision, value } => {
-                (Method::PUT, format!("?if_revision={revision}"), Some(value))
-            }
-            Action::Delete => (Method::DELETE, String::new(), None),
-        };
-        let headers =
-            session.map(|(id, sequence)| [(HEADER_SESSION, id), (HEADER_SEQUENCE, sequence)]);
-        let headers = headers.into_iter().flatten();
-        let headers = Vec::from_iter(headers.map(|(name, number)| (name, number.to_string())));
-        let path = format!("/v1/kv/{key}{query}");
-        let body = value.map(|value| value.to_string()).unwrap_or_default();
-        let answer = match ask(&self.client, &self.url, method, &path, &headers, &body).await {
-            Ok(answer) => answer,
-            Err(ClientError::NotSent(_)) => return Err(Outcome::Refused),
-            Err(_) => return Err(Outcome::Unknown),
-        };
-        let (store, key, value) = match (answer.status.as_u16(), action) {
-            (200, Action::Get) => {
-                let revision = number(&answer.headers[HEADER_REVISION]);
-                (None, Some(revision), Some(number(&answer.body)))
-            }
-            (404, Action::Get) => (None, Some(0), None),
-            (412, Action::PutIf { .. }) => (None, problem(&answer).revision, None),
-            (200, _) => {
-                let result: WriteResult = serde_json::from_slice(&answer.body).unwrap();
-                if result.deleted != Some(false) {
-                    return Ok(Answer::Changed(result.revision));
-                }
-                (Some(result.revision), Some(0), None)
-            }
-            (503, _) => return Err(Outcome::Refused),
-            (504, _) => return Err(Outcome::Unknown),
-            _ => panic!("{action:?} at {}: {answer:?}", self.url),
-        };
-        Ok(Answer::Unchanged { store, key, value })
-    }
-
-    /// Delivers all changes from a revision on, until the watch ends.
-    pub async fn watch(&self, from: u64, deliver: impl Fn(Change)) -> Option<()> {
-        let url = format!("{}/v1/watch?prefix=&from={from}", self.url);
-        let begun = stream::begin(&self.client, &url, HeaderMap::new(), Limits::default()).await;
-        let (mut stream, mut reader) = (begun.ok()?.ok()?, EventReader::default());
-        loop {
-            for event in reader.feed(&stream.next().await.ok()??).unwrap() {
-                let WatchEvent::Update(update) = event else {
-                    return None;
+/// Delivers all changes from a revision on, until the watch ends.
+pub async fn watch(client: &Client, from: u64, deliver: impl Fn(Change)) -> Option<()> {
+    let begun = client.try_watch(&format!("prefix=&from={from}")).await;
+    let (mut stream, mut reader) = (begun.ok()?.ok()?, EventReader::default());
+    loop {
+        for event in reader.feed(&stream.next().await.ok()??).unwrap() {
+            let WatchEvent::Update(update) = event else {
+                return None;
+            };
+            for change in update.changes {
+                let (key, value) = match change {
+                    WatchChange::Put { item, .. } => (item.key, Some(number(item.value))),
+                    WatchChange::Delete { key, .. } => (key, None),
                 };
-                for change in update.changes {
-                    let (key, value) = match change {
-                        WatchChange::Put { item, .. } => (item.key, Some(number(item.value))),
-                        WatchChange::Delete { key, .. } => (key, None),
-                    };
-                    deliver(Change {
-                        revision: update.revision,
-                        key: number(key),
-                        value,
-                    });
-                }
+                deliver(Change {
+                    revision: update.revision,
+                    key: number(key),
+                    value,
+                });
             }
         }
     }

@@ -13,16 +13,12 @@ mod operator;
 mod recovery;
 mod writer;
 
-use super::client::Shared;
 use super::faults;
-use crate::joined::put;
-use crate::load::{digests, everything};
-use crate::rig::{BOUND, Fleet};
+use crate::common::{Cluster, TIMEOUT, Workload};
 use caller::Caller;
 use ledger::Ledger;
 use raftwerk_core::rng::Rng;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -51,7 +47,7 @@ const REQUIRED: [&str; 10] = [
 
 /// What the tasks of this half share.
 struct Scene {
-    shared: Shared,
+    workload: Arc<Workload>,
     ledger: Ledger,
     /// The operator holds it while it changes ranges.
     turn: tokio::sync::Mutex<()>,
@@ -67,34 +63,31 @@ impl Scene {
         let counts = self.counts.lock().unwrap();
         REQUIRED.into_iter().find(|what| !counts.contains_key(what))
     }
-
-    fn goes_on(&self) -> bool {
-        !self.shared.stop.load(SeqCst)
-    }
 }
 
-pub async fn run(fleet: &mut Fleet, random: &mut Rng, length: Duration) {
+pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     let scene = Arc::new(Scene {
-        shared: Shared::with_ranges(),
+        workload: Workload::new(cluster),
         ledger: Ledger::new(),
         turn: Default::default(),
         counts: Default::default(),
     });
-    scene.shared.use_nodes(fleet);
-    let node = fleet.ids()[0];
+    let node = cluster.ids()[0];
     for part in PARTS {
         for number in 0..BALLAST {
-            put(fleet, node, &format!("{part}/ballast/{number}"), part).await;
+            cluster
+                .put_with_retry(node, &format!("{part}/ballast/{number}"), part)
+                .await;
         }
     }
     for chain in &scene.ledger.chains {
         for (value, key) in chain.keys.iter().enumerate() {
-            put(fleet, node, key, &value.to_string()).await;
+            cluster.put_with_retry(node, key, &value.to_string()).await;
         }
     }
     let mut caller = || Caller::new(&scene, random.bits());
     let lease = lease::grant(&mut caller()).await;
-    let keys = everything(fleet, node).await.len();
+    let keys = cluster.all_keys(node).await.len();
     let mut tasks = vec![
         tokio::spawn(lease::keep(caller(), lease)),
         tokio::spawn(backups::take(caller(), keys)),
@@ -109,15 +102,18 @@ pub async fn run(fleet: &mut Fleet, random: &mut Rng, length: Duration) {
     for number in 0.. {
         if start.elapsed() > length {
             let Some(what) = scene.lacks() else { break };
-            assert!(start.elapsed() < length + 3 * BOUND, "there is no: {what}");
+            assert!(
+                start.elapsed() < length + 3 * TIMEOUT,
+                "there is no: {what}"
+            );
         }
         if number % LOSS_EVERY == 1 {
-            recovery::lose_a_range(fleet, &mut last).await;
+            recovery::lose_a_range(cluster, &mut last).await;
         } else {
             if round.is_empty() {
                 round = faults::shuffled(random);
             }
-            faults::inflict(fleet, &scene.shared, random, round.pop().unwrap()).await;
+            faults::inflict(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
         }
         scene.count("faults");
         scene.ledger.all_keys_are_written().await;
@@ -126,21 +122,21 @@ pub async fn run(fleet: &mut Fleet, random: &mut Rng, length: Duration) {
         }
     }
 
-    scene.shared.stop.store(true, SeqCst);
+    scene.workload.stop();
     for task in tasks {
         task.await.unwrap();
     }
     mirror.finish(&mut last).await;
-    let before = everything(fleet, fleet.ids()[0]).await;
+    let before = cluster.all_keys(cluster.ids()[0]).await;
     operator::remove_all(&mut last).await;
-    for node in fleet.ids() {
-        assert_eq!(everything(fleet, node).await, before, "at node {node}");
+    for node in cluster.ids() {
+        assert_eq!(cluster.all_keys(node).await, before, "at node {node}");
     }
     assert_eq!(before.len(), keys);
     lease::revoke(&mut last, lease).await;
-    let left = everything(fleet, fleet.ids()[0]).await;
+    let left = cluster.all_keys(cluster.ids()[0]).await;
     assert_eq!(left.len(), keys - PARTS.len());
-    let digests = digests(fleet).await;
+    let digests = cluster.digests().await;
     assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
     println!("{:#?}", scene.counts.lock().unwrap());
 }

@@ -1,20 +1,20 @@
 //! Logs whose last write was torn, as by a loss of power (thesis 3.8; traps D1, D2, D3).
 
-use crate::rig::Fleet;
+use crate::common::Cluster;
 use raftwerk_core::rng::Rng;
 use raftwerk_wire::record::Header;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// Starts a node that was killed. It must report a torn tail exactly if its log has one.
-pub async fn restart(fleet: &mut Fleet, id: u64, tear_first: bool, random: &mut Rng) {
-    let log = newest_log(&fleet.data(id).join("log"));
+pub async fn restart(cluster: &mut Cluster, id: u64, tear_first: bool, random: &mut Rng) {
+    let log = newest_log(&cluster.data(id).join("log"));
     if tear_first {
         tear(&log, random);
     }
     let expected = is_torn(&log);
-    fleet.restart(id);
-    let said = fleet.condition_of(id).await;
+    cluster.restart(id);
+    let said = cluster.disk_status(id).await;
     assert_eq!(said.contains("torn tail"), expected, "node {id}: {said}");
     assert!(expected || said == "clean", "node {id}: {said}");
 }

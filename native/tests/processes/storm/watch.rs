@@ -1,11 +1,9 @@
 //! A watch of all keys, which resumes at another node whenever it ends, and at least once a second.
 
 use super::check::{Change, EMPTY, Event};
-use super::client::{Api, Shared};
+use super::client::Api;
 use super::{grpc, http};
-use crate::load::pause;
-use crate::rig::wait_for;
-use raftwerk_core::rng::Rng;
+use crate::common::{Worker, wait_for};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -21,9 +19,9 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    pub fn start(shared: &Arc<Shared>, api: Api, seed: u64) -> Watcher {
+    pub fn start(worker: Worker, api: Api) -> Watcher {
         let events = Events::default();
-        let task = tokio::spawn(run(shared.clone(), api, Rng::new(seed), events.clone()));
+        let task = tokio::spawn(run(worker, api, events.clone()));
         Watcher { events, task }
     }
 
@@ -41,20 +39,20 @@ fn last(events: &Events) -> u64 {
     events.last().map_or(EMPTY, |event| event.change.revision)
 }
 
-async fn run(shared: Arc<Shared>, api: Api, mut random: Rng, events: Events) {
+async fn run(mut worker: Worker, api: Api, events: Events) {
     let deliver = |change: Change| {
         let at = Instant::now();
         events.lock().unwrap().push(Event { change, at });
     };
     loop {
-        let (url, from) = (shared.any_node(&mut random), last(&events) + 1);
+        let from = last(&events) + 1;
         let watch = async {
             match api {
-                Api::Http => http::Connection::new(url).watch(from, deliver).await,
-                Api::Grpc => grpc::Connection::new(&url).watch(from, deliver).await,
+                Api::Http => http::watch(&worker.client, from, deliver).await,
+                Api::Grpc => grpc::watch(&worker.client, from, deliver).await,
             }
         };
         let _ = timeout(STAY, watch).await;
-        pause(&mut random, 40).await;
+        worker.fail_over().await;
     }
 }

@@ -1,7 +1,7 @@
 //! Certificates that expire, are revoked or are renewed while a node runs.
 
-use super::{ALONE, Authority, DONE, Site};
-use crate::rig::BOUND;
+use super::{ALONE, Authority, DONE};
+use crate::common::{Cluster, TIMEOUT};
 use raftwerk_net::tls::{ClientTlsOptions, client_config};
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, date_time_ymd};
 use rustix::process::Signal;
@@ -21,8 +21,8 @@ fn lasting(seconds: u64) -> impl FnOnce(&mut CertificateParams) {
 }
 
 /// Opens a watch of the key `k` with the certificate of this name.
-fn watch(site: &Site, name: &str) -> io::Result<Connection> {
-    let file = |name: &str, kind| Some(site.path().join(name).with_extension(kind));
+fn watch(cluster: &Cluster, name: &str) -> io::Result<Connection> {
+    let file = |name: &str, kind| Some(cluster.directory().join(name).with_extension(kind));
     let given = ClientTlsOptions {
         cacert: file("ca", "pem"),
         cert: file(name, "pem"),
@@ -30,8 +30,8 @@ fn watch(site: &Site, name: &str) -> io::Result<Connection> {
     };
     let config = client_config(&given).map_err(io::Error::other)?.unwrap();
     let tls = ClientConnection::new(config, "127.0.0.1".try_into().unwrap()).unwrap();
-    let mut stream = StreamOwned::new(tls, TcpStream::connect(site.fill("@1"))?);
-    stream.sock.set_read_timeout(Some(BOUND))?;
+    let mut stream = StreamOwned::new(tls, TcpStream::connect(cluster.expand("@1"))?);
+    stream.sock.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(b"GET /v1/watch?key=k HTTP/1.0\r\n\r\n")?;
     read_until(&mut stream, "text/event-stream")?;
     Ok(stream)
@@ -54,66 +54,67 @@ fn assert_ends(mut stream: Connection) {
 
 #[test]
 fn a_certificate_that_is_revoked_or_expires_ends_its_connections_and_no_others() {
-    let site = Site::new();
-    let authority = Authority::new(site.path(), "ca");
+    let cluster = Cluster::new(4, &[]);
+    let authority = Authority::new(cluster.directory(), "ca");
     for name in ["node", "ada", "bob"] {
         authority.sign(name);
     }
     authority.revoke("nobody");
-    let _node = site.node(1, &format!("{ALONE} {FILES} --client-crl revoked.pem"));
-    let put = |value| site.says(&format!("put k {value} {CA} --endpoint https://@1"), DONE);
+    let _node = cluster.launch_node(1, &format!("{ALONE} {FILES} --client-crl revoked.pem"));
+    let put =
+        |value| cluster.expect_cli(&format!("put k {value} {CA} --endpoint https://@1"), DONE);
     put("before");
-    let [mut ada, bob] = ["ada", "bob"].map(|name| watch(&site, name).unwrap());
+    let [mut ada, bob] = ["ada", "bob"].map(|name| watch(&cluster, name).unwrap());
     // On a slow machine, a certificate may expire before its handshake.
     let brief = [2, 8, 30].into_iter().find_map(|seconds| {
         authority.sign_with("eve", lasting(seconds));
-        watch(&site, "eve").ok()
+        watch(&cluster, "eve").ok()
     });
     assert_ends(brief.unwrap());
-    site.logs(1, "its certificate has expired");
+    cluster.expect_log(1, "its certificate has expired");
     authority.revoke("bob");
     assert_ends(bob);
-    site.logs(1, "its certificate is revoked");
+    cluster.expect_log(1, "its certificate is revoked");
     put("afterwards");
     read_until(&mut ada, "afterwards").unwrap();
 }
 
 #[test]
 fn a_node_warns_until_its_certificate_is_renewed_by_one_that_other_nodes_accept() {
-    let site = Site::new();
-    let authority = Authority::new(site.path(), "ca");
+    let cluster = Cluster::new(4, &[]);
+    let authority = Authority::new(cluster.directory(), "ca");
     authority.sign_with("node", lasting(36 * 3_600));
-    let node = site.node(1, &format!("{ALONE} {FILES}"));
+    let node = cluster.launch_node(1, &format!("{ALONE} {FILES}"));
     let warning = "the certificate in node.pem expires within 2 days";
     let metrics = format!("{CA} https://@1/metrics");
-    site.logs(1, warning);
-    site.says(&format!("status {CA} --endpoint https://@1"), warning);
-    site.answers(&metrics, "certificate_seconds_left{node=\"1\"} 12");
+    cluster.expect_log(1, warning);
+    cluster.expect_cli(&format!("status {CA} --endpoint https://@1"), warning);
+    cluster.expect_curl(&metrics, "certificate_seconds_left{node=\"1\"} 12");
 
     authority.sign_with("node", |params| params.subject_alt_names.clear());
-    site.logs(
+    cluster.expect_log(
         1,
         "certificate: invalid peer certificate: certificate not valid for name",
     );
     authority.sign_with("node", |params| {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     });
-    site.logs(1, "usage for server authentication");
-    site.answers(&metrics, "certificates_expiring{node=\"1\"} 1");
+    cluster.expect_log(1, "usage for server authentication");
+    cluster.expect_curl(&metrics, "certificates_expiring{node=\"1\"} 1");
 
     authority.sign("node");
     node.signal(Signal::HUP).unwrap();
-    site.logs(1, "received SIGHUP");
-    site.answers(&metrics, "certificates_expiring{node=\"1\"} 0");
+    cluster.expect_log(1, "received SIGHUP");
+    cluster.expect_curl(&metrics, "certificates_expiring{node=\"1\"} 0");
 }
 
 #[test]
 fn the_keys_that_a_node_makes_are_on_the_curve_that_every_client_has() {
-    let site = Site::new();
-    let _node = site.node(1, ALONE);
-    let key = std::fs::read_to_string(site.path().join("n1/tls/ca.key")).unwrap();
+    let cluster = Cluster::new(4, &[]);
+    let _node = cluster.launch_node(1, ALONE);
+    let key = std::fs::read_to_string(cluster.directory().join("n1/tls/ca.key")).unwrap();
     let key = rcgen::KeyPair::from_pem(&key).unwrap();
     assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     let envoy = "--tls-max 1.2 --curves X25519:P-256 --cacert n1/tls/ca.pem";
-    site.answers(&format!("{envoy} https://@1/healthz"), "HTTP/2 200");
+    cluster.expect_curl(&format!("{envoy} https://@1/healthz"), "HTTP/2 200");
 }

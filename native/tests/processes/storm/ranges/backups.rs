@@ -3,9 +3,8 @@
 
 use super::caller::Caller;
 use super::ledger::Chain;
-use crate::load::pause;
+use crate::common::{Cluster, random_delay};
 use crate::ranges::backup::stores;
-use crate::rig::Fleet;
 use crate::storm::client::number;
 use raftwerk_kv::KeyValue;
 use std::collections::BTreeMap;
@@ -19,9 +18,9 @@ const RESTORE_EVERY: usize = 10;
 pub async fn take(mut caller: Caller, keys: usize) {
     let (scene, folder) = (Arc::clone(&caller.scene), tempfile::tempdir().unwrap());
     let (file, mut with_ranges) = (folder.path().join("backup"), 0);
-    while scene.goes_on() {
-        pause(&mut caller.random, 1_000).await;
-        caller.turn_away().await;
+    while scene.workload.is_running() {
+        random_delay(&mut caller.worker.random, 1_000).await;
+        caller.worker.fail_over().await;
         let before = scene.ledger.done();
         let line = format!("backup {} --force --timeout=3", file.display());
         if !caller.command(&line).await.status.success() {
@@ -74,9 +73,9 @@ fn assert_one_moment(chain: &Chain, saved: &Saved, before: u64) {
 
 /// Restores a file to a new cluster, and returns what that has then.
 async fn restore(caller: &mut Caller, file: &Path) -> Saved {
-    let new = Fleet::start(1, &[]);
+    let new = Cluster::start(1, &[]);
     new.leader_of(&[1]).await;
-    caller.url = new.url(1);
+    caller.worker.client = new.client(1);
     for verb in ["restore", "backup --force"] {
         let line = format!("{verb} {} --timeout=60", file.display());
         assert!(caller.command(&line).await.status.success());

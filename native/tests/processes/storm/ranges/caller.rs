@@ -1,12 +1,11 @@
 //! Requests and commands of one task. It stays with a node until that fails it.
 
 use super::Scene;
-use crate::load::pause;
-use crate::rig::{BOUND, PROGRAM, ask};
-use crate::storm::client::PATIENCE;
+use crate::common::{TIMEOUT, Worker};
+use crate::launcher::PROGRAM;
+use crate::storm::client::ATTEMPT_TIMEOUT;
 use hyper::http::Method;
-use raftwerk_core::rng::Rng;
-use raftwerk_net::client::{Client, Response};
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{Item, ListPage};
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN, RangesView};
 use std::process::{Command, Output};
@@ -17,50 +16,41 @@ pub type Headers = [(&'static str, String)];
 
 pub struct Caller {
     pub scene: Arc<Scene>,
-    pub random: Rng,
-    pub client: Client,
-    pub url: String,
+    pub worker: Worker,
 }
 
 impl Caller {
     pub fn new(scene: &Arc<Scene>, seed: u64) -> Caller {
-        let mut random = Rng::new(seed);
         Caller {
             scene: Arc::clone(scene),
-            url: scene.shared.any_node(&mut random),
-            random,
-            client: Client::default(),
+            worker: scene.workload.worker(seed),
         }
     }
 
-    pub async fn turn_away(&mut self) {
-        self.url = self.scene.shared.any_node(&mut self.random);
-        pause(&mut self.random, 40).await;
-    }
-
     pub fn any<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
-        items.get(self.random.below(items.len().max(1) as u64) as usize)
+        items.get(self.worker.random.below(items.len().max(1) as u64) as usize)
     }
 
     /// Repeats a request until it gets an answer other than "try again".
-    pub async fn insist(
+    pub async fn retry(
         &mut self,
         method: Method,
         path: &str,
         headers: &Headers,
         body: &str,
     ) -> Response {
-        if self.random.below(30) == 0 {
-            self.turn_away().await;
+        if self.worker.random.below(30) == 0 {
+            self.worker.fail_over().await;
         }
-        let end = Instant::now() + BOUND;
+        let end = Instant::now() + TIMEOUT;
         loop {
-            let sent = ask(&self.client, &self.url, method.clone(), path, headers, body);
-            match tokio::time::timeout(PATIENCE, sent).await {
+            let client = self.worker.client.with_headers(headers);
+            let sent = client.try_send(method.clone(), path, body);
+            match tokio::time::timeout(ATTEMPT_TIMEOUT, sent).await {
                 Ok(Ok(answer)) if !matches!(answer.status.as_u16(), 502..=504) => return answer,
                 other => assert!(Instant::now() < end, "{method} {path}: {other:?}"),
             }
-            self.turn_away().await;
+            self.worker.fail_over().await;
         }
     }
 
@@ -68,7 +58,7 @@ impl Caller {
     pub async fn list(&mut self, prefix: &str) -> (ListPage, String) {
         let mode = self.any(&crate::storm::http::READS).unwrap();
         let path = format!("/v1/kv?prefix={prefix}&limit=1000&read={mode}");
-        let answer = self.insist(Method::GET, &path, &[], "").await;
+        let answer = self.retry(Method::GET, &path, &[], "").await;
         assert_eq!(answer.status, 200, "{path}: {answer:?}");
         let range = answer.headers.get(HEADER_RANGE);
         let range = range.map_or(MAIN, |name| name.to_str().unwrap());
@@ -78,12 +68,17 @@ impl Caller {
     /// A key that must exist, and its group.
     pub async fn read(&mut self, key: &str) -> (Item, String) {
         let (mut page, range) = self.list(key).await;
-        assert_eq!(page.items.len(), 1, "{key} in {range} at {}", self.url);
+        assert_eq!(
+            page.items.len(),
+            1,
+            "{key} in {range} at {}",
+            self.worker.client.url
+        );
         (page.items.remove(0), range)
     }
 
     pub async fn view(&mut self) -> RangesView {
-        let answer = self.insist(Method::GET, "/v1/ranges", &[], "").await;
+        let answer = self.retry(Method::GET, "/v1/ranges", &[], "").await;
         serde_json::from_slice(&answer.body).unwrap()
     }
 
@@ -92,7 +87,7 @@ impl Caller {
         let mut command = Command::new(PROGRAM);
         command
             .args(line.split(' '))
-            .args(["--endpoint", &self.url]);
+            .args(["--endpoint", &self.worker.client.url]);
         let output = tokio::task::spawn_blocking(move || command.output());
         let output = output.await.unwrap().unwrap();
         if !output.status.success() {

@@ -3,7 +3,7 @@
 
 use super::PARTS;
 use super::caller::{Caller, naming};
-use crate::load::pause;
+use crate::common::random_delay;
 use hyper::http::Method;
 use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
@@ -14,12 +14,12 @@ const SECONDS: u64 = 3_600;
 
 pub async fn grant(caller: &mut Caller) -> i64 {
     let wish = json!({"seconds": SECONDS}).to_string();
-    let answer = caller.insist(Method::POST, "/v1/leases", &[], &wish).await;
+    let answer = caller.retry(Method::POST, "/v1/leases", &[], &wish).await;
     let granted: Value = serde_json::from_slice(&answer.body).unwrap();
     let lease = granted["lease"].as_i64().unwrap();
     for part in PARTS {
         let path = format!("/v1/kv/{part}/leased?lease={lease}");
-        let answer = caller.insist(Method::PUT, &path, &[], "held").await;
+        let answer = caller.retry(Method::PUT, &path, &[], "held").await;
         assert_eq!(answer.status, 200, "{answer:?}");
     }
     lease
@@ -27,14 +27,14 @@ pub async fn grant(caller: &mut Caller) -> i64 {
 
 pub async fn keep(mut caller: Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
-    while caller.scene.goes_on() {
+    while caller.scene.workload.is_running() {
         let sent = Instant::now();
-        let answer = caller.insist(Method::POST, &path, &naming(MAIN), "").await;
+        let answer = caller.retry(Method::POST, &path, &naming(MAIN), "").await;
         assert_eq!(answer.status, 200, "{answer:?}");
         let key = format!("{}/leased", caller.any(&PARTS).unwrap());
         let (item, range) = caller.read(&key).await;
         assert_eq!(item.lease, Some(lease), "{item:?}");
-        let answer = caller.insist(Method::GET, &path, &naming(&range), "").await;
+        let answer = caller.retry(Method::GET, &path, &naming(&range), "").await;
         let shown: Value = serde_json::from_slice(&answer.body).unwrap();
         // Otherwise the key has just moved on.
         let mut items = shown["items"].as_array().into_iter().flatten();
@@ -46,12 +46,12 @@ pub async fn keep(mut caller: Caller, lease: i64) {
                 caller.scene.count("renewals seen in another group");
             }
         }
-        pause(&mut caller.random, 200).await;
+        random_delay(&mut caller.worker.random, 200).await;
     }
 }
 
 /// A repeated attempt finds the lease gone, so only its keys can tell whether this has worked.
 pub async fn revoke(caller: &mut Caller, lease: i64) {
     let path = format!("/v1/leases/{lease}");
-    caller.insist(Method::DELETE, &path, &[], "").await;
+    caller.retry(Method::DELETE, &path, &[], "").await;
 }

@@ -1,7 +1,7 @@
 //! What the writers have written, and which of it recoveries were allowed to lose.
 
 use super::PARTS;
-use crate::rig::wait_for;
+use crate::common::wait_for;
 use raftwerk_wire::ranges::KeyRange;
 use std::ops::RangeInclusive;
 use std::sync::Mutex;

@@ -3,10 +3,8 @@
 
 use super::PREFIX;
 use super::caller::Caller;
-use crate::rig::{problem, wait_for};
-use hyper::http::HeaderMap;
+use crate::common::{problem, wait_for};
 use raftwerk_net::client::events::{EventReader, WatchEvent};
-use raftwerk_net::client::{Limits, stream};
 use raftwerk_wire::client::{Item, ListPage, Problem};
 use raftwerk_wire::watch::{HEADER_LAST_EVENT, WatchChange};
 use std::sync::{Arc, Mutex};
@@ -46,13 +44,13 @@ async fn run(mut caller: Caller, items: Arc<Mutex<Vec<Item>>>) {
         let mut id = id_of(&page);
         *items.lock().unwrap() = page.items;
         loop {
-            let stay = Duration::from_millis(caller.random.below(STAY_MS));
+            let stay = Duration::from_millis(caller.worker.random.below(STAY_MS));
             match tokio::time::timeout(stay, watch(&caller, &mut id, &items)).await {
                 Ok(Some(end)) if end.kind == "compacted" => break,
                 Ok(Some(end)) => assert!(end.status >= 500, "after {id}: {end:?}"),
                 Ok(None) | Err(_) => {}
             }
-            caller.turn_away().await;
+            caller.worker.fail_over().await;
         }
         caller.scene.count("watches that ended as compacted");
     }
@@ -70,10 +68,9 @@ fn id_of(page: &ListPage) -> String {
 
 /// Applies the changes after an event. Returns why the node has refused or ended the watch, if it says so.
 async fn watch(caller: &Caller, id: &mut String, items: &Mutex<Vec<Item>>) -> Option<Problem> {
-    let url = format!("{}/v1/watch?prefix={PREFIX}", caller.url);
-    let mut headers = HeaderMap::new();
-    headers.insert(HEADER_LAST_EVENT, id.parse().unwrap());
-    let begun = stream::begin(&caller.client, &url, headers, Limits::default()).await;
+    let headers = [(HEADER_LAST_EVENT, id.clone())];
+    let client = caller.worker.client.with_headers(&headers);
+    let begun = client.try_watch(&format!("prefix={PREFIX}")).await;
     let mut stream = match begun.ok()? {
         Ok(stream) => stream,
         Err(refusal) => return Some(problem(&refusal)),

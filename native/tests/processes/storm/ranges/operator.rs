@@ -3,8 +3,7 @@
 
 use super::caller::Caller;
 use super::{END, PREFIX};
-use crate::load::pause;
-use crate::rig::wait_for;
+use crate::common::{random_delay, wait_for};
 use hyper::http::Method;
 use raftwerk_wire::ranges::{Phase, RangeMap, RangesView};
 use serde_json::json;
@@ -19,13 +18,13 @@ const MOST: usize = 4;
 pub async fn run(mut caller: Caller) {
     let scene = Arc::clone(&caller.scene);
     for (number, change) in CHANGES.into_iter().cycle().enumerate() {
-        caller.turn_away().await;
+        caller.worker.fail_over().await;
         let mut map = caller.view().await.map;
-        while map.hand_over.is_some() && scene.goes_on() {
-            caller.turn_away().await;
+        while map.hand_over.is_some() && scene.workload.is_running() {
+            caller.worker.fail_over().await;
             map = caller.view().await.map;
         }
-        if !scene.goes_on() {
+        if !scene.workload.is_running() {
             return;
         }
         let turn = scene.turn.lock().await;
@@ -34,7 +33,7 @@ pub async fn run(mut caller: Caller) {
             scene.count(change);
         }
         drop(turn);
-        pause(&mut caller.random, 200).await;
+        random_delay(&mut caller.worker.random, 200).await;
     }
 }
 
@@ -49,7 +48,7 @@ async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -
         "merge" => {
             let pairs = map.ranges.windows(2);
             let pairs = Vec::from_iter(pairs.filter(|pair| pair[0].to == pair[1].from));
-            let (pair, side) = (caller.any(&pairs)?, caller.random.below(2) as usize);
+            let (pair, side) = (caller.any(&pairs)?, caller.worker.random.below(2) as usize);
             format!("merge {} {}", pair[side].name, pair[1 - side].name)
         }
         _ => return abort(caller, map, any?, new).await,
@@ -78,17 +77,15 @@ pub async fn begin(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
         changes.push(json!({"do": "merge", "name": pair[1].name, "into": name}));
     }
     let change = caller.any(&changes).unwrap().to_string();
-    caller
-        .insist(Method::POST, "/v1/ranges", &[], &change)
-        .await;
-    pause(&mut caller.random, 60).await;
+    caller.retry(Method::POST, "/v1/ranges", &[], &change).await;
+    random_delay(&mut caller.worker.random, 60).await;
 }
 
 /// Begins a hand-over, and aborts it.
 async fn abort(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) -> Option<bool> {
     begin(caller, map, name, new).await;
     let abort = json!({"do": "abort"}).to_string();
-    let answer = caller.insist(Method::POST, "/v1/ranges", &[], &abort).await;
+    let answer = caller.retry(Method::POST, "/v1/ranges", &[], &abort).await;
     let view: RangesView = serde_json::from_slice(&answer.body).ok()?;
     Some(view.map.hand_over?.phase == Phase::Aborting)
 }
@@ -98,7 +95,7 @@ pub async fn remove_all(caller: &mut Caller) {
     let are_gone = async || {
         // A node may not have heard of the last change before it has answered a read.
         let path = "/v1/kv?prefix=main/&read=follower";
-        caller.insist(Method::GET, path, &[], "").await;
+        caller.retry(Method::GET, path, &[], "").await;
         let map = caller.view().await.map;
         if let (Some(range), None) = (map.ranges.first(), &map.hand_over) {
             let line = format!("range remove {}", range.name);

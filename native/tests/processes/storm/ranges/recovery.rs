@@ -9,9 +9,8 @@
 
 use super::caller::{Caller, naming};
 use super::{PREFIX, operator};
-use crate::rig::{Fleet, wait_for};
+use crate::common::{Cluster, wait_for};
 use crate::storm::{faults, torn};
-use hyper::http::Method;
 use raftwerk_wire::ranges::{KeyRange, Phase, REPLICAS, RangeMap, RangesView};
 use std::sync::Arc;
 
@@ -23,53 +22,53 @@ struct Loss {
     safe: Vec<u64>,
 }
 
-pub async fn lose_a_range(fleet: &mut Fleet, caller: &mut Caller) {
+pub async fn lose_a_range(cluster: &mut Cluster, caller: &mut Caller) {
     let (scene, mut found) = (Arc::clone(&caller.scene), None);
     let is_ready = async || {
         let _turn = scene.turn.lock().await;
-        found = prepare(fleet, caller).await;
+        found = prepare(cluster, caller).await;
         if let Some(loss) = &found {
-            strike(fleet, caller, loss).await;
+            strike(cluster, caller, loss).await;
         }
         found.is_some()
     };
     wait_for("a range is at rest", is_ready).await;
     let loss = found.unwrap();
 
-    let mut left = fleet.ids();
+    let mut left = cluster.ids();
     left.retain(|node| !loss.nodes.contains(node));
-    fleet.leader_of(&left).await;
+    cluster.leader_of(&left).await;
     let node = *caller.any(&left).unwrap();
     let are_back = async || {
-        let Some(view) = view(fleet, node).await else {
+        let Some(view) = view(cluster, node).await else {
             return false;
         };
         let lost = Vec::from_iter(view.map.groups().filter(|it| is_on(it, loss.nodes)));
         for range in lost.iter().filter(|range| view.advice(range).is_some()) {
-            caller.url = fleet.url(node);
+            caller.worker.client = cluster.client(node);
             follow_advice(caller, &view.map, range, &loss.safe).await;
         }
         lost.is_empty()
     };
     wait_for("the ranges are recovered", are_back).await;
     for node in loss.nodes {
-        torn::restart(fleet, node, false, &mut caller.random).await;
+        torn::restart(cluster, node, false, &mut caller.worker.random).await;
     }
 }
 
 /// Kills the two nodes.
-async fn strike(fleet: &mut Fleet, caller: &mut Caller, loss: &Loss) {
+async fn strike(cluster: &mut Cluster, caller: &mut Caller, loss: &Loss) {
     let mut ranges = loss.map.ranges.iter();
     let name = &ranges.find(|it| is_on(it, loss.nodes)).unwrap().name;
     println!("Nodes {:?} of {name} are lost", loss.nodes);
-    fleet.kill(loss.nodes[0]);
-    if caller.random.below(2) == 0 {
+    cluster.kill(loss.nodes[0]);
+    if caller.worker.random.below(2) == 0 {
         // Otherwise the hand-over would mostly be waiting for its first leader.
         caller.list(PREFIX).await;
         let new = format!("g{}", loss.map.next_group());
         operator::begin(caller, &loss.map, name, &new).await;
     }
-    fleet.kill(loss.nodes[1]);
+    cluster.kill(loss.nodes[1]);
 }
 
 /// One attempt. The source of a hand-over is refused until its target works.
@@ -97,26 +96,29 @@ async fn follow_advice(caller: &mut Caller, map: &RangeMap, range: &KeyRange, sa
 }
 
 /// Chooses the nodes, and asks the survivors. `None`: the map is changing.
-async fn prepare(fleet: &Fleet, caller: &mut Caller) -> Option<Loss> {
-    let map = map_at_rest(fleet).await?;
+async fn prepare(cluster: &Cluster, caller: &mut Caller) -> Option<Loss> {
+    let map = map_at_rest(cluster).await?;
     let replicas = &caller.any(&map.ranges)?.replicas;
     let mut nodes = Vec::from_iter(replicas.iter().map(|replica| replica.node));
-    faults::shuffle(&mut nodes, &mut caller.random);
+    faults::shuffle(&mut nodes, &mut caller.worker.random);
     let (nodes, safe) = ([nodes[0], nodes[1]], caller.scene.ledger.done());
     for range in map.ranges.iter().filter(|range| is_on(range, nodes)) {
         let survivor = range.replicas.iter().find(|it| !nodes.contains(&it.node))?;
         let (path, named) = ("/v1/kv?limit=1&read=follower", naming(&range.name));
-        let answer = fleet.send(survivor.node, Method::GET, path, &named, "");
+        let answer = cluster
+            .client(survivor.node)
+            .with_headers(&named)
+            .try_get(path);
         answer.await.ok().filter(|answer| answer.status == 200)?;
     }
-    (map_at_rest(fleet).await? == map).then_some(Loss { nodes, map, safe })
+    (map_at_rest(cluster).await? == map).then_some(Loss { nodes, map, safe })
 }
 
 /// The map, if all nodes have it, and neither keys nor replicas move.
-async fn map_at_rest(fleet: &Fleet) -> Option<RangeMap> {
+async fn map_at_rest(cluster: &Cluster) -> Option<RangeMap> {
     let mut maps = Vec::new();
-    for node in fleet.ids() {
-        maps.push(view(fleet, node).await?.map);
+    for node in cluster.ids() {
+        maps.push(view(cluster, node).await?.map);
     }
     let map = maps.pop()?;
     let rests = |range: &KeyRange| range.moving == 0 && range.replicas.len() == REPLICAS;
@@ -124,8 +126,8 @@ async fn map_at_rest(fleet: &Fleet) -> Option<RangeMap> {
     (is_at_rest && maps.iter().all(|other| *other == map)).then_some(map)
 }
 
-async fn view(fleet: &Fleet, node: u64) -> Option<RangesView> {
-    let answer = fleet.send(node, Method::GET, "/v1/ranges", &[], "").await;
+async fn view(cluster: &Cluster, node: u64) -> Option<RangesView> {
+    let answer = cluster.client(node).try_get("/v1/ranges").await;
     serde_json::from_slice(&answer.ok()?.body).ok()
 }
 

@@ -2,8 +2,7 @@
 //! revisions and version, wherever it has moved. So a write that is lost or executed twice is noticed.
 
 use super::caller::{Caller, naming};
-use crate::load::pause;
-use crate::rig::problem;
+use crate::common::{problem, random_delay};
 use crate::storm::client::number;
 use hyper::http::Method;
 use raftwerk_net::client::Response;
@@ -39,7 +38,7 @@ pub async fn run(mut caller: Caller, chain: usize) {
     }
     // After the storm, one more round checks the last writes.
     let mut last_round = 0..keys.len();
-    while scene.goes_on() || last_round.next().is_some() {
+    while scene.workload.is_running() || last_round.next().is_some() {
         let value = chain.done.load(SeqCst) + 1;
         let (index, mut was_sent) = (chain.index_of(value), false);
         let key = &mut keys[index];
@@ -69,9 +68,9 @@ pub async fn run(mut caller: Caller, chain: usize) {
             }
         }
         chain.done.store(value, SeqCst);
-        scene.shared.acknowledge();
+        scene.workload.acknowledge();
         scene.count("writes");
-        pause(&mut caller.random, 30).await;
+        random_delay(&mut caller.worker.random, 30).await;
     }
 }
 
@@ -91,7 +90,7 @@ impl Key {
         let (key, revision) = (&self.known.key, self.known.mod_revision);
         let path = format!("/v1/kv/{key}?if_revision={revision}");
         let value = value.to_string();
-        let answer = caller.insist(Method::PUT, &path, &[], &value).await;
+        let answer = caller.retry(Method::PUT, &path, &[], &value).await;
         assert!(matches!(answer.status.as_u16(), 200 | 412), "{answer:?}");
         (answer.status == 200).then_some(answer)
     }
@@ -105,9 +104,7 @@ impl Key {
     ) -> Option<Response> {
         let Some(session) = &mut self.session else {
             let named = naming(range);
-            let answer = caller
-                .insist(Method::POST, "/v1/sessions", &named, "")
-                .await;
+            let answer = caller.retry(Method::POST, "/v1/sessions", &named, "").await;
             let opened: SessionOpened = serde_json::from_slice(&answer.body).ok()?;
             let (range, id, sequence) = (range.to_string(), opened.session, 0);
             self.session = Some(Session {
@@ -126,11 +123,11 @@ impl Key {
             (HEADER_SEQUENCE, session.sequence.to_string()),
         ];
         let (path, value) = (format!("/v1/kv/{}", self.known.key), value.to_string());
-        let mut answer = caller.insist(Method::PUT, &path, &headers, &value).await;
-        if answer.status == 200 && caller.random.below(4) == 0 {
+        let mut answer = caller.retry(Method::PUT, &path, &headers, &value).await;
+        if answer.status == 200 && caller.worker.random.below(4) == 0 {
             // As if the answer had been lost.
-            caller.turn_away().await;
-            let again = caller.insist(Method::PUT, &path, &headers, &value).await;
+            caller.worker.fail_over().await;
+            let again = caller.retry(Method::PUT, &path, &headers, &value).await;
             assert!(again.status != 200 || again.body == answer.body);
             answer = again;
         }
@@ -141,7 +138,7 @@ impl Key {
         // Otherwise an attempt that is still on its way could be executed when the key has moved back.
         let close = format!("/v1/sessions/{}", session.id);
         caller
-            .insist(Method::DELETE, &close, &headers[..1], "")
+            .retry(Method::DELETE, &close, &headers[..1], "")
             .await;
         self.session = None;
         let scene = &caller.scene;

@@ -1,10 +1,9 @@
-//! A supervisor and its nodes, real processes on real disks.
+//! Controls a `raftwerk play` process, which launches its own nodes.
 
-use crate::rig::{BOUND, PROGRAM, until};
+use crate::common::{Client, TIMEOUT, wait_blocking};
+use crate::launcher::PROGRAM;
 use futures_util::StreamExt;
-use hyper::http::{HeaderMap, HeaderValue, Method};
 use raftwerk_launcher::Process;
-use raftwerk_net::client::{Limits, Response, request};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, ReportKind};
 use rustix::process::{Pid, Signal, test_kill_process};
@@ -15,26 +14,26 @@ use tempfile::NamedTempFile;
 use tokio_tungstenite::tungstenite::Message;
 
 /// A running supervisor; killed when dropped, and its nodes with it.
-pub struct Play {
+pub struct Supervisor {
     process: Process,
     _log: NamedTempFile,
     pub url: String,
 }
 
-impl Play {
-    pub fn start(data: &Path, nodes: u64) -> Play {
+impl Supervisor {
+    pub fn start(data: &Path, nodes: u64) -> Supervisor {
         let (mut command, _log) = (Command::new(PROGRAM), NamedTempFile::new().unwrap());
         command.args(["play", "--no-open", "--port", "0"]);
         command.args(["--nodes", &nodes.to_string(), "--data"]);
         command.arg(data);
         let mut process = Process::start(command, _log.path()).unwrap();
-        let url = until("the URL of the supervisor", || {
+        let url = wait_blocking("the URL of the supervisor", || {
             process.must_run().unwrap();
             let output = process.output();
             let (_, rest) = output.split_once("Raftwerk runs on ")?;
             Some(rest.split_once('\n')?.0.to_string())
         });
-        Play { process, _log, url }
+        Supervisor { process, _log, url }
     }
 
     pub fn cli(&self, words: &[&str]) -> Output {
@@ -44,34 +43,20 @@ impl Play {
     }
 
     /// Repeats a command until it succeeds, and gives what it printed.
-    pub fn said(&self, words: &[&str]) -> String {
-        let output = until(&format!("{words:?}"), || {
+    pub fn cli_ok(&self, words: &[&str]) -> String {
+        let output = wait_blocking(&format!("{words:?}"), || {
             Some(self.cli(words)).filter(|output| output.status.success())
         });
         String::from_utf8(output.stdout).unwrap()
     }
 
-    pub async fn ask(
-        &self,
-        method: Method,
-        path: &str,
-        headers: &[(&'static str, &str)],
-        body: &str,
-    ) -> Response {
-        let pairs = headers
-            .iter()
-            .map(|(name, value)| (name.parse().unwrap(), HeaderValue::from_str(value).unwrap()));
-        let headers = HeaderMap::from_iter(pairs);
-        let url = format!("{}{path}", self.url);
-        let body = body.to_string();
-        request(method, &url, headers, body, Limits::default())
-            .await
-            .unwrap()
+    pub fn client(&self) -> Client {
+        Client::new(&self.url)
     }
 
     /// Asks for a fault; gives the status and the text of the answer.
     pub async fn chaos(&self, fault: &str) -> (u16, String) {
-        let answer = self.ask(Method::POST, "/v1/chaos", &[], fault).await;
+        let answer = self.client().post("/v1/chaos", fault).await;
         let text = String::from_utf8(answer.body.to_vec()).unwrap();
         (answer.status.as_u16(), text)
     }
@@ -84,13 +69,13 @@ impl Play {
 
     pub async fn status(&self, node: u64) -> Option<Status> {
         let path = format!("/v1/cluster?node={node}");
-        let answer = self.ask(Method::GET, &path, &[], "").await;
+        let answer = self.client().get(&path).await;
         serde_json::from_slice(&answer.body).ok()
     }
 
     /// The node that says that it leads, in a term of at least `term`; and the term.
     pub async fn leader(&self, nodes: u64, term: u64) -> (u64, u64) {
-        let end = Instant::now() + BOUND;
+        let end = Instant::now() + TIMEOUT;
         while Instant::now() < end {
             for node in 1..=nodes {
                 let said = self.status(node).await;
@@ -105,11 +90,10 @@ impl Play {
 
     /// The first items of the stream, up to and with the state of each node.
     pub async fn observe(&self, nodes: usize) -> (Vec<ProcessView>, Vec<FromSupervisor>) {
-        let url = self.url.replace("http://", "ws://") + "/v1/observe";
-        let (mut stream, _) = tokio_tungstenite::connect_async(url).await.unwrap();
+        let mut stream = self.client().websocket("/v1/observe").await;
         let (mut processes, mut items, mut views) = (Vec::new(), Vec::new(), Vec::new());
         while views.len() < nodes {
-            let next = tokio::time::timeout(BOUND, stream.next())
+            let next = tokio::time::timeout(TIMEOUT, stream.next())
                 .await
                 .expect("silence");
             let Message::Text(text) = next.unwrap().unwrap() else {
@@ -140,7 +124,7 @@ impl Play {
     }
 
     pub fn end(&mut self) -> ExitStatus {
-        until("the supervisor ends", || self.process.ended().unwrap())
+        wait_blocking("the supervisor ends", || self.process.ended().unwrap())
     }
 }
 

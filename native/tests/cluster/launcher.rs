@@ -1,0 +1,139 @@
+//! Runs nodes inside the test process, on real sockets and directories.
+
+use crate::common::{Cluster, TIMEOUT, wait_for};
+use raftwerk_channels::error::NodeError;
+use raftwerk_core::ClusterId;
+use raftwerk_launcher::Port;
+use raftwerk_server::Node;
+use raftwerk_server::options::NodeOptions;
+use std::collections::BTreeMap;
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::time::Duration;
+use tempfile::TempDir;
+
+pub const REQUEST_TIMEOUT: Duration = TIMEOUT;
+/// Whether a started node may fail to respond. Here, its socket is bound before it starts.
+pub const MAY_BE_UNREACHABLE: bool = false;
+
+pub struct Launcher {
+    /// The parent of the data directories. The first node to start creates it.
+    pub path: PathBuf,
+    pub urls: Vec<(u64, String)>,
+    listeners: BTreeMap<u64, TcpListener>,
+    nodes: BTreeMap<u64, Node>,
+    /// Keeps other tests off the port of a stopped node.
+    _ports: Vec<Port>,
+    _directory: TempDir,
+}
+
+impl Cluster {
+    /// Reserves addresses for `count` nodes without starting them.
+    pub fn new(count: usize) -> Cluster {
+        let directory = tempfile::tempdir().expect("a directory");
+        let ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
+        let url = |port: &Port| format!("http://127.0.0.1:{}", port.number);
+        let bind = |port: &Port| TcpListener::bind(("127.0.0.1", port.number)).expect("free");
+        Cluster::from(Launcher {
+            path: directory.path().join("cluster"),
+            urls: (1..).zip(ports.iter().map(url)).collect(),
+            listeners: (1..).zip(ports.iter().map(bind)).collect(),
+            nodes: BTreeMap::new(),
+            _ports: ports,
+            _directory: directory,
+        })
+    }
+
+    /// Starts all nodes and elects a leader. Long election timeouts keep it in place on a busy host.
+    pub async fn started(count: usize) -> Cluster {
+        let mut cluster = Cluster::new(count);
+        let last = count as u64;
+        for id in 1..=last {
+            let mut options = cluster.options(id);
+            (options.election_ms_min, options.election_ms_max) = (Some(1_500), Some(2_000));
+            cluster.start_with(options);
+        }
+        // The first election need not wait for that long a timeout.
+        let has_met_all = async || {
+            let status = cluster.status(last).await;
+            status.members.iter().all(|member| member.connected)
+        };
+        wait_for("the nodes are connected", has_met_all).await;
+        if cluster.status(last).await.leader.is_none() {
+            let time_out = format!(r#"{{"fault":"time_out","node":{last}}}"#);
+            cluster.chaos(last, &time_out).await;
+        }
+        cluster.leader().await;
+        cluster
+    }
+
+    #[track_caller]
+    pub fn start(&mut self, id: u64) {
+        self.start_with(self.options(id));
+    }
+
+    #[track_caller]
+    pub fn start_with(&mut self, options: NodeOptions) {
+        self.try_start_with(options).expect("the node starts");
+    }
+}
+
+impl Launcher {
+    pub fn options(&self, id: u64) -> NodeOptions {
+        let data = self.data(id);
+        let mut options = NodeOptions::new(id, data, ClusterId(0xfeed), self.urls.clone());
+        options.listen = self.urls[id as usize - 1].1["http://".len()..]
+            .parse()
+            .expect("good");
+        options.enable_chaos = true;
+        options.heartbeat_ms = Some(30);
+        options.election_ms_min = Some(150);
+        options.election_ms_max = Some(300);
+        // Many nodes at once on one disk: what is kept in reserve is tested on its own.
+        options.disk_reserve = Some(0);
+        options
+    }
+
+    pub fn try_start(&mut self, id: u64) -> Result<(), NodeError> {
+        self.try_start_with(self.options(id))
+    }
+
+    pub fn try_start_with(&mut self, options: NodeOptions) -> Result<(), NodeError> {
+        let listener = match self.listeners.remove(&options.id) {
+            Some(listener) => listener,
+            None => raftwerk_server::start::listen(options.listen)?,
+        };
+        raftwerk_server::logging::start(Default::default());
+        self.nodes
+            .insert(options.id, Node::start(options, listener)?);
+        Ok(())
+    }
+
+    /// Rebinds a node that has not started yet to the wildcard address.
+    pub fn listen_everywhere(&mut self, id: u64) {
+        let listener = self.listeners.remove(&id).expect("not started");
+        let port = listener.local_addr().expect("bound").port();
+        drop(listener);
+        let listener = TcpListener::bind(("0.0.0.0", port)).expect("still free");
+        self.listeners.insert(id, listener);
+    }
+
+    pub async fn stop(&mut self, id: u64) {
+        if let Some(node) = self.nodes.remove(&id) {
+            node.stop().await;
+        }
+    }
+
+    pub fn url(&self, id: u64) -> &str {
+        &self.urls[id as usize - 1].1
+    }
+
+    /// The running nodes.
+    pub fn ids(&self) -> Vec<u64> {
+        self.nodes.keys().copied().collect()
+    }
+
+    pub fn data(&self, id: u64) -> PathBuf {
+        self.path.join(format!("node-{id}"))
+    }
+}

@@ -1,0 +1,21 @@
+//! Support code for both integration suites.
+//!
+//! A [`Cluster`] runs its nodes with the suite's `launcher` module: inside the test process for
+//! `cluster`, and as child processes for `processes`. Tests talk to a node through a [`Client`], and
+//! generate background traffic with a [`Workload`].
+
+#![allow(dead_code, unused_imports, reason = "each suite uses a subset")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod client;
+mod cluster;
+pub mod grpc;
+mod wait;
+mod workload;
+mod writers;
+
+pub use client::{Client, number, problem};
+pub use cluster::Cluster;
+pub use wait::{TIMEOUT, wait_blocking, wait_for, wait_until};
+pub use workload::{Worker, Workload, random_delay};
+pub use writers::Writers;
