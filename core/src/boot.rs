@@ -104,6 +104,7 @@ impl Raft {
             state: State::Follower,
             leader: None,
             leader_heard: None,
+            failover: Default::default(),
             election: Deadline::default(),
             proven: Match::default(),
             leader_commit: covered,

@@ -23,6 +23,7 @@ impl Raft {
     /// Draws a new election timeout from now (paper 5.2, trap E9).
     #[inline]
     pub(crate) fn reset_election_timer(&mut self) {
+        self.failover.cancel();
         let timing = self.config.timing;
         let (min, max) = (timing.election_min.0, timing.election_max.0);
         let span = self.rng.between(min, max);
@@ -83,7 +84,7 @@ impl Raft {
         self.fail_follower_reads(Refusal::LeaderLost);
     }
 
-    fn start_pre_vote(&mut self) {
+    pub(crate) fn start_pre_vote(&mut self) {
         let Some(proposed) = self.hard_state.term.next() else {
             return self.fence(Fence::Overflow);
         };
@@ -135,6 +136,7 @@ impl Raft {
         self.hard_state.vote = None;
         self.held_vote = None;
         self.ack = Default::default();
+        self.failover.cancel();
     }
 
     /// Becomes a follower in `term`, whose leader may be known. The vote is cleared only when the
@@ -272,6 +274,9 @@ impl Raft {
                 granted: refusal.is_none(),
             },
         );
+        if refusal.is_none() {
+            self.yield_to(to, theirs);
+        }
     }
 
     /// Answers a vote request of the current term. Compares and grants in one step (trap E7).
@@ -330,7 +335,7 @@ impl Raft {
     /// S1 asks for pre-votes      S2's vote request, long on the way, comes to S1     S3's yes comes to S1
     /// term 1, no vote yet        granted: S2 leads term 1, lease {S1, S2}            must not begin term 2
     /// ```
-    fn abandon_pre_vote(&mut self, to: NodeId) {
+    pub(crate) fn abandon_pre_vote(&mut self, to: NodeId) {
         if matches!(self.state, State::PreCandidate(_)) {
             let (term, reason) = (self.hard_state.term, FollowerReason::Voted { to });
             self.become_follower(term, None, reason);

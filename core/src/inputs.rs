@@ -39,6 +39,7 @@ impl Raft {
         } else if now >= self.election.due {
             self.on_election_timeout();
         }
+        self.early_pre_vote_if_due();
         self.retry_reads_if_due();
         self.retry_quorum_reads_if_due();
     }
@@ -206,7 +207,7 @@ impl Raft {
                 let members = self.membership_due();
                 leading.heartbeat.due.min(quorum).min(disk).min(members)
             }
-            _ => self.election.due,
+            _ => self.election.due.min(self.failover.due()),
         };
         let reads = self.reads.retry_due().min(self.quorum_reads.due(self.now));
         own.min(reads).min(self.transfer_due())

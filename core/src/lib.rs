@@ -63,6 +63,7 @@
 //! |----------------------------------------|--------------------------|
 //! | figure 2, state and rules              | `raft`, `types`          |
 //! | 5.2 election; T9.6 pre-vote            | `election`, `leader`     |
+//! | early pre-votes after a leader stops   | `failover`               |
 //! | T3.10 handing leadership over          | `transfer`               |
 //! | 5.3 replication                        | `follower`, `replication`, `progress` |
 //! | 5.4 safety, commit rule                | `election`, `commit`     |
@@ -93,6 +94,7 @@ core::cfg_select! {
         mod drain;
         mod durability;
         mod election;
+        mod failover;
         mod follower;
         mod hash;
         mod inputs;

@@ -7,6 +7,7 @@
 
 use crate::config::Config;
 use crate::durability::Durability;
+use crate::failover::Failover;
 use crate::io::{Fence, Outcome, Output, Refusal, Suspicion};
 use crate::learner_campaign::BlocksElection;
 use crate::lease::QuietPeriod;
@@ -43,6 +44,7 @@ pub struct Raft {
     pub(crate) leader: Option<NodeId>,
     pub(crate) leader_heard: Option<Time>,
     pub(crate) election: Deadline,
+    pub(crate) failover: Failover,
     /// How far the log is proven to agree with the leader of a term.
     pub(crate) proven: Match,
     /// The highest commit index that any leader has sent, kept until it can be used (trap R20).

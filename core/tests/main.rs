@@ -3,6 +3,7 @@
 
 mod autopilot;
 mod churn;
+mod failover;
 mod found;
 mod installs;
 mod kit;

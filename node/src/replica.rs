@@ -42,6 +42,8 @@ pub enum Input {
     Fire(Timer),
     /// The connection to a peer went up (true) or down.
     Link(NodeId, bool),
+    /// A peer's process has probably stopped. See [`Raft::peer_stopped`].
+    PeerStopped(NodeId),
     /// Every write up to this one is on disk.
     Persisted(WriteSeq),
     /// This write has failed.
@@ -190,6 +192,7 @@ impl<C> Replica<C> {
             Input::Deadline => self.expire(now),
             Input::Fire(timer) => self.raft.fire(now, timer),
             Input::Link(peer, up) => self.raft.link(now, peer, up),
+            Input::PeerStopped(peer) => self.raft.peer_stopped(now, peer),
             Input::Persisted(seq) => self.raft.persisted(now, seq),
             Input::PersistFailed(seq) => self.raft.persist_failed(now, seq),
             Input::DiskFull | Input::LogInTheWay => self.snapshot_if_it_frees_space(),

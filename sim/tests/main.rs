@@ -3,6 +3,7 @@
 
 mod autopilot;
 mod challenges;
+mod failover;
 mod history;
 mod hostile;
 mod hosts;

@@ -38,6 +38,8 @@ pub enum Urgent {
         /// Up or down.
         up: bool,
     },
+    /// A peer's process has probably stopped.
+    PeerStopped(NodeId),
     /// The snapshot thread reports.
     Snapshot(Report),
     /// The snapshot thread asks for a copy of the store.

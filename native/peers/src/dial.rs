@@ -4,6 +4,10 @@
 //! into an election (trap C10). A connection that is silent for an election timeout is given up:
 //! TCP itself may take many minutes to notice a dead one, and its retries then lie up to two
 //! minutes apart, even after the network works again.
+//!
+//! If a connection ends and a reconnect fails promptly, the peer's process has probably stopped, which
+//! triggers fast failover. Any network error counts, not only a refusal: a proxy in front of a stopped
+//! process accepts the connection and then closes it.
 
 use crate::greet::{self, OTHER_DISK, REFUSED, close_code, read_hello, short};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
@@ -110,9 +114,17 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     let mut url = link.url();
     // The last problem that was logged for another address than the known one.
     let mut elsewhere = String::new();
+    // The hint repeats until then, because a message that was still in flight cancels it. An attempt
+    // that times out ends too late to count.
+    let mut hint_until = Instant::now();
     loop {
         let end = match open(peers, link, &url, patience).await {
-            Err(end) => end,
+            Err(end) => {
+                if matches!(end, End::Lost(_)) && url == link.url() && Instant::now() < hint_until {
+                    peers.links.report_stopped(link);
+                }
+                end
+            }
             Ok(socket) => {
                 if link.address().reached(&url) {
                     info!(parent: &peers.span, "node {} has moved to {url}", link.id);
@@ -122,6 +134,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 pause = Pause::new(&peers.timing);
                 let end = converse(peers, link, socket).await;
                 peers.links.went_down(link, &end.why());
+                hint_until = Instant::now() + patience;
                 end
             }
         };

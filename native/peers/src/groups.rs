@@ -160,19 +160,13 @@ impl Groups {
         }
     }
 
-    /// Reports to every group that the connection to a node went up or down.
-    pub(crate) fn report_link(&self, node: u64, up: bool) {
-        self.main.urgent(Urgent::Link {
-            peer: NodeId(node),
-            up,
-        });
+    /// Reports an event about a node to every group, using that node's id in the group.
+    pub(crate) fn report_peer(&self, node: u64, event: impl Fn(NodeId) -> Urgent) {
+        self.main.urgent(event(NodeId(node)));
         for group in self.used() {
             let state = lock(&group.state);
             if let (Some(own), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
-                own.inbox.urgent(Urgent::Link {
-                    peer: NodeId(*peer),
-                    up,
-                });
+                own.inbox.urgent(event(NodeId(*peer)));
             }
         }
     }

@@ -6,6 +6,7 @@ use crate::groups::Groups;
 use crate::link::Link;
 use crate::lock;
 use crate::queue::Outgoing;
+use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::Message;
@@ -156,7 +157,8 @@ impl Links {
         link.begin();
         self.metrics.connected.set(self.connected().count() as u64);
         info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
-        self.groups.report_link(link.id, true);
+        self.groups
+            .report_peer(link.id, |peer| Urgent::Link { peer, up: true });
     }
 
     pub(crate) fn went_down(&self, link: &Link, why: &str) {
@@ -167,7 +169,17 @@ impl Links {
         for outgoing in link.queue().clear() {
             self.dropped(&outgoing, "the connection ended");
         }
-        self.groups.report_link(link.id, false);
+        self.groups
+            .report_peer(link.id, |peer| Urgent::Link { peer, up: false });
+    }
+
+    /// Hints to every group that a peer has stopped, so that the groups it led fail over early.
+    pub(crate) fn report_stopped(&self, link: &Link) {
+        // A peer with different flags may serve lease reads although this node does not. If the hint
+        // is false, only the full election timeout protects its lease.
+        if link.other_flags().is_none() {
+            self.groups.report_peer(link.id, Urgent::PeerStopped);
+        }
     }
 
     /// Changes the set of peers to which this node sends nothing.

@@ -38,6 +38,17 @@ impl World {
         Ok(())
     }
 
+    /// Tells a running node that a peer has stopped, which may be false. This is for tests: simulated
+    /// crashes are silent, and recordings do not contain hints.
+    pub fn hint_stopped(&mut self, node: u64, peer: u64) {
+        let at = node as usize - 1;
+        if self.nodes[at].condition == Up {
+            self.begin_at(self.now);
+            self.feed(at, 0, Input::PeerStopped(NodeId(peer)));
+            self.settle();
+        }
+    }
+
     /// An event from outside begins at a time, which is moved between now and the next event.
     pub(super) fn begin_at(&mut self, at: u64) {
         let latest = self.next_time().unwrap_or(u64::MAX - 1);

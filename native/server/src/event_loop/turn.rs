@@ -116,6 +116,7 @@ impl Turn<'_> {
                 self.input(now, Input::PersistFailed(seq));
             }
             Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
+            Urgent::PeerStopped(peer) => self.input(now, Input::PeerStopped(peer)),
             Urgent::Snapshot(report) => self.snapshot_report(now, report),
             Urgent::Store(reply) => {
                 let _ = reply.send(store.clone());

@@ -1,0 +1,79 @@
+//! Fast failover with simulated networks and disks, and false hints during random faults.
+
+use raftwerk_core::rng::Rng;
+use raftwerk_core::{Span, Term};
+use raftwerk_sim::{Intervention, Setup, World, heal};
+
+fn run(world: &mut World, millis: u64) {
+    let until = world.now() + millis * 1_000;
+    while world.next_time().is_some_and(|next| next <= until) && world.step() {}
+    assert_eq!(world.violation(), None);
+}
+
+/// A cluster with the server's timeouts in one data center, and its leader.
+fn cluster(seed: u64, lease_reads: bool) -> (World, u64) {
+    let mut setup = Setup::playground(3 + seed % 2 * 2, seed);
+    setup.timing.election_min = Span::millis(500);
+    setup.timing.election_max = Span::millis(1_000);
+    (setup.network.delay_min, setup.network.delay_max) = (100, 2_000);
+    setup.switches.lease_reads = lease_reads;
+    let mut world = World::new(&setup);
+    run(&mut world, 4_000);
+    let leader = world.newest_leader().expect("a leader was elected");
+    (world, leader)
+}
+
+fn term(world: &World, node: u64) -> Term {
+    world.raft(node).expect("it runs").view().term()
+}
+
+#[test]
+fn a_new_leader_commits_within_100_ms_unless_lease_reads_are_on() {
+    for (seed, lease_reads) in (0..40).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let (mut world, leader) = cluster(seed, lease_reads);
+        let (crashed, committed) = (world.now(), world.committed());
+        world.act(&Intervention::Crash(leader)).unwrap();
+        run(&mut world, 10);
+        (1..=world.setup().nodes).for_each(|node| world.hint_stopped(node, leader));
+        while world.committed() == committed && world.now() < crashed + 5_000_000 && world.step() {}
+        let millis = (world.now() - crashed) / 1_000;
+        let expected = if lease_reads { 450..5_000 } else { 0..100 };
+        assert!(expected.contains(&millis), "seed {seed}: {millis} ms");
+        assert_eq!(world.violation(), None);
+    }
+}
+
+#[test]
+fn one_broken_link_does_not_depose_the_leader() {
+    for seed in 0..20 {
+        let (mut world, leader) = cluster(seed, false);
+        let (follower, before) = (leader % 3 + 1, term(&world, leader));
+        for (from, to) in [(follower, leader), (leader, follower)] {
+            world.act(&Intervention::Cut { from, to }).unwrap();
+            for _ in 0..30 {
+                world.hint_stopped(follower, leader);
+                run(&mut world, 70);
+            }
+        }
+        assert_eq!(world.newest_leader(), Some(leader), "seed {seed}");
+        assert_eq!(term(&world, follower), before, "seed {seed}");
+    }
+}
+
+#[test]
+fn false_hints_during_random_faults_violate_no_invariant() {
+    for seed in 0..100 {
+        let (mut world, mut rng) = (World::new(&Setup::storm(seed)), Rng::new(seed));
+        while world.events() < 5_000 && world.violation().is_none() && world.step() {
+            if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
+                let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);
+                nodes.for_each(|node| world.hint_stopped(node, leader));
+            }
+        }
+        if world.violation().is_none() {
+            heal(&mut world);
+        }
+        world.check_everything();
+        assert_eq!(world.violation(), None, "seed {seed}");
+    }
+}
