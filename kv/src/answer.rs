@@ -30,6 +30,13 @@ impl KeyValue {
         self.key.len() as u64 + self.value.len() as u64
     }
 
+    /// If the value was left out, stops the key from keeping it alive.
+    pub(crate) fn release_omitted_value(&mut self) {
+        if self.value.is_empty() {
+            self.key = self.key.detached();
+        }
+    }
+
     /// The first write makes revision 2, and every write of a key has its own revision.
     pub(crate) fn has_possible_numbers(&self) -> bool {
         let sound = match self.mod_revision.checked_sub(self.create_revision) {
@@ -225,6 +232,19 @@ impl Answer {
             item.value = Payload::default();
         }
         self
+    }
+
+    /// A copy for a session, which holds no value that [`value_bytes`](Self::value_bytes) omits.
+    pub(crate) fn retained(&self) -> Answer {
+        let mut copy = self.clone();
+        if let Answer::Transaction { answers, .. } = &mut copy {
+            answers
+                .iter_mut()
+                .for_each(OperationAnswer::release_omitted_values);
+        } else if let Some(item) = copy.item_mut() {
+            item.release_omitted_value();
+        }
+        copy
     }
 
     /// Length of the value in it, or of all keys and values that a transaction returns.

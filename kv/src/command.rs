@@ -4,7 +4,6 @@
 //! [`Request::decode`](crate::Request::decode) accepts nothing that is wrong within the highest limits.
 
 use std::fmt;
-use std::sync::Arc;
 
 use crate::hand_over::HandOverStep;
 use crate::import::ImportStep;
@@ -14,11 +13,9 @@ use crate::limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
     MAX_OPERATIONS, MAX_TRANSACTION_BYTES,
 };
+pub use crate::payload::Payload;
 use crate::range::{Keys, Range};
 use crate::transaction::{Operation, Transaction};
-
-/// Keys and values are bytes, shared rather than copied.
-pub type Payload = Arc<[u8]>;
 
 /// Longest part of a key or value that [`Request::describe`] shows, in characters.
 const SHOWN_CHARS: usize = 24;

@@ -111,7 +111,7 @@ impl Open {
     /// A key that says whose the stage is. A target may have staged nothing but leases.
     fn first_key(&self) -> Option<&Payload> {
         match self.staged.keys.first() {
-            Some(item) => Some(&item.key),
+            Some(item) => Some(item.key()),
             None if self.is_target && self.staged.leases.rows() > 0 => {
                 self.parts.first().map(Keys::first)
             }
@@ -169,7 +169,7 @@ impl Store {
         let (mut leases, mut size) = (Leases::new(), 0);
         let rest = from.keys.min(piece.keys) as usize..staged.keys.len();
         for item in staged.keys.rows(rest) {
-            let lease = staged.leases.get(item.lease);
+            let lease = staged.leases.get(item.header().lease);
             size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
             if size > bytes && !piece.items.is_empty() {
                 break;
@@ -177,7 +177,7 @@ impl Store {
             if let Some(lease) = lease {
                 leases.insert(lease);
             }
-            piece.items.push(item.clone());
+            piece.items.push(item.item());
         }
         if from.keys >= piece.keys {
             let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
@@ -286,7 +286,7 @@ impl Store {
             staged.leases.insert(lease);
         }
         let items = sealed.keys.iter();
-        for item in items.filter(|item| self.get(&item.key).is_none()) {
+        for item in items.filter(|item| self.keys.get(item.key()).is_none()) {
             staged.insert(item.clone());
         }
         self.skip_to(source.revision);
@@ -460,7 +460,7 @@ impl Store {
             for _ in 0..self.items(part).len() {
                 let item = self.keys.remove_at(first);
                 self.bytes -= item.bytes();
-                self.leases.hold(&item.key, item.lease, 0);
+                self.leases.hold(item.key(), item.header().lease, 0);
                 staged.insert(item);
             }
         }
@@ -497,7 +497,7 @@ impl Store {
             self.leases.insert(lease);
         }
         for item in staged.keys.iter() {
-            self.leases.hold(&item.key, 0, item.lease);
+            self.leases.hold(item.key(), 0, item.header().lease);
             self.keys.insert(item.clone());
         }
         self.bytes += staged.bytes;

@@ -16,6 +16,7 @@ use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::range::Keys;
+use crate::record::Record;
 use crate::store::{Past, Store};
 use crate::table::Table;
 use crate::versions::Versions;
@@ -59,7 +60,7 @@ pub(crate) struct Imports {
 /// The keys and leases of an import or a hand-over that is not finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Staged {
-    pub keys: Table<KeyValue>,
+    pub keys: Table<Record>,
     pub leases: Leases,
     /// The length of the keys and values.
     pub bytes: u64,
@@ -75,6 +76,10 @@ impl Staged {
             bytes: 0,
             newest: 0,
         }
+    }
+
+    pub fn items(&self) -> impl Iterator<Item = KeyValue> {
+        self.keys.iter().map(Record::item)
     }
 
     /// Adds a piece. Keys that are staged already stay as they are.
@@ -93,17 +98,17 @@ impl Staged {
         }
         for item in items {
             if self.keys.get(&item.key).is_none() {
-                self.insert(item);
+                self.insert(Record::from_item(&item, 0));
             }
         }
         Ok(())
     }
 
     /// Adds a new key, whose lease is staged.
-    pub fn insert(&mut self, item: KeyValue) {
-        self.leases.hold(&item.key, 0, item.lease);
+    pub fn insert(&mut self, item: Record) {
+        self.leases.hold(item.key(), 0, item.header().lease);
         self.bytes += item.bytes();
-        self.newest = self.newest.max(item.mod_revision);
+        self.newest = self.newest.max(item.mod_revision());
         self.keys.insert(item);
     }
 }

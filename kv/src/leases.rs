@@ -119,7 +119,7 @@ struct Held {
 impl Held {
     fn of_key(lease: i64, key: &Payload) -> Held {
         Held {
-            id: (lease, key.clone()),
+            id: (lease, key.detached()),
             seconds: 0,
             copies: None,
         }

@@ -134,7 +134,7 @@ impl Sessions {
             );
             session.info.last_sequence = tag.sequence;
             let before = session.value_bytes();
-            session.answer = Some(answer.clone());
+            session.answer = Some(answer.retained());
             before
         });
         if let Some(before) = replaced {

@@ -192,7 +192,7 @@ fn write_imports(out: &mut impl Sink, imports: &Imports) {
     let has_hand_overs = imports.hand_overs.id > 0;
     out.byte(u8::from(imports.staged.is_some()) | u8::from(has_hand_overs) << 1);
     if let Some(staged) = &imports.staged {
-        write_piece(out, &mut staged.leases.iter(), &mut staged.keys.iter());
+        write_piece(out, &mut staged.leases.iter(), &mut staged.items());
     }
     if has_hand_overs {
         write_hand_overs(out, &imports.hand_overs);

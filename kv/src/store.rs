@@ -21,7 +21,7 @@ pub use work::DecodedEntry;
 
 use std::hash::{Hash, Hasher};
 
-use crate::answer::{Answer, KeyValue, StoreError};
+use crate::answer::{Answer, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
@@ -33,8 +33,9 @@ use crate::import::Imports;
 use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_REMEMBERED_BYTES;
+use crate::record::{Header, Record};
 use crate::session::{SessionInfo, Sessions};
-use crate::table::{Row, Table};
+use crate::table::Table;
 use crate::versions::{KeyChange, Versions};
 
 /// The state that results from the log. Clones share their contents, so they are cheap.
@@ -44,7 +45,7 @@ pub struct Store {
     pub(crate) time: u64,
     pub(crate) revision: u64,
     pub(crate) digest: u64,
-    pub(crate) keys: Table<KeyValue>,
+    pub(crate) keys: Table<Record>,
     /// The length of the keys and values in `keys`.
     pub(crate) bytes: u64,
     pub(crate) sessions: Sessions,
@@ -71,13 +72,6 @@ pub(crate) enum Past {
 pub(crate) struct Batch {
     revision: u64,
     changes: Vec<KeyChange>,
-}
-
-impl Row for KeyValue {
-    type Key = Payload;
-    fn key(&self) -> &Payload {
-        &self.key
-    }
 }
 
 impl Default for Store {
@@ -311,14 +305,14 @@ impl Store {
         let mut batch = Batch::after(self.revision);
         let answer = match command {
             Command::Put { key, value } => {
-                let previous = self.put(&mut batch, key, value, 0);
+                let previous = self.put(&mut batch, &key, &value, 0).map(Record::into_item);
                 Answer::Put {
                     revision: self.revision,
                     previous,
                 }
             }
             Command::Delete { key } => {
-                let previous = self.delete(&mut batch, &key);
+                let previous = self.delete(&mut batch, &key).map(Record::into_item);
                 Answer::Deleted {
                     revision: self.revision,
                     previous,
@@ -328,12 +322,12 @@ impl Store {
                 let succeeded = is_as_expected(self.keys.get(&key), &expect);
                 match value {
                     Some(value) if succeeded => {
-                        drop(self.put(&mut batch, key.clone(), value, 0));
+                        drop(self.put(&mut batch, &key, &value, 0));
                     }
                     None if succeeded => drop(self.delete(&mut batch, &key)),
                     _ => {}
                 }
-                let current = self.keys.get(&key).cloned();
+                let current = self.get(&key);
                 Answer::Compared {
                     succeeded,
                     revision: self.revision,
@@ -377,11 +371,9 @@ impl Store {
             }
         };
         self.end(batch);
-        // A snapshot without settings has no place for them, and replicas must not differ.
-        if let (None, Past::Versions(versions)) = (&self.settings, &mut self.past)
-            && versions.positions.len() > 0
-        {
-            versions.positions = Table::new();
+        // A snapshot without settings has no place for positions, and replicas must not differ.
+        if let (None, Past::Versions(versions)) = (&self.settings, &mut self.past) {
+            versions.positions_after = versions.compacted();
         }
         answer
     }
@@ -390,62 +382,52 @@ impl Store {
     pub(crate) fn put(
         &mut self,
         batch: &mut Batch,
-        key: Payload,
-        value: Payload,
+        key: &Payload,
+        value: &[u8],
         lease: i64,
-    ) -> Option<KeyValue> {
-        let revision = batch.revision;
-        self.revision = revision;
-        let mut item = KeyValue {
-            key,
-            value,
-            create_revision: revision,
-            mod_revision: revision,
-            version: 1,
+    ) -> Option<Record> {
+        self.revision = batch.revision;
+        let present = self.keys.get_mut(key);
+        let old = present.as_deref().map(Record::header);
+        let header = Header {
+            mod_revision: batch.revision,
+            create_revision: old.map_or(batch.revision, |old| old.create_revision),
+            version: old.map_or(1, |old| old.version + 1),
             lease,
+            position: batch.changes.len() as u64,
         };
-        self.bytes += item.bytes();
-        let (present, mut held) = (self.keys.get_mut(&item.key), 0);
-        if let Some(present) = &present {
-            // All versions share one copy of the key, so a search among them stays in the cache.
-            item.key = present.key.clone();
-            (item.create_revision, item.version) = (present.create_revision, present.version + 1);
-            held = present.lease;
-        }
-        self.leases.hold(&item.key, held, lease);
-        batch
-            .changes
-            .push(KeyChange::new(item.key.clone(), Some(&item)));
+        let record = Record::new(header, key, value);
+        self.bytes += record.bytes();
+        self.leases.hold(key, old.map_or(0, |old| old.lease), lease);
+        batch.changes.push(KeyChange::put(&record));
         let previous = match present {
-            Some(present) => Some(std::mem::replace(present, item)),
-            None => self.keys.insert(item),
+            Some(present) => Some(std::mem::replace(present, record)),
+            None => self.keys.insert(record),
         };
         self.keep(previous.as_ref(), false);
         previous
     }
 
     /// Removes a key; returns its previous state.
-    pub(crate) fn delete(&mut self, batch: &mut Batch, key: &Payload) -> Option<KeyValue> {
+    pub(crate) fn delete(&mut self, batch: &mut Batch, key: &Payload) -> Option<Record> {
         let removed = self.keys.remove(key)?;
         self.note_removal(batch, &removed);
         Some(removed)
     }
 
     /// Brings everything else in line with a key that was taken out of `keys`.
-    fn note_removal(&mut self, batch: &mut Batch, removed: &KeyValue) {
+    fn note_removal(&mut self, batch: &mut Batch, removed: &Record) {
         self.revision = batch.revision;
-        batch
-            .changes
-            .push(KeyChange::new(removed.key.clone(), None));
-        self.leases.hold(&removed.key, removed.lease, 0);
+        batch.changes.push(KeyChange::delete(removed.key()));
+        self.leases.hold(removed.key(), removed.header().lease, 0);
         self.keep(Some(removed), true);
     }
 
     /// Keeps the version of a key that this revision has replaced or removed.
-    fn keep(&mut self, old: Option<&KeyValue>, removed: bool) {
-        self.bytes -= old.map_or(0, KeyValue::bytes);
+    fn keep(&mut self, old: Option<&Record>, removed: bool) {
+        self.bytes -= old.map_or(0, Record::bytes);
         if let (Past::Versions(versions), Some(old)) = (&mut self.past, old) {
-            versions.replace(old.clone(), self.revision, removed);
+            versions.replace(old, self.revision, removed);
         }
     }
 
@@ -466,7 +448,7 @@ impl Store {
             Past::Changes(history) => {
                 for KeyChange { key, .. } in changes {
                     history.push(match self.keys.get(&key) {
-                        Some(item) => Change::Put(item.clone()),
+                        Some(item) => Change::Put(item.item()),
                         None => Change::Deleted { key, revision },
                     });
                 }
@@ -479,7 +461,7 @@ impl Store {
         let keys = keys.into_iter();
         let change = |key: Payload| {
             let after = self.keys.get(&key);
-            KeyChange::new(key, after)
+            after.map_or_else(|| KeyChange::delete(&key), KeyChange::put)
         };
         keys.map(change).collect()
     }
@@ -546,11 +528,11 @@ fn waits_for_import(command: &Command) -> bool {
     )
 }
 
-fn is_as_expected(found: Option<&KeyValue>, expect: &Expect) -> bool {
+fn is_as_expected(found: Option<&Record>, expect: &Expect) -> bool {
     match expect {
         Expect::Absent => found.is_none(),
-        Expect::Value(value) => found.is_some_and(|item| item.value == *value),
+        Expect::Value(value) => found.is_some_and(|item| item.value() == &value[..]),
         // No key has mod revision 0, so 0 stands for "does not exist".
-        Expect::Revision(revision) => found.map_or(0, |item| item.mod_revision) == *revision,
+        Expect::Revision(revision) => found.map_or(0, Record::mod_revision) == *revision,
     }
 }

@@ -56,7 +56,7 @@ impl<R: Row> Child<R> {
     /// For a node that is not empty.
     fn new(node: Arc<Node<R>>) -> Self {
         let (from, rows) = match &*node {
-            Node::Leaf(rows) => (rows[0].key().clone(), rows.len()),
+            Node::Leaf(rows) => (rows[0].key().separator(), rows.len()),
             Node::Inner(children) => (children[0].from.clone(), count(children)),
         };
         Self { from, rows, node }
@@ -296,7 +296,7 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
             let at = child_of(children, row.key());
             if at == 0 && *row.key() < children[0].from {
                 let mut first = children.remove(0);
-                first.from = row.key().clone();
+                first.from = row.key().separator();
                 children.insert(0, first);
             }
             let (old, upper) = insert(&mut children[at].node, row);

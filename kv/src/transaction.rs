@@ -136,6 +136,19 @@ pub enum OperationAnswer {
 }
 
 impl OperationAnswer {
+    pub(crate) fn release_omitted_values(&mut self) {
+        match self {
+            Self::Range { found, .. } => found
+                .items
+                .iter_mut()
+                .for_each(KeyValue::release_omitted_value),
+            Self::Transaction { answers, .. } => {
+                answers.iter_mut().for_each(Self::release_omitted_values)
+            }
+            Self::Put { .. } | Self::Deleted { .. } => {}
+        }
+    }
+
     /// Length of the keys and values in it.
     pub(crate) fn bytes(&self) -> u64 {
         let bytes = |item: &KeyValue| (item.key.len() + item.value.len()) as u64;

@@ -11,10 +11,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::answer::KeyValue;
-use crate::command::Payload;
 use crate::limits::{MAX_KEPT_BYTES, MAX_KEPT_CHANGES};
+use crate::payload::Payload;
 use crate::range::Keys;
+use crate::record::Record;
 use crate::table::{Row, Rows, Table};
 
 /// Of this many versions of a key, one has a signpost.
@@ -39,13 +39,19 @@ pub(crate) struct KeyChange {
 }
 
 impl KeyChange {
-    /// The change that has left the key like this.
-    pub fn new(key: Payload, after: Option<&KeyValue>) -> Self {
-        let difference = match after {
-            None => -1,
-            Some(item) => i8::from(item.version == 1),
-        };
-        Self { key, difference }
+    pub fn put(record: &Record) -> Self {
+        Self {
+            key: record.key().clone(),
+            difference: i8::from(record.header().version == 1),
+        }
+    }
+
+    pub fn delete(key: &Payload) -> Self {
+        // A compaction at this revision keeps the change, but must free the value.
+        Self {
+            key: key.detached(),
+            difference: -1,
+        }
     }
 }
 
@@ -57,16 +63,18 @@ impl Row for Revision {
 }
 
 /// A version of a key that is not the current one any more.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub(crate) struct PastVersion {
-    /// The revision that replaced or removed it, and the key.
+    /// The revision that replaced or removed it, and the key within its [`Record`].
     id: (u64, Payload),
     has_signpost: bool,
-    mod_revision: u64,
-    pub value: Payload,
-    create_revision: u64,
-    version: u64,
-    pub lease: i64,
+}
+
+impl PartialEq for PastVersion {
+    fn eq(&self, other: &Self) -> bool {
+        let fields = |old: &Self| (old.id.0, old.has_signpost, old.record());
+        fields(self) == fields(other)
+    }
 }
 
 impl Row for PastVersion {
@@ -77,19 +85,14 @@ impl Row for PastVersion {
 }
 
 impl PastVersion {
-    fn item(&self) -> KeyValue {
-        KeyValue {
-            key: self.id.1.clone(),
-            value: self.value.clone(),
-            create_revision: self.create_revision,
-            mod_revision: self.mod_revision,
-            version: self.version,
-            lease: self.lease,
-        }
+    pub fn record(&self) -> Record {
+        Record::from_key(self.id.1.clone())
     }
 
+    /// Like [`Record::bytes`], without touching the reference count.
     fn bytes(&self) -> u64 {
-        self.id.1.len() as u64 + self.value.len() as u64
+        let (buffer, key) = self.id.1.parts();
+        (buffer.len() - key.start) as u64
     }
 }
 
@@ -104,32 +107,32 @@ impl Row for Signpost {
     }
 }
 
-/// The position of a put among the changes of its revision. etcd's hash of a store includes it, even
-/// after that revision is compacted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Position(pub Payload, pub u64);
-
-impl Row for Position {
-    type Key = Payload;
-    fn key(&self) -> &Payload {
-        &self.0
-    }
-}
-
 /// The past of the keys.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub(crate) struct Versions {
     revisions: Table<Revision>,
     replaced: Table<PastVersion>,
     signposts: Table<Signpost>,
-    /// For the keys as they were at the compaction revision, unless it is 0.
-    pub positions: Table<Position>,
+    /// Versions up to this revision count as having position 0: they precede a revision skip, or were
+    /// compacted while the snapshot format had no positions.
+    pub positions_after: u64,
     /// All changes in `revisions`.
     changes: usize,
     /// Keys and values in `replaced`.
     bytes: u64,
     /// 0 before the first compaction.
     compacted: u64,
+}
+
+/// Ignores `positions_after`, which snapshots apply to each version instead of storing it.
+impl PartialEq for Versions {
+    fn eq(&self, other: &Self) -> bool {
+        let totals = |of: &Self| (of.changes, of.bytes, of.compacted);
+        totals(self) == totals(other)
+            && self.revisions == other.revisions
+            && self.replaced == other.replaced
+            && self.signposts == other.signposts
+    }
 }
 
 impl Versions {
@@ -139,7 +142,7 @@ impl Versions {
             revisions: Table::new(),
             replaced: Table::new(),
             signposts: Table::new(),
-            positions: Table::new(),
+            positions_after: compacted,
             changes: 0,
             bytes: 0,
             compacted,
@@ -192,25 +195,25 @@ impl Versions {
         last
     }
 
-    /// The [`Position`] of the put that left a key as it was at the compaction revision.
-    pub fn position(&self, key: &[u8]) -> u64 {
-        self.positions.get(key).map_or(0, |position| position.1)
+    /// A version's position within its revision, as snapshots and etcd's hash see it.
+    pub fn position(&self, record: &Record) -> u64 {
+        let header = record.header();
+        if header.mod_revision > self.positions_after {
+            header.position
+        } else {
+            0
+        }
     }
 
     /// Keeps a version that `until` has replaced or removed.
-    pub fn replace(&mut self, old: KeyValue, until: u64, removed: bool) {
-        let has_signpost = removed || old.version.is_multiple_of(SIGNPOST_EVERY);
+    pub fn replace(&mut self, old: &Record, until: u64, removed: bool) {
+        let has_signpost = removed || old.header().version.is_multiple_of(SIGNPOST_EVERY);
         if has_signpost {
-            self.signposts.insert(Signpost((old.key.clone(), until)));
+            self.signposts.insert(Signpost((old.key().clone(), until)));
         }
         let old = PastVersion {
-            id: (until, old.key),
+            id: (until, old.key().clone()),
             has_signpost,
-            mod_revision: old.mod_revision,
-            value: old.value,
-            create_revision: old.create_revision,
-            version: old.version,
-            lease: old.lease,
         };
         self.bytes += old.bytes();
         let twin = self.replaced.insert(old);
@@ -236,7 +239,7 @@ impl Versions {
 
     /// Forgets what cannot be read at `revision` or later. It must be above the last compaction.
     pub fn compact(&mut self, revision: u64) {
-        let before = std::mem::replace(&mut self.compacted, revision);
+        self.compacted = revision;
         while self
             .replaced
             .first()
@@ -248,25 +251,12 @@ impl Versions {
                 self.signposts.remove(&(old.id.1, old.id.0));
             }
         }
-        while let Some(oldest) = self.revisions.first().cloned()
-            && oldest.number <= revision
+        while self
+            .revisions
+            .first()
+            .is_some_and(|oldest| oldest.number < revision)
         {
-            // The changes at the last compaction revision got their positions then.
-            if oldest.number > before {
-                for (position, KeyChange { key, difference }) in (0..).zip(&*oldest.changes) {
-                    if position > 0 && *difference >= 0 {
-                        self.positions.insert(Position(key.clone(), position));
-                    } else if self.positions.get(key).is_some() {
-                        // Most keys have none, which `get` finds out sooner.
-                        self.positions.remove(key);
-                    }
-                }
-            }
-            if oldest.number == revision {
-                break;
-            }
-            self.changes -= oldest.changes.len();
-            self.revisions.remove_at(0);
+            self.changes -= self.revisions.remove_at(0).changes.len();
         }
     }
 
@@ -285,7 +275,7 @@ impl Versions {
             .next()
             .map_or(0, |first| first.number);
         for old in self.replaced.iter() {
-            if let Some(place) = old.mod_revision.checked_sub(first) {
+            if let Some(place) = old.record().mod_revision().checked_sub(first) {
                 found[place as usize] = Some(old);
             }
         }
@@ -293,11 +283,11 @@ impl Versions {
     }
 
     /// The versions that were current at the compaction revision and are not any more; in one pass, too.
-    pub fn replaced_since_compaction(&self) -> Table<KeyValue> {
+    pub fn replaced_since_compaction(&self) -> Table<Record> {
         let mut found = Table::new();
-        for old in self.replaced.iter() {
-            if old.mod_revision <= self.compacted {
-                found.insert(old.item());
+        for old in self.replaced.iter().map(PastVersion::record) {
+            if old.mod_revision() <= self.compacted {
+                found.insert(old);
             }
         }
         found
@@ -309,7 +299,7 @@ impl Versions {
     }
 
     /// The version of a key at a revision. `now` is its current one.
-    pub fn get(&self, key: &[u8], now: Option<&KeyValue>, revision: u64) -> Option<KeyValue> {
+    pub fn get(&self, key: &[u8], now: Option<&Record>, revision: u64) -> Option<Record> {
         match self.signpost(key, revision) {
             Some((key, until)) => self.walk(key, *until, revision),
             None => self.without_signpost(now?, revision),
@@ -317,14 +307,14 @@ impl Versions {
     }
 
     /// The version of an existing key at a revision, unless it is among those of [`Versions::at`].
-    pub fn without_signpost(&self, now: &KeyValue, revision: u64) -> Option<KeyValue> {
-        if now.mod_revision <= revision {
+    pub fn without_signpost(&self, now: &Record, revision: u64) -> Option<Record> {
+        if now.mod_revision() <= revision {
             return Some(now.clone());
         }
-        if self.signpost(&now.key, revision).is_some() {
+        if self.signpost(now.key(), revision).is_some() {
             return None;
         }
-        self.walk(&now.key, now.mod_revision, revision)
+        self.walk(now.key(), now.mod_revision(), revision)
     }
 
     /// The first signpost of a key after a revision.
@@ -337,14 +327,14 @@ impl Versions {
     }
 
     /// Walks back from the version that ended at `until`. `None`: the key was created after `revision`.
-    pub fn walk(&self, key: &Payload, until: u64, revision: u64) -> Option<KeyValue> {
+    pub fn walk(&self, key: &Payload, until: u64, revision: u64) -> Option<Record> {
         let mut id = (until, key.clone());
         loop {
-            let old = self.replaced.get(&id)?;
-            if old.mod_revision <= revision {
-                return Some(old.item());
+            let old = self.replaced.get(&id)?.record();
+            if old.mod_revision() <= revision {
+                return Some(old);
             }
-            id.0 = old.mod_revision;
+            id.0 = old.mod_revision();
         }
     }
 
@@ -375,9 +365,9 @@ impl At<'_> {
 }
 
 impl Iterator for At<'_> {
-    type Item = KeyValue;
+    type Item = Record;
 
-    fn next(&mut self) -> Option<KeyValue> {
+    fn next(&mut self) -> Option<Record> {
         let signposts = &self.versions.signposts;
         while !self.left.is_empty() {
             let (key, _) = &signposts.at(self.left.start)?.0;
@@ -391,7 +381,7 @@ impl Iterator for At<'_> {
 }
 
 impl DoubleEndedIterator for At<'_> {
-    fn next_back(&mut self) -> Option<KeyValue> {
+    fn next_back(&mut self) -> Option<Record> {
         let signposts = &self.versions.signposts;
         while !self.left.is_empty() {
             let (key, _) = &signposts.at(self.left.end - 1)?.0;

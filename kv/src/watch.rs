@@ -16,6 +16,7 @@ use crate::answer::KeyValue;
 use crate::command::Payload;
 use crate::history::{Change, Compacted};
 use crate::range::Keys;
+use crate::record::Record;
 use crate::store::{Past, Store};
 
 /// What an event counts beside its keys and values, in bytes.
@@ -154,7 +155,9 @@ impl Watch {
             Change::Deleted { .. } => self.deletes,
         };
         let previous = match &store.past {
-            Past::Versions(versions) if self.previous => versions.walk(key, revision, revision - 1),
+            Past::Versions(versions) if self.previous => versions
+                .walk(key, revision, revision - 1)
+                .map(Record::into_item),
             _ => None,
         };
         wanted.then_some(Event { change, previous })

@@ -20,7 +20,7 @@ pub(super) fn write_step(out: &mut impl Sink, step: &HandOverStep) {
         }
         HandOverStep::Add { leases, items } => {
             out.byte(2);
-            write_piece(out, &mut leases.iter().cloned(), &mut items.iter());
+            write_piece(out, &mut leases.iter().cloned(), &mut items.iter().cloned());
         }
         HandOverStep::Keep { revision } => {
             out.byte(3);
@@ -79,7 +79,7 @@ pub(crate) fn write_hand_overs(out: &mut impl Sink, state: &HandOvers) {
     {
         out.flag(*is_target);
         write_parts(out, parts);
-        write_piece(out, &mut staged.leases.iter(), &mut staged.keys.iter());
+        write_piece(out, &mut staged.leases.iter(), &mut staged.items());
     }
 }
 

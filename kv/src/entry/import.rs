@@ -11,7 +11,7 @@ pub(super) fn write_step(out: &mut impl Sink, step: &ImportStep) {
         ImportStep::Begin => out.byte(0),
         ImportStep::Add { leases, items } => {
             out.byte(1);
-            write_piece(out, &mut leases.iter().cloned(), &mut items.iter());
+            write_piece(out, &mut leases.iter().cloned(), &mut items.iter().cloned());
         }
         ImportStep::Finish { keys, revision } => {
             out.byte(2);
@@ -41,7 +41,7 @@ pub(super) fn read_step(from: &mut Reader) -> Result<ImportStep, DecodeError> {
 pub(crate) fn write_piece(
     out: &mut impl Sink,
     leases: &mut dyn Iterator<Item = Lease>,
-    items: &mut dyn Iterator<Item = &KeyValue>,
+    items: &mut dyn Iterator<Item = KeyValue>,
 ) {
     for lease in leases {
         out.flag(true);
@@ -50,7 +50,7 @@ pub(crate) fn write_piece(
     out.flag(false);
     for item in items {
         out.flag(true);
-        write_key_value(out, item, Form::Leases);
+        write_key_value(out, &item, Form::Leases);
     }
     out.flag(false);
 }

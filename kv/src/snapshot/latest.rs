@@ -1,10 +1,10 @@
 //! Version 1: a store that knows only its latest changes.
 
 use super::{read_sessions, write_sessions};
-use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::entry::{Form, read_key, read_key_value, write_key_value};
 use crate::history::{Change, History};
+use crate::record::Record;
 use crate::store::{Past, Store};
 use crate::table::Table;
 
@@ -12,7 +12,7 @@ impl Store {
     pub(super) fn write_latest(&self, history: &History, out: &mut impl Sink) {
         out.number(self.keys.len() as u64);
         for item in self.keys.iter() {
-            write_key_value(out, item, Form::First);
+            write_key_value(out, &item.item(), Form::First);
         }
         write_sessions(out, &self.sessions, Form::First);
         out.number(history.compacted());
@@ -29,24 +29,24 @@ impl Store {
     ) -> Result<(), DecodeError> {
         self.revision = revision;
         self.keys = read_keys(from, revision)?;
-        self.bytes = self.keys.iter().map(KeyValue::bytes).sum();
+        self.bytes = self.keys.iter().map(Record::bytes).sum();
         self.sessions = read_sessions(from, self, Form::First)?;
         self.past = Past::Changes(read_history(from, revision, &self.keys)?);
         Ok(())
     }
 }
 
-fn read_keys(from: &mut Reader, revision: u64) -> Result<Table<KeyValue>, DecodeError> {
-    let mut keys: Table<KeyValue> = Table::new();
+fn read_keys(from: &mut Reader, revision: u64) -> Result<Table<Record>, DecodeError> {
+    let mut keys: Table<Record> = Table::new();
     for _ in 0..from.number()? {
         let item = read_key_value(from, Form::First)?;
         if item.mod_revision > revision {
             return Err(DecodeError::Inconsistent("a key is newer than the store"));
         }
-        if keys.last().is_some_and(|last| last.key >= item.key) {
+        if keys.last().is_some_and(|last| *last.key() >= item.key) {
             return Err(DecodeError::Inconsistent("order of keys"));
         }
-        keys.insert(item);
+        keys.insert(Record::from_item(&item, 0));
     }
     Ok(keys)
 }
@@ -86,7 +86,7 @@ fn read_change(from: &mut Reader) -> Result<Change, DecodeError> {
 fn read_history(
     from: &mut Reader,
     revision: u64,
-    keys: &Table<KeyValue>,
+    keys: &Table<Record>,
 ) -> Result<History, DecodeError> {
     let compacted = from.number()?;
     let count = from.number()?;
@@ -107,14 +107,15 @@ fn read_history(
         if let Change::Put(item) = &change {
             let key = keys
                 .get(&item.key)
+                .map(Record::item)
                 .filter(|key| key.mod_revision == item.mod_revision);
             if let Some(key) = key {
-                if key != item {
+                if key != *item {
                     return Err(DecodeError::Inconsistent("a key differs from its history"));
                 }
                 standing += 1;
                 // The bytes are shared with the table again, as before encoding.
-                change = Change::Put(key.clone());
+                change = Change::Put(key);
             }
         }
         history.push(change);
@@ -122,7 +123,7 @@ fn read_history(
             return Err(DecodeError::Inconsistent("the history is too long"));
         }
     }
-    if keys.iter().filter(|key| key.mod_revision > base).count() != standing {
+    if keys.iter().filter(|key| key.mod_revision() > base).count() != standing {
         return Err(DecodeError::Inconsistent("a key is missing in the history"));
     }
     Ok(history)

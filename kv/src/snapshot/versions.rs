@@ -4,16 +4,16 @@
 //! is read. So the parts cannot contradict each other.
 
 use super::{read_sessions, write_sessions};
-use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
 use crate::entry::{
     Form, read_key, read_key_value, read_lease, read_value, write_key_value, write_lease,
 };
 use crate::history::Change;
+use crate::record::Record;
 use crate::store::{Batch, Past, Store};
-use crate::table::{Builder, Table};
-use crate::versions::{KeyChange, Position, Revision, Versions};
+use crate::table::Builder;
+use crate::versions::{KeyChange, Revision, Versions};
 use std::collections::BTreeSet;
 
 impl Store {
@@ -26,25 +26,21 @@ impl Store {
         let compacted = versions.compacted();
         out.number(compacted);
         if compacted > 0 {
-            // They are in the same order, and a search for each would take longer than all the rest.
-            let mut positions = versions.positions.iter().peekable();
-            let mut write = |item: &KeyValue| {
+            let mut write = |record: &Record| {
                 out.flag(true);
                 if self.settings.is_some() {
-                    while positions.next_if(|next| next.0 < item.key).is_some() {}
-                    let own = positions.next_if(|next| next.0 == item.key);
-                    out.number(own.map_or(0, |own| own.1));
+                    out.number(versions.position(record));
                 }
-                write_key_value(out, item, Form::Leases);
+                write_key_value(out, &record.item(), Form::Leases);
             };
             let replaced = versions.replaced_since_compaction();
             let mut replaced = replaced.iter().peekable();
             for item in self
                 .keys
                 .iter()
-                .filter(|item| item.mod_revision <= compacted)
+                .filter(|item| item.mod_revision() <= compacted)
             {
-                while let Some(old) = replaced.next_if(|old| old.key < item.key) {
+                while let Some(old) = replaced.next_if(|old| old.key() < item.key()) {
                     write(old);
                 }
                 write(item);
@@ -69,7 +65,8 @@ impl Store {
                     out.signed(lease);
                 };
                 if let Some(old) = replaced.filter(|_| changes.len() == 1) {
-                    put(&old.value, old.lease);
+                    let old = old.record();
+                    put(old.value(), old.header().lease);
                     continue;
                 }
                 match self.change(key, *number) {
@@ -92,14 +89,13 @@ impl Store {
         if compacted > revision || compacted < self.origin() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
-        let mut positions = Table::new();
         let newest = if compacted > 0 {
-            self.read_compacted(from, compacted, &mut positions, older)?
+            self.read_compacted(from, compacted, older)?
         } else {
             Vec::new()
         };
         let mut versions = Versions::new(compacted, self.changes_of(newest));
-        versions.positions = positions;
+        versions.positions_after = self.origin();
         self.past = Past::Versions(versions);
         self.revision = compacted.max(1);
         while self.revision < revision {
@@ -129,10 +125,9 @@ impl Store {
         &mut self,
         from: &mut Reader,
         compacted: u64,
-        positions: &mut Table<Position>,
         older: &Store,
     ) -> Result<Vec<Payload>, DecodeError> {
-        let (mut items, mut places) = (Builder::new(), Builder::new());
+        let mut records = Builder::new();
         // No key is empty.
         let (mut changed, mut last) = (0, Payload::default());
         let mut older = older.keys.iter().peekable();
@@ -142,28 +137,29 @@ impl Store {
             } else {
                 0
             };
-            let mut item = read_key_value(from, Form::Leases)?;
-            while let Some(old) = older.next_if(|old| old.key <= item.key) {
-                if old.key == item.key && old.value == item.value {
-                    (item.key, item.value) = (old.key.clone(), old.value.clone());
-                }
-            }
+            let item = read_key_value(from, Form::Leases)?;
             if item.mod_revision > compacted {
                 let what = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(what));
             }
-            if std::mem::replace(&mut last, item.key.clone()) >= item.key {
+            if last >= item.key {
                 return Err(DecodeError::Inconsistent("order of keys"));
+            }
+            let has_position = item.mod_revision > self.origin();
+            if position > 0 && !has_position {
+                return Err(DecodeError::Inconsistent("position of a key"));
             }
             changed += usize::from(item.mod_revision == compacted);
             self.leases.hold(&item.key, 0, item.lease);
-            if position > 0 {
-                places.push(Position(item.key.clone(), position));
-            }
             self.bytes += item.bytes();
-            items.push(item);
+            while older.next_if(|old| *old.key() < item.key).is_some() {}
+            let shared = older.next_if(|old| {
+                old.item() == item && (!has_position || old.header().position == position)
+            });
+            records.push(shared.map_or_else(|| Record::from_item(&item, position), Record::clone));
+            last = item.key;
         }
-        (self.keys, *positions) = (items.finish(), places.finish());
+        self.keys = records.finish();
         let (mut keys, mut seen) = (Vec::new(), BTreeSet::new());
         for _ in 0..from.number()? {
             let key = read_key(from)?;
@@ -171,7 +167,7 @@ impl Store {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
             match self.keys.get(&key) {
-                Some(item) if item.mod_revision == compacted => changed -= 1,
+                Some(item) if item.mod_revision() == compacted => changed -= 1,
                 Some(_) => return Err(DecodeError::Inconsistent("the changes at the compaction")),
                 None => {}
             }
@@ -198,7 +194,7 @@ impl Store {
             }
             if from.flag("change")? {
                 let (value, lease) = (read_value(from)?, from.signed()?);
-                self.put(&mut batch, key, value, lease);
+                self.put(&mut batch, &key, &value, lease);
             } else if self.delete(&mut batch, &key).is_none() {
                 return Err(DecodeError::Inconsistent("a missing key was deleted"));
             }

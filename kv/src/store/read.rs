@@ -7,6 +7,7 @@ use crate::answer::{KeyValue, StoreError};
 use crate::command::Payload;
 use crate::history::{Change, Changes, Compacted};
 use crate::range::{Keys, Order, Range, RangeResult};
+use crate::record::Record;
 use crate::table::Rows;
 use crate::versions::{Revision, Versions};
 
@@ -27,8 +28,8 @@ pub struct Page {
 
 impl Store {
     /// The current state of a key, if it exists.
-    pub fn get(&self, key: &[u8]) -> Option<&KeyValue> {
-        self.keys.get(key)
+    pub fn get(&self, key: &[u8]) -> Option<KeyValue> {
+        self.keys.get(key).map(Record::item)
     }
 
     /// Up to `limit` keys that begin with `prefix`, in ascending order, and only those after
@@ -43,7 +44,7 @@ impl Store {
             .keys
             .rank(|key| **key < *prefix || key.starts_with(prefix));
         let mut found = self.keys.rows(first..end.max(first));
-        let items = found.by_ref().take(limit).cloned().collect();
+        let items = found.by_ref().take(limit).map(Record::item).collect();
         Page {
             items,
             more: found.next().is_some(),
@@ -124,9 +125,9 @@ impl Store {
     }
 
     /// A key as it was at a revision that is not compacted.
-    pub(super) fn get_at(&self, key: &[u8], revision: u64) -> Option<KeyValue> {
+    pub(super) fn get_at(&self, key: &[u8], revision: u64) -> Option<Record> {
         match (self.keys.get(key), &self.past) {
-            (Some(item), _) if item.mod_revision <= revision => Some(item.clone()),
+            (Some(item), _) if item.mod_revision() <= revision => Some(item.clone()),
             (now, Past::Versions(versions)) => versions.get(key, now, revision),
             _ => None,
         }
@@ -135,7 +136,7 @@ impl Store {
     /// What a revision did to a key that it changed.
     pub(crate) fn change(&self, key: &Payload, revision: u64) -> Change {
         match self.get_at(key, revision) {
-            Some(item) => Change::Put(item),
+            Some(item) => Change::Put(item.into_item()),
             None => Change::Deleted {
                 key: key.clone(),
                 revision,
@@ -144,7 +145,7 @@ impl Store {
     }
 
     /// The keys of an interval as they are now.
-    pub(crate) fn items(&self, keys: &Keys) -> Rows<'_, KeyValue> {
+    pub(crate) fn items(&self, keys: &Keys) -> Rows<'_, Record> {
         let first = self.keys.rank(|key| keys.begins_after(key));
         let end = self.keys.rank(|key| !keys.ends_before(key));
         self.keys.rows(first..end.max(first))
@@ -156,7 +157,7 @@ impl Store {
         keys: &Keys,
         revision: u64,
         descending: bool,
-    ) -> Box<dyn Iterator<Item = KeyValue> + 'a> {
+    ) -> Box<dyn Iterator<Item = Record> + 'a> {
         let now = self.items(keys);
         let Past::Versions(versions) = &self.past else {
             return both_ways(now.cloned(), descending);
@@ -187,7 +188,7 @@ impl Store {
         };
         let by_key = range.order == Order::Key;
         let all = self.items_at(&range.keys, revision, by_key && range.descending);
-        let mut found = all.filter(|item| {
+        let mut found = all.map(Record::into_item).filter(|item| {
             range.modified.contains(&item.mod_revision)
                 && range.created.contains(&item.create_revision)
         });
@@ -266,7 +267,7 @@ fn both_ways<'a, T>(
     }
 }
 
-type Items<'a> = Box<dyn Iterator<Item = KeyValue> + 'a>;
+type Items<'a> = Box<dyn Iterator<Item = Record> + 'a>;
 
 /// Two sequences in the same order as one.
 struct Merged<'a> {
@@ -276,11 +277,11 @@ struct Merged<'a> {
 }
 
 impl Iterator for Merged<'_> {
-    type Item = KeyValue;
+    type Item = Record;
 
-    fn next(&mut self) -> Option<KeyValue> {
+    fn next(&mut self) -> Option<Record> {
         let one_is_next = match (self.one.peek(), self.other.peek()) {
-            (Some(one), Some(other)) => (one.key < other.key) != self.descending,
+            (Some(one), Some(other)) => (one.key() < other.key()) != self.descending,
             (one, _) => one.is_some(),
         };
         if one_is_next {

@@ -41,13 +41,18 @@ impl Store {
         let any_key = self.items_at(&all, revision, false).next().is_some();
         let mut compacted: Vec<_> = self
             .items_at(&all, if any_key { revision } else { oldest }, false)
-            .filter(|item| item.mod_revision <= oldest)
+            .filter(|item| item.mod_revision() <= oldest)
             .map(|item| {
-                let position = versions.map_or(0, |versions| versions.position(&item.key));
-                (position, Change::Put(item))
+                let position = versions.map_or(0, |versions| versions.position(&item));
+                (item.mod_revision(), position, item)
             })
             .collect();
-        compacted.sort_unstable_by_key(|(position, put)| (put.revision(), *position));
+        // After a revision skip, the puts of a transaction tie. Their order is part of the hash, and
+        // depends on the algorithm that the standard library selects for this element size.
+        compacted.sort_unstable_by_key(|(revision, position, _)| (*revision, *position));
+        let compacted = compacted
+            .into_iter()
+            .map(|(_, position, item)| (position, Change::Put(item.into_item())));
         let later = versions
             .into_iter()
             .flat_map(move |versions| versions.after(oldest))
@@ -56,6 +61,30 @@ impl Store {
                 let changes = later.changes.iter();
                 (0..).zip(changes.map(|change| self.change(&change.key, later.number)))
             });
-        compacted.into_iter().chain(later)
+        compacted.chain(later)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Command, Operation, Put, Request, Store, Transaction};
+
+    /// Members of different versions must compute the same hash.
+    #[test]
+    fn tied_records_keep_their_released_order() {
+        let mut store = Store::new();
+        for index in 1..=25_u8 {
+            let put = |key: u8| Operation::Put(Put::new([key * 25 + index - 1], ""));
+            let success = (0..10).map(put).collect();
+            let command = Command::Transaction(Transaction {
+                success,
+                ..Transaction::default()
+            });
+            store.apply(index.into(), 0, &Request::from(command).encode());
+        }
+        store.skip_to(0);
+        let records = (0..).zip(store.records(store.revision()));
+        let weighted = records.map(|(at, (_, put))| at * u64::from(put.key()[0]));
+        assert_eq!(weighted.sum::<u64>(), 4_019_150);
     }
 }

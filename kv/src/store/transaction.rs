@@ -3,8 +3,9 @@
 //! are executed.
 
 use super::{Batch, Store};
-use crate::answer::{Answer, KeyValue, StoreError};
+use crate::answer::{Answer, StoreError};
 use crate::range::{Keys, Range, RangeResult};
+use crate::record::{Header, Record};
 use crate::transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
 
 /// A transaction that cannot fail any more.
@@ -125,13 +126,15 @@ impl Store {
         let present = || self.keys.get(&put.key);
         let value = put
             .value
-            .or_else(|| present().map(|item| item.value.clone()))
+            .or_else(|| present().map(|item| item.item().value))
             .unwrap_or_default();
-        let lease = put.lease.or_else(|| present().map(|item| item.lease));
-        let previous = self.put(batch, put.key, value, lease.unwrap_or_default());
+        let lease = put
+            .lease
+            .or_else(|| present().map(|item| item.header().lease));
+        let previous = self.put(batch, &put.key, &value, lease.unwrap_or_default());
         OperationAnswer::Put {
             revision: self.revision,
-            previous: previous.filter(|_| put.previous),
+            previous: previous.filter(|_| put.previous).map(Record::into_item),
         }
     }
 
@@ -141,7 +144,7 @@ impl Store {
         for _ in 0..count {
             let item = self.keys.remove_at(first);
             self.note_removal(batch, &item);
-            removed.extend(previous.then_some(item));
+            removed.extend(previous.then(|| item.into_item()));
         }
         OperationAnswer::Deleted {
             revision: self.revision,
@@ -151,11 +154,11 @@ impl Store {
     }
 }
 
-fn relates(compare: &Compare, item: Option<&KeyValue>) -> bool {
-    let revision = |of: fn(&KeyValue) -> u64| item.map_or(0, |item| i128::from(of(item)));
+fn relates(compare: &Compare, item: Option<&Record>) -> bool {
+    let revision = |of: fn(Header) -> u64| item.map_or(0, |item| i128::from(of(item.header())));
     let order = match &compare.target {
         Target::Value(value) => match item {
-            Some(item) => item.value.cmp(value),
+            Some(item) => item.value().cmp(value),
             None => return false,
         },
         Target::Version(number) => revision(|item| item.version).cmp(&i128::from(*number)),
@@ -163,7 +166,7 @@ fn relates(compare: &Compare, item: Option<&KeyValue>) -> bool {
             revision(|item| item.create_revision).cmp(&i128::from(*number))
         }
         Target::ModRevision(number) => revision(|item| item.mod_revision).cmp(&i128::from(*number)),
-        Target::Lease(lease) => item.map_or(0, |item| item.lease).cmp(lease),
+        Target::Lease(lease) => item.map_or(0, |item| item.header().lease).cmp(lease),
     };
     match compare.relation {
         Relation::Equal => order.is_eq(),

@@ -18,11 +18,25 @@ pub(crate) trait Key: Ord {
     fn bytes(&self) -> Option<&[u8]> {
         None
     }
+
+    /// A copy for an inner node, which can outlive the row and must not keep its value alive.
+    fn separator(&self) -> Self
+    where
+        Self: Clone,
+    {
+        self.clone()
+    }
 }
 
 impl Key for u64 {}
+impl Key for i64 {}
 impl Key for crate::SharedLease {}
-impl<A: Ord, B: Ord> Key for (A, B) {}
+
+impl<A: Key + Clone, B: Key + Clone> Key for (A, B) {
+    fn separator(&self) -> Self {
+        (self.0.separator(), self.1.separator())
+    }
+}
 
 impl Key for [u8] {
     fn bytes(&self) -> Option<&[u8]> {
@@ -31,6 +45,10 @@ impl Key for [u8] {
 }
 
 impl Key for Payload {
+    fn separator(&self) -> Self {
+        self.detached()
+    }
+
     fn bytes(&self) -> Option<&[u8]> {
         Some(self)
     }

@@ -248,7 +248,7 @@ fn p1_to_p5_versions_and_previous_keys() {
     );
     log.delete("x");
     set(&mut log, "3");
-    assert_eq!(log.store.get(b"x"), Some(&item("x", "3", [5, 5, 1])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "3", [5, 5, 1])));
 }
 
 #[test]
@@ -274,7 +274,7 @@ fn p6_p9_p10_p12_value_and_lease_can_stay() {
         log.refused(vec![keep(Some("1"), None)]),
         StoreError::NoSuchKey
     );
-    let x = |log: &Log| log.store.get(b"x").cloned().unwrap();
+    let x = |log: &Log| log.store.get(b"x").unwrap();
     let leased = |value, numbers| KeyValue {
         lease: 7,
         ..item("x", value, numbers)

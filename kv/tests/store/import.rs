@@ -64,7 +64,7 @@ fn no_client_sees_or_disturbs_an_import_whose_steps_are_repeated() {
 
     // The session has not kept the refusal.
     log.submit(write);
-    assert_eq!(log.store.get(b"a"), Some(&item("a", "2", [2, 1_001, 6])));
+    assert_eq!(log.store.get(b"a"), Some(item("a", "2", [2, 1_001, 6])));
     log.submit(Command::RevokeLeases { leases: vec![7] });
     assert_eq!(log.store.get(b"lock"), None);
     assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);

@@ -2,7 +2,6 @@
 
 use crate::{Log, bytes};
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Request, Store, Transaction};
-use std::sync::Arc;
 
 #[test]
 fn size_and_positions_survive_compactions_and_snapshots() {
@@ -77,7 +76,7 @@ fn a_snapshot_shares_what_the_older_store_has() {
     let store = Store::decode_in_pieces(&mut |buffer| buffer.append(&mut all), &older).unwrap();
     assert_eq!(store, log.store);
     let [old, new] = [&older, &store].map(|store| store.get(b"same").unwrap());
-    assert!(Arc::ptr_eq(&old.key, &new.key) && Arc::ptr_eq(&old.value, &new.value));
+    assert_eq!(old.value.as_ptr(), new.value.as_ptr());
 }
 
 /// Long lives of keys, short ones, and times without them, before and after a compaction.

@@ -15,7 +15,7 @@ fn an_empty_store_is_at_one_and_the_first_write_makes_two() {
             previous: None
         }
     );
-    assert_eq!(log.store.get(b"x"), Some(&item("x", "1", [2, 2, 1])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "1", [2, 2, 1])));
     assert_eq!(log.store.get(b"y"), None);
 }
 
@@ -31,7 +31,7 @@ fn a_put_counts_up_even_for_an_equal_value() {
             previous
         }
     );
-    assert_eq!(log.store.get(b"x"), Some(&item("x", "1", [2, 3, 2])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "1", [2, 3, 2])));
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn the_version_starts_again_after_a_delete() {
             previous: None
         }
     );
-    assert_eq!(log.store.get(b"x"), Some(&item("x", "3", [5, 5, 1])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "3", [5, 5, 1])));
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn a_retry_hears_the_first_answer_and_changes_nothing() {
     // Another client writes in between; the late retry must not undo that.
     log.put("x", "2");
     assert_eq!(log.submit(request), first);
-    assert_eq!(log.store.get(b"x"), Some(&item("x", "2", [2, 3, 2])));
+    assert_eq!(log.store.get(b"x"), Some(item("x", "2", [2, 3, 2])));
     assert_eq!(log.store.revision(), 3);
 }
 

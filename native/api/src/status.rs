@@ -43,7 +43,7 @@ pub async fn readyz(
     let read = main.read(
         call.origin(),
         Some(ReadPath::Follower),
-        Query::Get(Arc::default()),
+        Query::Get(Default::default()),
     );
     let why = "this node cannot reach a leader with a quorum, or has not caught up; try another \
                node";

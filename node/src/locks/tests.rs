@@ -56,7 +56,7 @@ impl Queue {
     /// The write of a call that unlocks now.
     fn unlocking(&self, lease: i64) -> Command {
         let key = format!("q/{lease}");
-        KeyUpdate::unlock(key.as_bytes()).command(self.0.get(key.as_bytes()))
+        KeyUpdate::unlock(key.as_bytes()).command(self.0.get(key.as_bytes()).as_ref())
     }
 
     fn unlock(&mut self, lease: i64) {

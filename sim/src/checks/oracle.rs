@@ -378,7 +378,7 @@ impl Oracle {
         let mut keys = 0;
         for key in self.newest.keys() {
             let (right, found) = (self.item_at(key, index), store.get(key));
-            if right != found {
+            if right != found.as_ref() {
                 return Some(format!("{found:?}, it was {right:?}"));
             }
             keys += usize::from(right.is_some());
@@ -470,38 +470,39 @@ mod tests {
     }
 
     proptest! {
-        /// Two independently written machines give the same answers, and the past does not change.
-        #[test]
-        fn gives_what_the_store_gives(
-            entries in prop::collection::vec(
-                (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
-            ),
-        ) {
-            let (mut oracle, mut store) = (Oracle::default(), Store::new());
-            let mut past = Vec::new();
-            let opening = (1..4).map(|_| Request::from(Command::OpenSession));
-            let others = entries.into_iter().map(|(command, tag)| Request {
-                session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
-                command,
-            });
-            for (at, request) in opening.chain(others).enumerate() {
-                let index = 2 * at as u64 + 1;
-                let expected = store.apply(index, 0, &request.encode());
-                let (ExpectedAnswer::First(answer) | ExpectedAnswer::Again(answer)) = oracle.execute(index, request, &Answer::Malformed);
-                prop_assert_eq!(answer, expected);
-                past.push((index, store.clone()));
-            }
-            for (index, store) in past {
-                for key in [b"0", b"1", b"2"] {
-                    prop_assert_eq!(oracle.item_at(key, index), store.get(key));
-                    prop_assert_eq!(oracle.item_at(key, index + 1), store.get(key));
-                }
-                let open = store.sessions().all(|session| {
-                    // A session that was open then may be closed by now.
-                    !oracle.is_open(session.id) || session.id <= index
+            /// Two independently written machines give the same answers, and the past does not change.
+            #[test]
+            fn gives_what_the_store_gives(
+                entries in prop::collection::vec(
+                    (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
+                ),
+            ) {
+                let (mut oracle, mut store) = (Oracle::default(), Store::new());
+                let mut past = Vec::new();
+                let opening = (1..4).map(|_| Request::from(Command::OpenSession));
+                let others = entries.into_iter().map(|(command, tag)| Request {
+                    session: tag.map(|(session, sequence)| SessionTag { session, sequence }),
+                    command,
                 });
-                prop_assert!(open);
+                for (at, request) in opening.chain(others).enumerate() {
+                    let index = 2 * at as u64 + 1;
+                    let expected = store.apply(index, 0, &request.encode());
+                    let (ExpectedAnswer::First(answer) | ExpectedAnswer::Again(answer)) = oracle.execute(index, request, &Answer::Malformed);
+                    prop_assert_eq!(answer, expected);
+                    past.push((index, store.clone()));
+                }
+                for (index, store) in past {
+                    for key in [b"0", b"1", b"2"] {
+    let found = store.get(key);
+                        prop_assert_eq!(oracle.item_at(key, index), found.as_ref());
+                        prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
+                    }
+                    let open = store.sessions().all(|session| {
+                        // A session that was open then may be closed by now.
+                        !oracle.is_open(session.id) || session.id <= index
+                    });
+                    prop_assert!(open);
+                }
             }
         }
-    }
 }

@@ -236,7 +236,7 @@ impl Node {
                     checks.on_served(self.id, now, permit.lease);
                     let key = caller.key.as_deref().unwrap_or_default();
                     ReplyBody::Read {
-                        item: replica.store().get(key).cloned(),
+                        item: replica.store().get(key),
                         point: permit.index.0,
                         applied: replica.applied().0,
                         age: permit.age.map(|age| age.0),

@@ -200,7 +200,7 @@ pub async fn take_step(
                 return Err(gone());
             }
             let store = with_own_keys(*store, move |_| owns_staged, least_revision).await?;
-            let copy = copy_with(*head, store, Arc::default()).await?;
+            let copy = copy_with(*head, store, Default::default()).await?;
             let (length, Head { revision, keys, .. }) = (copy.length(), &copy.preamble().head);
             let answer = json(&Size {
                 length,

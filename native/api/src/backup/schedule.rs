@@ -305,7 +305,7 @@ fn is_restored(store: &Store) -> bool {
 async fn content(groups: &Groups, store: Store) -> Result<(Content, u64), ApiError> {
     if groups.node.settings().ranges.groups().next().is_none() {
         let revision = store.revision();
-        let copy = copy_with(head_of(&groups.main), store, Arc::default()).await?;
+        let copy = copy_with(head_of(&groups.main), store, Default::default()).await?;
         return Ok((Box::new(move |to| copy.write(to)), revision));
     }
     let moment = Moment::take(groups).await?;

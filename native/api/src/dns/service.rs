@@ -113,7 +113,7 @@ impl Directory {
         let mut items = page.items;
         self.keys_left -= items.len();
         if items.is_empty() && !page.more {
-            items.extend(self.store.get(key.as_bytes()).cloned());
+            items.extend(self.store.get(key.as_bytes()));
         }
         let matches = |found: &[u8]| {
             let mut labels = found.split(|byte| *byte == b'/');

@@ -17,7 +17,6 @@ use raftwerk_net::background;
 use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
 use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
-use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// A hash reads the whole store, so a node makes one at a time.
@@ -188,7 +187,7 @@ pub fn snapshot(
         if call.head.range.is_empty() {
             call.check_range(&raftwerk_kv::Keys::all())?;
         }
-        let copy = backup::copy(&call.group, source, Arc::default()).await?;
+        let copy = backup::copy(&call.group, source, Default::default()).await?;
         let snapshot = background::run(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
         let pieces = backup::stream(permit, move |to| snapshot.write(to)).boxed();

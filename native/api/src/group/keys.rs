@@ -8,7 +8,6 @@ use axum::http::Response;
 use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::ranges::HEADER_RANGE;
-use std::sync::Arc;
 
 impl Origin<'_> {
     /// The error for keys that a hand-over has taken from a store, for now or for good.
@@ -74,7 +73,7 @@ impl Group {
     pub fn visible(&self, call: &ApiCall, keys: Keys) -> Keys {
         match &self.range {
             Some(range) if !call.names_range() || call.headers.contains_key(HEADER_ROUTED) => {
-                let nothing = || Keys::Between(Arc::default(), Arc::default());
+                let nothing = || Keys::Between(Default::default(), Default::default());
                 keys.overlap(&range.keys).unwrap_or_else(nothing)
             }
             _ => keys,

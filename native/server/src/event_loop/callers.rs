@@ -118,7 +118,7 @@ impl Turn<'_> {
     fn look_up(&self, what: Query) -> QueryResult {
         let store = self.node[self.group].store();
         match what {
-            Query::Get(key) => QueryResult::Item(store.get(&key).cloned()),
+            Query::Get(key) => QueryResult::Item(store.get(&key)),
             Query::List {
                 prefix,
                 after,
@@ -160,7 +160,7 @@ impl Turn<'_> {
         Some(LeaseState {
             lease: store.lease(id)?,
             seconds_left: self.node[self.group].seconds_left(id, clock::now()),
-            items: keys.filter_map(|key| store.get(key).cloned()).collect(),
+            items: keys.filter_map(|key| store.get(key)).collect(),
         })
     }
 

@@ -55,8 +55,8 @@ impl Oracle {
             keys.push(item.key);
         }
         for key in &keys {
-            if store.get(key) != self.item(key) {
-                self.record(self.last_step, key, store.get(key).cloned());
+            if store.get(key).as_ref() != self.item(key) {
+                self.record(self.last_step, key, store.get(key));
             }
         }
         self.leases = store.leases().map(|lease| lease.id).collect();

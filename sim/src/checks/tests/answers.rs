@@ -316,7 +316,7 @@ fn a_deposed_leader_that_serves_reads_is_seen() {
             assert!(world.step());
         }
         let old = &world.nodes[leader as usize - 1];
-        let (item, applied) = (old.store().unwrap().get(b"x").cloned(), old.applied());
+        let (item, applied) = (old.store().unwrap().get(b"x"), old.applied());
         assert!(item.as_ref().is_some_and(|item| *item.value == *b"2"));
         get(&mut world, others[1], mode);
         let reply = Reply {

@@ -1,0 +1,233 @@
+//! One version of a key, in a single immutable allocation that the index, the history and readers share.
+//!
+//! The allocation holds a [`Header`] as LEB128 varints, then the key, then the value. This layout is
+//! never written to disk.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::answer::KeyValue;
+use crate::payload::Payload;
+use crate::table::Row;
+
+/// Five varints of up to ten bytes.
+const MAX_HEADER_BYTES: usize = 50;
+
+/// The metadata of a version. See [`KeyValue`] for the fields of the same names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub mod_revision: u64,
+    pub create_revision: u64,
+    pub version: u64,
+    pub lease: i64,
+    /// The put's index among the changes of its revision (etcd's sub-revision), which `HashKV` covers.
+    /// Read it through `Versions::position`.
+    pub position: u64,
+}
+
+/// A handle to a version. It is just the key, whose bounds also locate the header and the value.
+#[derive(Clone)]
+pub(crate) struct Record(Payload);
+
+impl Record {
+    pub fn new(header: Header, key: &[u8], value: &[u8]) -> Self {
+        let (mut encoded, mut start) = ([0; MAX_HEADER_BYTES], 0);
+        for mut number in [
+            header.mod_revision,
+            header.create_revision,
+            header.version,
+            header.lease.cast_unsigned(),
+            header.position,
+        ] {
+            while number >= 0x80 {
+                encoded[start] = number as u8 | 0x80;
+                (number, start) = (number >> 7, start + 1);
+            }
+            encoded[start] = number as u8;
+            start += 1;
+        }
+        let end = start + key.len();
+        let mut buffer: Arc<[u8]> = std::iter::repeat_n(0, end + value.len()).collect();
+        let bytes = Arc::get_mut(&mut buffer).expect("it is not shared yet");
+        bytes[..start].copy_from_slice(&encoded[..start]);
+        bytes[start..end].copy_from_slice(key);
+        bytes[end..].copy_from_slice(value);
+        Self(Payload::slice(buffer, start..end))
+    }
+
+    pub fn from_item(item: &KeyValue, position: u64) -> Self {
+        let header = Header {
+            mod_revision: item.mod_revision,
+            create_revision: item.create_revision,
+            version: item.version,
+            lease: item.lease,
+            position,
+        };
+        Self::new(header, &item.key, &item.value)
+    }
+
+    /// Restores the record from a clone of its own [`key`](Self::key), not from an equal copy.
+    pub fn from_key(key: Payload) -> Self {
+        assert!(key.parts().1.start > 0, "a header precedes the key");
+        Self(key)
+    }
+
+    /// The key. A clone of it keeps the value alive.
+    pub fn key(&self) -> &Payload {
+        &self.0
+    }
+
+    pub fn value(&self) -> &[u8] {
+        let (buffer, key) = self.0.parts();
+        &buffer[key.end..]
+    }
+
+    /// The combined length of the key and the value.
+    pub fn bytes(&self) -> u64 {
+        let (buffer, key) = self.0.parts();
+        (buffer.len() - key.start) as u64
+    }
+
+    pub fn mod_revision(&self) -> u64 {
+        read_varint(&mut self.0.parts().0.iter())
+    }
+
+    pub fn header(&self) -> Header {
+        let bytes = &mut self.0.parts().0.iter();
+        Header {
+            mod_revision: read_varint(bytes),
+            create_revision: read_varint(bytes),
+            version: read_varint(bytes),
+            lease: read_varint(bytes).cast_signed(),
+            position: read_varint(bytes),
+        }
+    }
+
+    /// The public form, which shares this allocation.
+    pub fn item(&self) -> KeyValue {
+        self.clone().into_item()
+    }
+
+    pub fn into_item(self) -> KeyValue {
+        let (header, (buffer, key)) = (self.header(), self.0.parts());
+        KeyValue {
+            value: Payload::slice(Arc::clone(buffer), key.end..buffer.len()),
+            key: self.0,
+            create_revision: header.create_revision,
+            mod_revision: header.mod_revision,
+            version: header.version,
+            lease: header.lease,
+        }
+    }
+}
+
+fn read_varint(bytes: &mut std::slice::Iter<'_, u8>) -> u64 {
+    let mut number = 0;
+    for (at, byte) in bytes.enumerate() {
+        number |= u64::from(byte & 0x7f) << (7 * at);
+        if *byte < 0x80 {
+            break;
+        }
+    }
+    number
+}
+
+impl Row for Record {
+    type Key = Payload;
+    fn key(&self) -> &Payload {
+        &self.0
+    }
+}
+
+/// Ignores the position, which may be obsolete. `Store::state_digest` covers the effective one.
+impl PartialEq for Record {
+    fn eq(&self, other: &Self) -> bool {
+        self.item() == other.item()
+    }
+}
+
+impl Eq for Record {}
+
+impl fmt::Debug for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.item().fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Command, Detail, Keys, Operation, Put, Range, Request, SessionTag, Store, Transaction,
+    };
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn a_record_round_trips(numbers: [u64; 5], shift in 0..64, key: Vec<u8>, value: Vec<u8>) {
+            let [mod_revision, create_revision, version, lease, position] = numbers.map(|n| n >> shift);
+            let lease: i64 = u64::cast_signed(lease);
+            let header = Header { mod_revision, create_revision, version, lease, position };
+            let record = Record::from_item(&Record::new(header, &key, &value).item(), position);
+            prop_assert_eq!((record.header(), record.mod_revision()), (header, mod_revision));
+            prop_assert_eq!((&record.key()[..], record.value()), (&key[..], &value[..]));
+        }
+    }
+
+    /// Inner tree nodes, leases, sessions and delete events all keep keys for longer than values.
+    #[test]
+    fn compaction_frees_every_superseded_record() {
+        let apply = |store: &mut Store, command, session: Option<u64>| {
+            let session = session.map(|session| SessionTag {
+                session,
+                sequence: 1,
+            });
+            let entry = Request { session, command }.encode_with(Detail::Revisions);
+            store.apply(store.applied() + 1, 0, &entry);
+        };
+        let transaction = |success| {
+            Command::Transaction(Transaction {
+                success,
+                ..Transaction::default()
+            })
+        };
+        let put = |key| {
+            Operation::Put(Put {
+                lease: Some(7),
+                ..Put::new([key], "value")
+            })
+        };
+        let put_all = || transaction((0..100).rev().map(put).collect());
+        let store = &mut Store::new();
+        let grant = Command::GrantLease {
+            lease: 7,
+            seconds: 9,
+        };
+        for command in [Command::OpenSession, Command::OpenSession, grant, put_all()] {
+            apply(store, command, None);
+        }
+        let weak = |record: &Record| Arc::downgrade(record.key().parts().0);
+        let mut superseded: Vec<_> = store.keys.iter().map(weak).collect();
+        let keys_only = Range {
+            keys_only: true,
+            ..Range::of(Keys::all())
+        };
+        apply(
+            store,
+            transaction(vec![Operation::Range(keys_only)]),
+            Some(1),
+        );
+        apply(store, put_all(), None);
+        superseded.extend(store.keys.first().map(weak));
+        apply(store, Command::delete([0]), Some(2));
+        let live = || {
+            superseded
+                .iter()
+                .filter(|record| record.strong_count() > 0)
+                .count()
+        };
+        assert_eq!(live(), 101);
+        apply(store, Command::Compact { revision: 4 }, None);
+        assert_eq!(live(), 0);
+    }
+}
