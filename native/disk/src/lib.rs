@@ -35,8 +35,11 @@ pub mod identity;
 pub mod inspect;
 pub mod limits;
 pub mod older_versions;
+mod progress;
 pub mod recover;
 #[cfg(feature = "sabotage")]
 pub mod sabotage;
 pub mod snapshots;
 pub mod wal;
+
+pub use progress::Progress;

@@ -6,6 +6,7 @@
 
 mod begin;
 mod group;
+mod progress;
 mod words;
 
 pub use group::{Booted, GroupDisk, Writers};
@@ -62,6 +63,9 @@ impl Disk {
             dir.check(found, &expected)?;
         }
         let (urls, moved) = urls(&dir, checked)?;
+        if found.is_some() {
+            info!("reading the WAL in {}", dir.log_path().display());
+        }
         let (mut identity, mut wal, torn) = open_log(options, found, expected, &dir)?;
         let others = Others {
             me: NodeId(options.id),

@@ -7,6 +7,7 @@
 //! power cut it may be half a minute old. An applied entry stays committed, so an old record is as
 //! true as a new one.
 
+use crate::Progress;
 use crate::wal::{Files, LogFile, MAIN, open_or_create};
 use raftwerk_core::LogId;
 use std::collections::BTreeMap;
@@ -186,6 +187,7 @@ impl Recorder {
             complete: self.found.get(&group).copied().is_some_and(recall),
             group,
             recorder: Arc::clone(self),
+            replay: None,
         }
     }
 }
@@ -205,9 +207,23 @@ pub struct Keeper {
     pub complete: bool,
     group: u32,
     recorder: Arc<Recorder>,
+    /// While the log is being replayed: the index at which that ends.
+    replay: Option<(u64, Progress)>,
 }
 
 impl Keeper {
+    /// Reports the applied index until it is back where it was before the restart.
+    #[must_use]
+    pub fn with_progress(self, progress: Progress) -> Keeper {
+        let before = self
+            .recorder
+            .found
+            .get(&self.group)
+            .filter(|_| self.complete);
+        let replay = before.map(|before| (before.index.0, progress));
+        Keeper { replay, ..self }
+    }
+
     /// Whether the data directory was removed or renamed while this node was writing to it. Only
     /// `main` learns that, since it speaks for the node.
     #[must_use]
@@ -216,7 +232,11 @@ impl Keeper {
     }
 
     /// The state machine has applied everything up to this entry.
-    pub fn reached(&self, applied: LogId) {
+    pub fn reached(&mut self, applied: LogId) {
+        if let Some((end, progress)) = &self.replay {
+            progress.report(applied.index.0, *end);
+            self.replay.take_if(|(end, _)| applied.index.0 >= *end);
+        }
         let mailbox = &self.recorder.mailbox;
         let mut task = mailbox.lock();
         // If a record is waiting, the thread knows.
@@ -276,7 +296,7 @@ mod tests {
         let mut expected = Applied::new();
         for (group, upto) in [(7, 5), (MAIN, 9), (MAIN, 123_456)] {
             let before = expected.insert(group, LogId::new(3, upto));
-            let keeper = Recorder::start(&path).keeper(group, |found| Some(found) == before);
+            let mut keeper = Recorder::start(&path).keeper(group, |found| Some(found) == before);
             assert_eq!(keeper.complete, before.is_some());
             (1..=upto).for_each(|index| keeper.reached(LogId::new(3, index)));
             drop(keeper);

@@ -11,6 +11,7 @@
 //! name (traps S3, D4).
 
 use super::load::load;
+use crate::Progress;
 use crate::wal::{Files, LogFile};
 use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
@@ -28,6 +29,7 @@ pub const SYNC_BYTES: usize = 1 << 20;
 pub struct Folder<F> {
     files: F,
     cluster: ClusterId,
+    progress: Progress,
 }
 
 /// Why a file cannot be used.
@@ -80,7 +82,17 @@ pub fn parse(name: &str, kind: &str) -> Option<LogId> {
 impl<F: Files> Folder<F> {
     /// The folder behind these files.
     pub fn new(files: F, cluster: ClusterId) -> Folder<F> {
-        Folder { files, cluster }
+        Folder {
+            files,
+            cluster,
+            progress: Progress::default(),
+        }
+    }
+
+    /// Makes [`load`](Self::load) report how many bytes it has read.
+    #[must_use]
+    pub fn with_progress(self, progress: Progress) -> Self {
+        Folder { progress, ..self }
     }
 
     /// Snapshots in force, the newest first.
@@ -188,7 +200,13 @@ impl<F: Files> Folder<F> {
         name: &str,
         older: &Store,
     ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-        load(self.files.open(name)?, name, self.cluster, older)
+        load(
+            self.files.open(name)?,
+            name,
+            self.cluster,
+            older,
+            &self.progress,
+        )
     }
 
     /// Sets a damaged file aside, replacing an earlier one of the same name.

@@ -2,6 +2,7 @@
 //! memory beside the store.
 
 use super::folder::Unusable;
+use crate::Progress;
 use crate::wal::LogFile;
 use raftwerk_core::{ClusterId, SnapshotMeta};
 use raftwerk_kv::{DecodeError, Store};
@@ -15,6 +16,7 @@ pub(super) fn load(
     name: &str,
     cluster: ClusterId,
     older: &Store,
+    progress: &Progress,
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
     let unusable = |bad: Bad| match bad {
         Bad::Version { .. } | Bad::Unknown => {
@@ -37,7 +39,13 @@ pub(super) fn load(
         hash: Hash::default(),
         outcome: Ok(()),
     };
-    let store = Store::decode_in_pieces(&mut |buffer| blocks.append_next(buffer), older);
+    let mut next = |buffer: &mut Vec<u8>| {
+        if blocks.offset < length {
+            blocks.append_next(buffer);
+            progress.report(blocks.offset, length);
+        }
+    };
+    let store = Store::decode_in_pieces(&mut next, older);
     // Damage must not be mistaken for the format of a newer version, so the hash decides first.
     if blocks.finish()? != head.meta.hash {
         return Ok(Err(unusable(Bad::Hash)));

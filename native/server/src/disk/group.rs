@@ -1,8 +1,8 @@
 //! Starts the core of one group from the disk, and connects it with the threads that write to it.
 //! `main` and the replicas of ranges take the same way.
 
-use super::data;
 use super::words::{beyond_help, describe};
+use super::{data, progress};
 use crate::options::NodeOptions;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
@@ -91,7 +91,8 @@ impl GroupDisk {
         let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
         let folder = Folder::new(files, cluster_of(options.cluster, group));
         let cut_at = log.end().next();
-        let loaded = boot::load(log, &folder, others, repair);
+        let loading = progress::logged("loading the snapshot", 0, "bytes");
+        let loaded = boot::load(log, &folder.clone().with_progress(loading), others, repair);
         let mut loaded = loaded.map_err(|why| data(&options.data, &why))?;
         if torn.is_some() && loaded.durable.condition == Condition::Clean {
             loaded.durable.condition = Condition::TornTail { cut_at };
@@ -144,8 +145,10 @@ impl GroupDisk {
             inbox: Arc::clone(inbox),
             links: Arc::clone(&peers.links),
         };
+        let replaying = progress::logged("replaying the log", raft.view().applied().0, "entries");
+        let applied = writers.applied.keeper(group, |entry| raft.recall(entry));
         Ok(Booted {
-            applied: writers.applied.keeper(group, |entry| raft.recall(entry)),
+            applied: applied.with_progress(replaying),
             raft,
             store: loaded.store,
             log: Box::new(writers.log.queue(group, complete, report)),

@@ -1,0 +1,42 @@
+//! Logs the progress of slow startup phases. A phase that takes less than a second logs nothing.
+
+use raftwerk_disk::Progress;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tracing::info;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Logs a phase that begins now, and whose counter starts at `first`.
+pub fn logged(phase: &'static str, first: u64, unit: &'static str) -> Progress {
+    let (began, throttle) = (Instant::now(), Mutex::new(Throttle::default()));
+    Progress::new(move |done, total| {
+        let [done, total] = [done, total].map(|count| count.saturating_sub(first));
+        let mut throttle = throttle.lock().unwrap_or_else(PoisonError::into_inner);
+        let elapsed = began.elapsed();
+        if let Some(percent) = throttle.percent(elapsed, done, total) {
+            info!("{phase}: {percent}% of {total} {unit} after {elapsed:.1?}");
+        }
+    })
+}
+
+#[derive(Default)]
+struct Throttle {
+    last_logged: Duration,
+}
+
+impl Throttle {
+    /// The percentage to log now: once per interval, and at the end of a slow phase.
+    fn percent(&mut self, elapsed: Duration, done: u64, total: u64) -> Option<u64> {
+        let since = if done < total {
+            self.last_logged
+        } else {
+            Duration::ZERO
+        };
+        if elapsed < since + INTERVAL {
+            return None;
+        }
+        self.last_logged = elapsed;
+        (done.min(total) * 100).checked_div(total)
+    }
+}
