@@ -157,7 +157,8 @@ fn suspects(found: &Inspected) -> [bool; 2] {
 /// Waits until the directory of a running node shows something.
 async fn until_on_disk(data: &Path, so: impl Fn(&Inspected) -> bool) {
     let probe = async || inspect(data, None);
-    wait_until(probe, |found| found.as_ref().is_ok_and(&so)).await;
+    let found = wait_until(probe, |found| found.as_ref().is_ok_and(&so));
+    found.await.unwrap();
 }
 
 /// Three nodes with the range `b..f`, which has the key `c`. `main` has `a`.
