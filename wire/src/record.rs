@@ -47,9 +47,6 @@ pub const FORMAT: u16 = 3;
 /// The first format in which all groups share one log. Readers compare with this, not with [`FORMAT`].
 pub const SHARED_FORMAT: u16 = 3;
 
-/// The feature level of the first version that reads it.
-pub const FORMAT_LEVEL: u8 = 6;
-
 /// Length of a header.
 pub const HEADER_BYTES: usize = 40;
 
