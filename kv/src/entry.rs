@@ -59,6 +59,8 @@ const UNBOUNDED_VERSION: u8 = 2;
 const UNSUMMED_VERSION: u8 = 1;
 /// Length of the checksum, which ends an entry of any version.
 const SUM_BYTES: usize = 4;
+/// The tag of [`Command::Compact`].
+const COMPACT: u8 = 7;
 /// The tag of [`Command::RevokeLeases`].
 const REVOKE_LEASES: u8 = 9;
 /// The tag of [`Command::HandOver`].
@@ -226,6 +228,12 @@ impl Request {
         command_tag(entry) == Some(HAND_OVER)
     }
 
+    /// Whether an entry is a compaction. Only the header is read.
+    #[must_use]
+    pub fn is_compaction(entry: &[u8]) -> bool {
+        command_tag(entry) == Some(COMPACT)
+    }
+
     /// Reads a request without its checksum.
     fn read(content: &[u8]) -> Result<(Self, Detail), DecodeError> {
         let mut from = Reader::new(content);
@@ -292,7 +300,7 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             write_transaction(out, transaction);
         }
         Command::Compact { revision } => {
-            out.byte(7);
+            out.byte(COMPACT);
             out.number(*revision);
         }
         Command::GrantLease { lease, seconds } => {
@@ -388,7 +396,7 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             transaction.validate_within(limits)?;
             Command::Transaction(transaction)
         }
-        7 if version >= TRANSACTION_VERSION => Command::Compact {
+        COMPACT if version >= TRANSACTION_VERSION => Command::Compact {
             revision: from.number()?,
         },
         8 if version >= TRANSACTION_VERSION => {

@@ -505,7 +505,16 @@ impl Store {
 
     fn skip_for(&mut self, parts: &[Keys], revision: u64) -> Skip {
         let from = self.revision;
+        self.summarize_deletions(from);
+        let summary = self.imports.as_mut().and_then(|it| it.deletions.take());
         self.skip_to(revision);
+        // Watches of other keys can still resume.
+        if let Some(mut summary) = summary {
+            parts
+                .iter()
+                .for_each(|part| summary.record(part, self.revision));
+            self.imports.get_or_insert_default().deletions = Some(summary);
+        }
         Skip {
             from,
             to: self.revision,

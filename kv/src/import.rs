@@ -10,6 +10,7 @@
 
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
+use crate::deletions::Deletions;
 use crate::digest::Digest;
 use crate::hand_over::HandOvers;
 use crate::lease_log::LeaseLog;
@@ -55,6 +56,8 @@ pub(crate) struct Imports {
     pub origin: u64,
     pub staged: Option<Staged>,
     pub hand_overs: HandOvers,
+    /// `None`: any key may have been deleted in the compacted revisions.
+    pub deletions: Option<Deletions>,
 }
 
 /// The keys and leases of an import or a hand-over that is not finished.
@@ -135,7 +138,8 @@ impl Store {
         self.revision = revision.min(MAX_FIRST_REVISION).max(self.revision + 2);
         self.past = Past::Versions(Versions::new(self.revision, Vec::new()));
         self.settings.get_or_insert_default();
-        self.imports.get_or_insert_default().origin = self.revision;
+        let imports = self.imports.get_or_insert_default();
+        (imports.origin, imports.deletions) = (self.revision, None);
     }
 
     pub(crate) fn staged(&self) -> Option<&Staged> {

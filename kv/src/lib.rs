@@ -33,6 +33,7 @@
 mod answer;
 mod codec;
 mod command;
+mod deletions;
 mod digest;
 mod entry;
 mod hand_over;

@@ -12,7 +12,7 @@
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
 //! | 4       | imports and hand-overs, then as 3, with higher limits    | `versions` |
-//! | 5       | the lease log, then as 4                                 | `versions` |
+//! | 5       | the lease log, then as 4, with a summary of deletions    | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -22,6 +22,7 @@ mod latest;
 mod versions;
 
 use crate::codec::{DecodeError, Reader, Sink};
+use crate::deletions::Deletions;
 use crate::digest::Digest;
 use crate::entry::{
     Form, read_answer, read_hand_overs, read_lease_log, read_staged, read_value, write_answer,
@@ -111,7 +112,7 @@ impl Store {
             store.lease_log = Some(read_lease_log(&mut from)?);
         }
         if version >= IMPORTS_VERSION {
-            store.imports = Some(read_imports(&mut from)?);
+            store.imports = Some(read_imports(&mut from, version)?);
         }
         // Every entry makes at most one revision.
         let first = store.origin().max(1);
@@ -190,23 +191,30 @@ fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
     let has_hand_overs = imports.hand_overs.id > 0;
-    out.byte(u8::from(imports.staged.is_some()) | u8::from(has_hand_overs) << 1);
+    out.byte(
+        u8::from(imports.staged.is_some())
+            | u8::from(has_hand_overs) << 1
+            | u8::from(imports.deletions.is_some()) << 2,
+    );
     if let Some(staged) = &imports.staged {
         write_piece(out, &mut staged.leases.iter(), &mut staged.items());
     }
     if has_hand_overs {
         write_hand_overs(out, &imports.hand_overs);
     }
+    if let Some(deletions) = &imports.deletions {
+        deletions.write(out);
+    }
 }
 
-fn read_imports(from: &mut Reader) -> Result<Imports, DecodeError> {
+fn read_imports(from: &mut Reader, version: u8) -> Result<Imports, DecodeError> {
     let mut imports = Imports {
         id: from.number()?,
         origin: from.number()?,
         ..Imports::default()
     };
     let found = from.byte()?;
-    if found > 3 {
+    if found > 7 || (found > 3 && version < LEASE_LOG_VERSION) {
         let of = "import flag";
         return Err(DecodeError::Choice { of, found });
     }
@@ -215,6 +223,9 @@ fn read_imports(from: &mut Reader) -> Result<Imports, DecodeError> {
     }
     if found & 2 != 0 {
         imports.hand_overs = read_hand_overs(from)?;
+    }
+    if found & 4 != 0 {
+        imports.deletions = Some(Deletions::read(from)?);
     }
     Ok(imports)
 }

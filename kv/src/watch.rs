@@ -8,6 +8,7 @@
 //! If the next one may have been compacted, it fails with [`Compacted`].
 
 mod intervals;
+mod resume;
 mod watchers;
 
 pub use watchers::Watchers;

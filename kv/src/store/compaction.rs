@@ -38,6 +38,9 @@ impl Store {
     }
 
     pub(super) fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
+        if revision <= self.revision {
+            self.summarize_deletions(revision);
+        }
         let Past::Versions(versions) = &mut self.past else {
             return Ok(());
         };

@@ -13,6 +13,7 @@ mod model;
 mod past;
 mod plain;
 mod records;
+mod resume;
 mod revisions;
 mod sessions;
 mod settings;

@@ -21,7 +21,6 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
 use tokio::sync::watch;
 
 /// See the module.
@@ -43,8 +42,6 @@ pub struct LocalNode {
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
     pub watch_progress_ms: Option<u64>,
-    /// `--history-seconds`, or the maximum if there is no time limit.
-    pub history_time: Duration,
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
     pub quota_bytes: Option<u64>,
@@ -74,11 +71,6 @@ impl LocalNode {
             pins: Arc::default(),
             problems: watch::Sender::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
-            history_time: options
-                .bounds
-                .retention()
-                .time
-                .map_or(Duration::MAX, |time| Duration::from_micros(time.0)),
             quota_bytes: options.bounds.quota(),
             memory_bytes: options.bounds.memory_bytes,
             memory_limit: watch::Sender::new(memory_limit(options.bounds.memory_bytes)),

@@ -17,7 +17,6 @@ pub struct Progress {
     term: AtomicU64,
     applied: AtomicU64,
     revision: AtomicU64,
-    oldest_revision: AtomicU64,
     keys: AtomicU64,
     bytes: AtomicU64,
     history_bytes: AtomicU64,
@@ -41,7 +40,6 @@ impl Progress {
         self.term.store(view.term().0, Relaxed);
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
-        self.oldest_revision.store(store.oldest_revision(), Relaxed);
         self.restoring.store(store.is_importing(), Relaxed);
         if view.leader().is_some() {
             self.has_seen_leader.store(true, Relaxed);
@@ -72,11 +70,6 @@ impl Progress {
     /// The revision of the store.
     pub fn revision(&self) -> u64 {
         self.revision.load(Relaxed)
-    }
-
-    /// The oldest revision that has not been compacted.
-    pub fn oldest_revision(&self) -> u64 {
-        self.oldest_revision.load(Relaxed)
     }
 
     /// The number of keys in the store.

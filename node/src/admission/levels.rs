@@ -10,7 +10,8 @@
 //! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`);              |
 //! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup), larger        |
 //! |       | values and transactions, hand-overs of keys; the leader compacts the history        |
-//! | 7     | request format 7: the lease log, for leases that key migrations have copied         |
+//! | 7     | request format 7: the lease log, for leases that key migrations have copied;        |
+//! |       | a summary of compacted deletions, so that idle watches can resume                   |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:
@@ -141,7 +142,7 @@ impl Levels {
 
     /// Checks that all members understand a request, and raises it above the format of the store if
     /// possible. From format 6 on, the store keeps past versions and leaves compaction to the leader.
-    /// Only a key migration is raised to format 7, so an unsharded cluster can still be downgraded.
+    /// Only key migrations and compactions need format 7.
     ///
     /// # Errors
     /// Returns the oldest member if it cannot read the request.
@@ -155,7 +156,9 @@ impl Levels {
             // A leader that is removing itself is not among the members.
             if format > store_format
                 && format <= self.own
-                && (format < LEASE_LOG_VERSION || Request::is_migration(&request))
+                && (format < LEASE_LOG_VERSION
+                    || Request::is_migration(&request)
+                    || Request::is_compaction(&request))
                 && self.all_understand(format, members)
                 && let Some(raised) = Request::raised(&request, format)
             {
@@ -245,10 +248,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_migration_among_upgraded_members_is_raised_to_format_7() {
+    fn migrations_and_compactions_among_upgraded_members_are_raised_to_format_7() {
         let mut levels = Levels::new(1, 7, BTreeMap::new(), FIRST_LEVEL);
         let (put, step) = (Command::put("x", "1"), Command::void());
-        for (level, command, expected) in [(7, &put, 2), (6, &step, 6), (7, &step, 7)] {
+        let compact = Command::Compact { revision: 2 };
+        for (level, command, expected) in [
+            (7, &put, 2),
+            (6, &step, 6),
+            (6, &compact, 4),
+            (7, &step, 7),
+            (7, &compact, 7),
+        ] {
             levels.note(2, level);
             let request = Request::from(command.clone()).encode();
             assert_eq!(form(&mut levels, request, 2, 6), Ok(expected));

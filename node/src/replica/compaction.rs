@@ -23,7 +23,10 @@ impl<C> Replica<C> {
             && let Some((revision, cause)) = self.compactor.next(retention, &self.store)
         {
             let entry = Request::from(Command::Compact { revision }).encode();
-            if self.propose_own(now, entry, Accepted::Compaction(cause), host) {
+            if let Some(current) = self.raft.view().membership()
+                && let Ok(entry) = host.in_common_form(entry.into(), &current.members, &self.store)
+                && self.propose_own(now, entry.to_vec(), Accepted::Compaction(cause), host)
+            {
                 self.compacting = self.raft.view().last().index;
             } else {
                 self.compactor.refused();

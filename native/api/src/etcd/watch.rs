@@ -19,6 +19,7 @@ use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Watch};
+use raftwerk_net::background;
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
@@ -68,14 +69,10 @@ struct OpenWatch {
     watcher: Watcher,
     /// It begins after this revision.
     after: u64,
-    /// The last revision sent to the client, from which it would resume.
-    reported: u64,
     fragments: bool,
     wants_progress: bool,
     /// Ticks of the timer since its last response.
-    silence: u32,
-    /// It gets a progress notification unless it has events.
-    owes_progress: bool,
+    silence: u8,
     is_due: bool,
     is_sleeping: bool,
 }
@@ -89,7 +86,6 @@ pub fn watch(
         .node
         .watch_progress_ms
         .map_or(ETCD_WATCH_PROGRESS, Duration::from_millis);
-    let interval = interval.min(group.node.history_time / 2);
     let tick = interval.clamp(MIN_PROGRESS_INTERVAL, ETCD_WATCH_PROGRESS) / 2;
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -130,15 +126,10 @@ impl WatchStream {
                 return Ok(response);
             }
             if self.closed.is_terminated() {
-                let id = self.due.pop_front().ok_or(STOPPED)?;
-                response = self.events(id).await;
-                continue;
+                return Err(STOPPED);
             }
             response = tokio::select! {
-                () = &mut self.closed => {
-                    self.prepare_resumption();
-                    None
-                }
+                () = &mut self.closed => None,
                 // The watches go on when the client has finished sending.
                 Some(request) = self.requests.next() => self.request(request?).await?,
                 Some(id) = self.sleeping.next() => {
@@ -212,7 +203,14 @@ impl WatchStream {
             .filters()
             .any(|filter| filter == FilterType::Nodelete);
         watch.previous = request.prev_kv;
-        let (revision, watcher) = match self.call.watch(watch, start == 0).await {
+        let mut opened = self.call.watch(watch.clone(), start == 0).await;
+        let mut first_events = Vec::new();
+        if matches!(opened, Ok((_, Err(_))))
+            && let Some((watch, events)) = resume(&self.call, watch).await?
+        {
+            (opened, first_events) = (self.call.watch(watch, false).await, events);
+        }
+        let (revision, watcher) = match opened {
             Ok(opened) => opened,
             Err(status) if status.code == Code::Unavailable => return Err(status),
             Err(status) => return Ok(self.refusal(&reason(status))),
@@ -227,14 +225,16 @@ impl WatchStream {
                 let watch = OpenWatch {
                     watcher,
                     after,
-                    reported: if start == 0 { revision } else { after },
                     fragments: request.fragment,
                     wants_progress: request.progress_notify,
                     silence: 0,
-                    owes_progress: false,
                     is_due: false,
                     is_sleeping: false,
                 };
+                if !first_events.is_empty() {
+                    let events = first_events.into_iter().map(responses::event).collect();
+                    self.follows = Some(self.with_events(id, events));
+                }
                 self.watches.insert(id, watch);
                 self.make_due(id);
             }
@@ -269,33 +269,12 @@ impl WatchStream {
         taken.into_iter().for_each(|id| self.make_due(id));
     }
 
-    /// Queues a final progress notification for each watch whose client would otherwise resume from a
-    /// compacted revision. Other watches get none, because etcd sends none unless asked.
-    fn prepare_resumption(&mut self) {
-        let oldest = self.call.group.local().inbox.progress().oldest_revision();
-        self.due.clear();
-        for (id, watch) in &mut self.watches {
-            if watch.reported < oldest {
-                watch.owes_progress = true;
-                self.due.push_back(*id);
-            }
-        }
-    }
-
-    /// Queues progress notifications. A client resumes from the last revision it was sent, so it gets one
-    /// without asking if automatic compaction is about to pass that revision, or already has.
+    /// Only watches that requested progress notifications get them. Go's client passes every response to the
+    /// application, which may expect it to have an event.
     fn tick(&mut self) {
-        let (group, period) = (&self.call.group, self.timer.period());
-        let progress = group.local().inbox.progress();
-        let (oldest, newest) = (progress.oldest_revision(), progress.revision());
-        let is_automatic = group.node.settings().compacted.get(&group.number()) < Some(&oldest);
-        for (id, watch) in &mut self.watches {
+        for (id, watch) in self.watches.iter_mut().filter(|(_, it)| it.wants_progress) {
             watch.silence = watch.silence.saturating_add(1);
-            let expires_soon = period * watch.silence >= group.node.history_time / 2;
-            watch.owes_progress |= (watch.wants_progress && watch.silence >= 2)
-                || (expires_soon && watch.reported < newest)
-                || (is_automatic && watch.reported < oldest);
-            if watch.owes_progress && !std::mem::replace(&mut watch.is_due, true) {
+            if watch.silence >= 2 && !std::mem::replace(&mut watch.is_due, true) {
                 self.due.push_back(*id);
             }
         }
@@ -366,14 +345,10 @@ impl WatchStream {
             self.sleeping
                 .push(watch.watcher.woken().map(move |()| id).boxed());
         }
-        if events.is_empty() && (!watch.owes_progress || watch.after > self.call.revision()) {
+        if events.is_empty() && (watch.silence < 2 || watch.after > self.call.revision()) {
             return None;
         }
-        (watch.silence, watch.owes_progress) = (0, false);
-        let last = events.last().and_then(|event| event.kv.as_ref());
-        watch.reported = last.map_or(watch.watcher.progress(), |last| {
-            last.mod_revision.cast_unsigned()
-        });
+        watch.silence = 0;
         if events.is_empty() {
             let progress = watch.watcher.progress();
             self.newest = self.newest.max(progress);
@@ -445,6 +420,20 @@ impl WatchStream {
             ..self.response_at(id, 0)
         }
     }
+}
+
+/// Moves a watch past automatic compaction, which etcd's clients do not expect, if it has missed nothing.
+/// A compaction that a client requested cancels it, as in etcd.
+async fn resume(call: &Call, mut watch: Watch) -> Result<Option<(Watch, Vec<Event>)>, Status> {
+    let (store, settings) = (call.store(false).await?, call.group.node.settings());
+    if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {
+        return Ok(None);
+    }
+    let resumed = background::run(move || {
+        let events = watch.resume(&store, ETCD_WATCH_EVENTS)?;
+        Some((watch, events))
+    });
+    Ok(resumed.await?)
 }
 
 /// An error as the reason why a watch is cancelled.

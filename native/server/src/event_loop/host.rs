@@ -101,8 +101,9 @@ impl Host for ServerHost {
         let format = store.request_version();
         // The members of a range are replicas, which may move to any node. All nodes know the formats
         // up to the one that the map of ranges has needed.
-        let may_be_newer =
-            format < IMPORT_VERSION || Request::version_of(&command) > SETTINGS_VERSION;
+        let may_be_newer = format < IMPORT_VERSION
+            || Request::version_of(&command) > SETTINGS_VERSION
+            || Request::is_compaction(&command);
         if self.group != 0 && may_be_newer {
             let nodes = self.peers.nodes();
             return self.peers.levels.in_common_form(command, &nodes, format);
