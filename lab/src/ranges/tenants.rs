@@ -257,7 +257,7 @@ impl Tenant {
         Ok(())
     }
 
-    /// The server ends a lease with a gap, so there must be none while the lease has time left.
+    /// No copy may be missing while the lease has time left.
     fn judge(
         &mut self,
         cluster: &Cluster,

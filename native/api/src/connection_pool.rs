@@ -34,7 +34,7 @@ impl Connections {
             | Some(
                 Write { paged: false } | KeepAlive(_) | LeaseToChange(_) | Change(_) | Transfer(_),
             ) => &self.short,
-            Some(Range { long: false, .. }) => &self.short,
+            Some(Range { long: false, .. } | Operation::StaleLease(_)) => &self.short,
             // Not behind the writes that it holds back.
             Some(Backup(..)) => &self.long_reads,
             Some(Operation::Usage(_) | Operation::CompactionSteps(_)) => &self.long_reads,

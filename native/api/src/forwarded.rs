@@ -154,6 +154,13 @@ async fn perform(
         Operation::Range { path, range, long } => read(group, origin, path, range, long).await,
         Operation::KeepAlive(id) => leases(group, origin, Query::KeepAlive(id)).await,
         Operation::LeaseToChange(id) => leases(group, origin, Query::LeaseToChange(id)).await,
+        Operation::StaleLease(id) => {
+            let found = group.read_checked(origin, None, Query::LeaseToChange(id));
+            match found.await?.split() {
+                (QueryResult::Kept(lease), served) => json(served.with(lease)).await,
+                _ => Err(ApiError::wrong_result()),
+            }
+        }
         Operation::Lease(id) => leases(group, origin, Query::Lease(id)).await,
         Operation::LeasesAfter(after) => leases(group, origin, Query::LeasesAfter(after)).await,
         Operation::Browse(asked) => json(browse::page(group, origin, asked).await?).await,

@@ -1,8 +1,8 @@
 //! Renews and revokes leases that key migrations have copied to other groups.
 //!
 //! The lease log in `main` (`raftwerk_kv::LeaseLog`) decides whether such a lease is alive. The copies are
-//! visited only to check permissions, to notice one that a recovery has lost, and to delete their keys
-//! before the response. While a member is too old for the lease log, every copy is updated directly.
+//! visited only to check permissions and to delete their keys before the response.
+//! While a member is too old for the lease log, every copy is updated directly.
 //!
 //! Each function fails with `old_map` while a migration is in its way, and may then be called again.
 
@@ -23,7 +23,8 @@ use tokio::time::timeout;
 
 /// A renewal has to finish well within the shortest TTL.
 const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
-const FOR_WRITE: Reach = Reach::Within(Duration::from_secs(2));
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+const FOR_WRITE: Reach = Reach::Within(WRITE_TIMEOUT);
 
 const KEYS_REMAIN: &str =
     "the lease has ended, but its keys may remain until their range is available";
@@ -34,6 +35,8 @@ enum Reach {
     All,
     /// Those that respond in this time.
     Within(Duration),
+    /// The same, but any replica of each other group has to confirm the permissions.
+    AnyReplica(Duration),
 }
 
 /// A successful revocation.
@@ -89,23 +92,37 @@ impl Groups {
         id: i64,
     ) -> Result<bool, ApiError> {
         let query = Query::LeaseToChange(id);
-        let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
+        let (search, _) = self.search(group, caller, query, FOR_RENEWAL).await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
-        let is_alive = self.log(LeaseStep::Renew, lease).await?;
+        // A missing copy shows that the lease has ended only if the lease log cannot tell.
+        let is_forgotten = search.has_gap() && {
+            let main = self.main.store(false).await?;
+            main.lease_log()
+                .is_some_and(|log| log.may_have_forgotten(lease))
+        };
+        let is_alive = match is_forgotten {
+            true => None,
+            false => self.log(LeaseStep::Renew, lease).await?,
+        };
+        if is_alive == Some(true) {
+            return Ok(true);
+        }
         if is_alive.is_none() {
-            (search, map) = self
+            let (search, map) = self
                 .search(group, caller, Query::KeepAlive(id), Reach::All)
                 .await?;
             if search.is_early(&map) {
                 return Err(old_map());
             }
-        }
-        if is_alive != Some(false) {
             if !search.has_gap() {
-                return Ok(true);
+                return if is_forgotten {
+                    Err(old_map())
+                } else {
+                    Ok(true)
+                };
             }
-            // A copy is lost with its keys, unless a migration only makes it seem so.
+            // A copy has expired, unless a migration only makes it seem so.
             self.main.refresh_settings(true).await?;
             if search.meets_hand_over(&map)
                 || self.node.settings().ranges.hand_overs != map.hand_overs
@@ -151,7 +168,7 @@ impl Groups {
         let reach = if self.is_root(caller) {
             FOR_WRITE
         } else {
-            Reach::All
+            Reach::AnyReplica(WRITE_TIMEOUT)
         };
         let (mut search, mut map) = find(reach).await?;
         let lease = search.lease().ok_or_else(old_map)?;
@@ -220,8 +237,8 @@ impl Groups {
             let group = self.numbered(&map, number);
             let read = Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
             let found = match reach {
-                Reach::Within(_) if self.is_leaderless(&group) => None,
-                Reach::Within(limit) if number != first.number() => {
+                Reach::Within(_) | Reach::AnyReplica(_) if self.is_leaderless(&group) => None,
+                Reach::Within(limit) | Reach::AnyReplica(limit) if number != first.number() => {
                     let found = timeout(limit, read).await.ok();
                     found.filter(|found| {
                         !found.as_ref().is_err_and(|why| why.kind().status() >= 500)
@@ -229,6 +246,9 @@ impl Groups {
                 }
                 _ => Some(read.await),
             };
+            if found.is_none() && matches!(reach, Reach::AnyReplica(_)) {
+                Box::pin(group.read_checked(origin, None, query.clone())).await?;
+            }
             match found.transpose()?.map(|found| found.result) {
                 Some(QueryResult::Kept(lease)) => search.hear(&map, lease.as_ref()),
                 Some(_) => return Err(ApiError::wrong_result()),

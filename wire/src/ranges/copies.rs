@@ -55,6 +55,10 @@ impl CopySearch {
             }
         };
         let Some(lease) = lease.filter(is_copy) else {
+            // The missing copy could have led to any other group.
+            if self.lease.is_some() {
+                self.add_all(map);
+            }
             return;
         };
         self.lease = lease.shared();
@@ -66,6 +70,10 @@ impl CopySearch {
     pub fn skip(&mut self, map: &RangeMap) {
         self.asked += 1;
         self.has_skipped = true;
+        self.add_all(map);
+    }
+
+    fn add_all(&mut self, map: &RangeMap) {
         self.add(map.ranges.iter().map(|range| range.group).chain([0]));
     }
 
@@ -89,7 +97,7 @@ impl CopySearch {
         &self.found
     }
 
-    /// Whether a group is known to have lost its copy, and with it some keys. Then the lease has ended.
+    /// Whether a group is known to lack its copy: either the lease has ended, or a restore has dropped it.
     #[must_use]
     pub fn has_gap(&self) -> bool {
         !self.has_skipped && self.found.len() < self.asked

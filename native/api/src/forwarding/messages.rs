@@ -95,6 +95,8 @@ pub enum Operation {
     Lease(i64),
     KeepAlive(i64),
     LeaseToChange(i64),
+    /// The same as a stale read, for a range without a leader.
+    StaleLease(i64),
     LeasesAfter(Option<i64>),
     Browse(Browse),
     Versions(Versions),

@@ -180,6 +180,7 @@ impl Group {
             Query::KeepAlive(id) | Query::LeaseToChange(id) => {
                 let operation = match what {
                     Query::KeepAlive(_) => Operation::KeepAlive(id),
+                    _ if path.is_none() => Operation::StaleLease(id),
                     _ => Operation::LeaseToChange(id),
                 };
                 let kept = self.ask_at(node, origin, kind, &operation).await?;
