@@ -16,6 +16,7 @@ use crate::import::Staged;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::range::Keys;
+use crate::record::Record;
 use crate::store::Store;
 
 /// What a key counts in a piece beside its bytes and those of its value: its numbers.
@@ -231,23 +232,6 @@ impl Store {
         (state.id, state.open) = (id, Some(open));
     }
 
-    /// Links its leases with their copies in a store that has seen later hand-overs, outside the log: it may
-    /// have missed the seal that made them. Its group `owns` the anchors that lead to it.
-    pub fn link_leases(&mut self, later: &Store, owns: impl Fn(&[u8]) -> bool) {
-        if later.last_hand_over() <= self.last_hand_over() {
-            return;
-        }
-        let staged = later.handed().into_iter().flat_map(|it| it.leases.iter());
-        for copy in later.leases.iter().chain(staged) {
-            if let Some(mut lease) = self.leases.get(copy.id)
-                && copy.anchors().iter().any(|key| owns(key))
-            {
-                lease.link(&copy);
-                self.leases.insert(lease);
-            }
-        }
-    }
-
     /// Removes keys outside the log.
     pub fn discard(&mut self, parts: &[Keys]) {
         self.skip_to(0);
@@ -269,27 +253,16 @@ impl Store {
         self.hand_overs().is_some_and(|state| state.received == id)
     }
 
-    /// Whether it is the target of a hand-over, and has neither kept nor dropped the keys.
-    pub fn is_receiving(&self) -> bool {
-        let open = self.hand_overs().and_then(|state| state.open.as_ref());
-        open.is_some_and(|open| open.is_target)
-    }
-
-    /// Takes those sealed keys of the source that it lacks, outside the log: for a target that becomes a new
-    /// cluster.
-    pub fn receive_all(&mut self, source: &Store) {
-        let Some(sealed) = source.handed() else {
-            return;
-        };
+    /// Sets leases and adds keys outside the log, for a store that becomes a new cluster. The keys must be new,
+    /// their leases must exist, and the store must have skipped past their revisions.
+    pub fn adopt(&mut self, leases: Vec<Lease>, items: Vec<KeyValue>) {
         let mut staged = Staged::new();
-        for lease in sealed.leases.iter() {
-            staged.leases.insert(lease);
+        leases
+            .into_iter()
+            .for_each(|lease| self.leases.insert(lease));
+        for item in items {
+            staged.insert(Record::from_item(&item, 0));
         }
-        let items = sealed.keys.iter();
-        for item in items.filter(|item| self.keys.get(item.key()).is_none()) {
-            staged.insert(item.clone());
-        }
-        self.skip_to(source.revision);
         self.unstage(&staged);
     }
 

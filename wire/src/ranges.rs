@@ -26,7 +26,7 @@ mod tests;
 
 pub use copies::CopySearch;
 pub use decision::{Action, Decision};
-pub use gathering::{Donor, Gathering, without};
+pub use gathering::without;
 pub use hand_over::{HandOver, Phase, Progress};
 pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};

@@ -235,25 +235,6 @@ fn two_copies_that_meet_keep_the_anchors_of_both() {
 }
 
 #[test]
-fn a_survivor_that_has_missed_the_seal_learns_of_the_copy() {
-    let (mut one, mut other) = (source(), Log::default());
-    let mut survivor = one.store.clone();
-    one.put("z", "changes the mark");
-    hand_over(1, &mut one, &mut other, &seal()).unwrap();
-    survivor.link_leases(&other.store, |key| key == b"z");
-    assert_eq!(survivor.lease(7), Some(raftwerk_kv::Lease::new(7, 9)));
-    survivor.link_leases(&other.store, |key| key == b"a");
-    survivor.seal_late(1, parts(), false, &bytes("a"));
-    assert_eq!(survivor.lease(7), other.store.lease(7));
-
-    // This store has missed nothing, so its lease is another one.
-    one.submit(Command::RevokeLeases { leases: vec![7] });
-    one.grant(7);
-    one.store.link_leases(&other.store, |key| key == b"a");
-    assert_eq!(one.store.lease(7).unwrap().copies, None);
-}
-
-#[test]
 fn a_session_answers_for_a_write_before_the_seal_and_forgets_a_refused_one() {
     let mut log = source();
     let session = log.open();

@@ -4,14 +4,16 @@
 //! keys that a hand-over is bringing, none may be missing unless the operator is warned.
 
 use super::backups::Backup;
-use super::ledger::{Ledger, all_items};
+use super::ledger::Ledger;
 use raftwerk_core::{Index, Raft};
-use raftwerk_disk::backup::{Head, SavedLeases, best_survivor};
+use raftwerk_disk::backup::{Head, best_survivor};
+use raftwerk_disk::recover::LeaseCopies;
+use raftwerk_disk::recover::plan::{Planner, Role, complete_keys, owned_keys};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store};
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_sim::World;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_wire::ranges::{Donor, HandOver, KeyRange, range_keys, without};
+use raftwerk_wire::ranges::{HandOver, KeyRange, without};
 
 /// What a recovered range gets.
 #[derive(Default)]
@@ -21,14 +23,6 @@ pub(super) struct Content {
     pub revision: u64,
     /// The intervals about which the operator is warned.
     missing: Vec<Keys>,
-}
-
-/// The store of the range itself with the intervals of which it has all keys, and those of other groups.
-#[derive(Default)]
-struct Stores {
-    own: Store,
-    complete: Vec<Keys>,
-    donors: Vec<(Donor, Store)>,
 }
 
 impl Content {
@@ -44,15 +38,9 @@ impl Content {
             _ => own.ended_hand_over(),
         };
         own.forget_hand_overs(|key| map.group_of(key) == range.group);
-        let bounds = map.complete_in(range, ended).into_iter();
-        let stores = Stores {
-            own,
-            complete: bounds
-                .flat_map(|(from, to)| range_keys(&from, &to))
-                .collect(),
-            donors: Vec::new(),
-        };
-        let content = stores.gather(cluster, range)?;
+        let mut planner = Planner::new(map, range.group);
+        planner.add(Role::Own, complete_keys(map, range.group, ended), &own);
+        let content = Content::planned(planner, cluster, range)?;
         content.check_survived(cluster, range)?;
         content.check_arriving(cluster, ledger, range)?;
         Ok(content)
@@ -64,20 +52,41 @@ impl Content {
         backup: &Backup,
         range: &KeyRange,
     ) -> Result<Content, String> {
-        let (mut stores, mut rest) = (Stores::default(), vec![Keys::all()]);
-        let is_complete = true;
-        for (then, (_, store)) in backup.map.ranges.iter().zip(&backup.stores[1..]) {
-            let (keys, store) = (range_keys(&then.from, &then.to), store.clone());
-            rest = without(&rest, &keys);
-            if then.name == range.name {
-                (stores.own, stores.complete) = (store, keys);
+        let mut planner = Planner::new(cluster.map(), range.group);
+        for (group, store) in &backup.stores {
+            let role = if backup.map.name_of(*group) == range.name {
+                Role::Own
             } else {
-                stores.donors.push((Donor { keys, is_complete }, store));
-            }
+                Role::Donor
+            };
+            planner.add(role, owned_keys(&backup.map, *group), store);
         }
-        let (keys, main) = (rest, backup.stores[0].1.clone());
-        stores.donors.push((Donor { keys, is_complete }, main));
-        stores.gather(cluster, range)
+        Content::planned(planner, cluster, range)
+    }
+
+    fn planned(
+        planner: Planner<Store>,
+        cluster: &Cluster,
+        range: &KeyRange,
+    ) -> Result<Content, String> {
+        let (mut planner, donor) = (planner, &mut None);
+        if let Some(state) = planner.pending_migration()
+            && let Some((role, store)) = source_of(cluster, state)?
+        {
+            planner.add(role, state.parts(), donor.insert(store));
+        }
+        let (plan, mut items) = (planner.plan(), Vec::new());
+        let scanned = plan.scan(&mut |item| {
+            items.push(item.clone());
+            Ok(())
+        });
+        let leases = scanned.and_then(|()| plan.leases(&copies_for(cluster, range)));
+        Ok(Content {
+            leases: leases.map_err(|why| why.to_string())?,
+            items,
+            revision: plan.revision(),
+            missing: plan.missing,
+        })
     }
 
     /// Whether it has this write or a later one. Only keys with a lease are ever deleted.
@@ -121,83 +130,43 @@ impl Content {
     }
 }
 
-impl Stores {
-    fn gather(mut self, cluster: &Cluster, range: &KeyRange) -> Result<Content, String> {
-        if let Some(state) = cluster.map().arriving_at(range.group) {
-            self.add_source(cluster, state)?;
+/// The source of a migration: a replica that has sealed the keys, or else the best one.
+fn source_of(cluster: &Cluster, state: &HandOver) -> Result<Option<(Role, Store)>, String> {
+    let is_sealed = |store: &&Store| store.piece(state.id, Default::default(), 0).is_some();
+    let (sealed, best) = match cluster.map().group(state.source) {
+        Some(source) => {
+            let mut stores = survivors(cluster, source).map(|(_, store)| store);
+            (stores.find(is_sealed), best_of(cluster, source)?)
         }
-        let (donors, stores): (Vec<Donor>, Vec<Store>) = self.donors.into_iter().unzip();
-        let gathering = range.gather(&self.complete, &donors);
-        let mut leases = SavedLeases::default();
-        self.own.leases().for_each(|lease| leases.add(&lease));
-        let (mut items, mut revision) = (Vec::<KeyValue>::new(), 0);
-        for (keys, donor) in gathering.parts {
-            let store = donor.map_or(&self.own, |at| &stores[at]);
-            revision = revision.max(store.revision());
-            for lease in store.leases() {
-                if lease.is_anchored_in(std::slice::from_ref(&keys)) {
-                    leases.add(&lease);
-                }
-            }
-            for item in all_items(store) {
-                if keys.contains(&item.key) && items.last().is_none_or(|last| last.key < item.key) {
-                    if let Some(lease) = store.lease(item.lease) {
-                        leases.add(&lease);
-                    }
-                    items.push(item);
-                }
-            }
-        }
-        Ok(Content {
-            leases: leases.unite(&copies_for(cluster, range)),
-            items,
-            revision,
-            missing: gathering.missing,
-        })
-    }
-
-    /// Adds the source of a hand-over whose keys the own store lacks: a replica that has sealed them, or else
-    /// the best one.
-    fn add_source(&mut self, cluster: &Cluster, state: &HandOver) -> Result<(), String> {
-        let keys = state.parts();
-        if self.own.revision() >= state.revision && without(&keys, &self.complete).is_empty() {
-            return Ok(());
-        }
-        let is_sealed = |store: &&Store| store.piece(state.id, Default::default(), 0).is_some();
-        let (sealed, best) = match cluster.map().group(state.source) {
-            Some(source) => {
-                let mut stores = survivors(cluster, source).map(|(_, store)| store);
-                (stores.find(is_sealed), best_of(cluster, source)?)
-            }
-            None => (newest_of_main(cluster).filter(is_sealed), None),
-        };
-        let is_complete = sealed.is_some();
-        if is_complete {
-            self.complete = without(&self.complete, &keys);
-        }
-        if let Some(mut store) = sealed.cloned().or(best) {
-            store.forget_hand_overs(|_| true);
-            self.donors.insert(0, (Donor { keys, is_complete }, store));
-        }
-        Ok(())
-    }
+        None => (newest_of_main(cluster).filter(is_sealed), None),
+    };
+    let role = sealed.map_or(Role::Partial, |_| Role::Sealed);
+    Ok(sealed.cloned().or(best).map(|mut store| {
+        store.forget_hand_overs(|_| true);
+        (role, store)
+    }))
 }
 
-/// The leases of other groups that have an anchor in this range. A group that does not answer is left out.
-fn copies_for(cluster: &Cluster, range: &KeyRange) -> Vec<Lease> {
+/// The leases of the other groups that have a running replica.
+fn copies_for(cluster: &Cluster, range: &KeyRange) -> LeaseCopies {
     let others = cluster
         .map()
         .ranges
         .iter()
         .filter(|it| it.group != range.group);
+    let down = others
+        .clone()
+        .filter(|it| cluster.view().has_lost_majority(it));
     let stores =
         others.filter_map(|other| survivors(cluster, other).next().map(|(_, store)| store));
     let leases = newest_of_main(cluster)
         .into_iter()
         .chain(stores)
         .flat_map(Store::leases);
-    let keys = range_keys(&range.from, &range.to);
-    leases.filter(|lease| lease.is_anchored_in(&keys)).collect()
+    LeaseCopies {
+        leases: leases.collect(),
+        unavailable: down.map(|it| it.group).collect(),
+    }
 }
 
 /// The store that the leader of `main` would save.

@@ -26,14 +26,12 @@
 //! at a time.
 
 pub mod bolt;
-mod leases;
 mod partial;
 mod revisions;
 #[cfg(test)]
 mod tests;
 mod write;
 
-pub use leases::SavedLeases;
 pub use partial::{Partial, SaveError};
 pub use revisions::{LOST_REVISIONS, RevisionClock, revision_after_loss_at};
 pub use write::{Copy, Writer};

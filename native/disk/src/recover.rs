@@ -11,8 +11,12 @@
 //!
 //! The same goes for each range that has a replica in the directory, or in another one that is left.
 
+mod cluster;
 mod group;
-mod hand_over;
+mod leases;
+pub mod plan;
+#[cfg(test)]
+mod plan_tests;
 pub mod switch;
 #[cfg(test)]
 mod tests;
@@ -23,7 +27,6 @@ use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
 use crate::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_core::{ClusterId, Index, Members, NodeId};
-use raftwerk_kv::Store;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use raftwerk_wire::record::{self, Opening, Replica};
@@ -32,7 +35,9 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+pub use cluster::{Stores, reconcile};
 pub use group::GroupState;
+pub use leases::LeaseCopies;
 
 /// What a data directory contains, as far as it can be read.
 pub struct Survivor {
@@ -174,23 +179,27 @@ impl Survivor {
             let own = state.iter().flat_map(|state| &state.lost);
             lost.extend(own.map(|what| format!("range {}: {what}", range.name)));
         }
-        lost.extend(hand_over::lost(&self.map(), &self.stores()));
+        lost.extend(reconcile(&mut self.map(), &mut self.stores()));
         lost
     }
 
     /// The range that has no replica here, and for which the source of a hand-over keeps its keys.
     #[must_use]
     pub fn awaited_target(&self) -> Option<u32> {
-        hand_over::awaited_target(&self.map(), &self.stores())
+        let mut map = self.map();
+        reconcile(&mut map, &mut self.stores());
+        map.hand_over.map(|state| state.target)
     }
 
     fn map(&self) -> RangeMap {
         Settings::of(&self.main.store).ranges
     }
 
-    fn stores(&self) -> BTreeMap<u32, &Store> {
+    fn stores(&self) -> Stores {
         let states = self.replicas.iter().chain([(&MAIN, &self.main)]);
-        states.map(|(group, it)| (*group, &it.store)).collect()
+        states
+            .map(|(group, it)| (*group, it.store.clone()))
+            .collect()
     }
 
     /// Makes this node the only member of a new cluster. The old files are kept as
@@ -202,9 +211,14 @@ impl Survivor {
         let node = NodeId(self.identity.node);
         let mut settings = Settings::of(&self.main.store);
         let has_ranges = settings.ranges.groups().next().is_some();
-        let states = self.replicas.iter_mut().chain([(&MAIN, &mut self.main)]);
-        let stores = states.map(|(group, it)| (*group, &mut it.store)).collect();
-        hand_over::settle(&mut settings.ranges, stores);
+        let mut stores = self.stores();
+        reconcile(&mut settings.ranges, &mut stores);
+        for (group, store) in stores {
+            self.replicas
+                .get_mut(&group)
+                .unwrap_or(&mut self.main)
+                .store = store;
+        }
         if has_ranges {
             settings.ranges.gather_on(node.0);
             self.main.set_settings(&settings)?;

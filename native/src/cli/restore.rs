@@ -3,6 +3,7 @@
 //!
 //! Guarantees: nothing is written before the whole file was checked.
 
+pub mod leases;
 mod merge;
 pub mod whole;
 
@@ -160,6 +161,7 @@ async fn whole_or_merge(
         None => NextRevision::Clock,
     };
     let must_be_full = start != NextRevision::Clock;
+    let file = &relinked(to, file, flags).await?;
     let warning = match whole::Restore::begin(to, file, None).await? {
         Ok(restore) => return restore.complete(file, start).await,
         Err(Obstacle::NotEmpty) if must_be_full => {
@@ -180,4 +182,21 @@ async fn whole_or_merge(
     let mut output = merge::merge(&targets, &Arc::default(), flags.overwrite).await?;
     output.note = output.note.or(warning.map(str::to_string));
     Ok(output)
+}
+
+/// Restoring a single range replaces its leases. This keeps those that other groups share with it.
+async fn relinked(
+    to: &Endpoints,
+    file: &BackupFile,
+    flags: &RestoreFlags,
+) -> Result<BackupFile, Failure> {
+    let mut file = file.clone();
+    if let Some(name) = &flags.reach.range {
+        let view = range::look(&to.in_range(None)).await?;
+        if let Some(range) = view.map.named(name) {
+            let copies = leases::copies_for(to, &view, range.group).await;
+            file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
+        }
+    }
+    Ok(file)
 }

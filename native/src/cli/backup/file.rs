@@ -7,9 +7,11 @@ use crate::cli::output::Failure;
 use crate::cli::progress::Progress;
 use raftwerk_api::etcd::snapshot::to_backup;
 use raftwerk_api::users_of;
-use raftwerk_disk::backup::{Bad, Preamble, Reader, SavedLeases, Writer, bolt};
+use raftwerk_disk::backup::{Bad, Head, Preamble, Reader, RevisionClock, Writer, bolt};
 use raftwerk_disk::identity::new_id;
-use raftwerk_kv::{KeyValue, Keys, Lease, Payload};
+use raftwerk_disk::recover::LeaseCopies;
+use raftwerk_disk::recover::plan::{Plan, SavedStore, Visitor};
+use raftwerk_kv::Lease;
 use raftwerk_node::access::Access;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, SeekFrom, Take};
@@ -22,6 +24,7 @@ use std::sync::Arc;
 const PIPE_BYTES: u64 = 16 << 30;
 
 /// See the module.
+#[derive(Clone)]
 pub struct BackupFile {
     /// What to call it in a message.
     pub name: String,
@@ -65,41 +68,38 @@ impl BackupFile {
         checked.map_err(|why| Failure::new("backup", format!("{name}: {why}")))
     }
 
-    /// A store with this head and these leases, which has the keys that each part has in its interval. They
-    /// come in ascending order, and a key that is not above those before it is left out. The leases of the
-    /// keys are added, and those that have an anchor in a part. All are linked with their `copies`.
-    pub fn of_parts(
-        name: String,
-        mut preamble: Preamble,
-        parts: &[(Keys, &BackupFile)],
-        copies: &[Lease],
+    /// Writes the planned store of a range to a temporary file.
+    pub fn of_plan(
+        range: &str,
+        plan: &Plan<BackupFile>,
+        copies: &LeaseCopies,
     ) -> Result<BackupFile, Bad> {
-        let mut leases = SavedLeases::default();
-        preamble.leases.iter().for_each(|lease| leases.add(lease));
-        for (keys, store) in parts {
-            for lease in &store.preamble.leases {
-                if lease.is_anchored_in(std::slice::from_ref(keys)) {
-                    leases.add(lease);
-                }
-            }
-        }
-        preamble.head.keys = 0;
-        for_each_key(parts, |item, store| {
-            preamble.head.keys += 1;
-            let all = &store.preamble.leases;
-            if let Ok(at) = all.binary_search_by_key(&item.lease, |lease| lease.id) {
-                leases.add(&all[at]);
-            }
+        let heads = plan.stores().map(|store| &store.preamble.head);
+        let decisive = heads.max_by_key(|head| (RevisionClock::of(head), head.revision));
+        let Head {
+            version, created, ..
+        } = decisive.cloned().unwrap_or_default();
+        let mut head = Head {
+            range: range.to_string(),
+            revision: plan.revision(),
+            version,
+            created,
+            ..Head::default()
+        };
+        plan.scan(&mut |_| {
+            head.keys += 1;
             Ok(())
         })?;
-        preamble.leases = leases.unite(copies);
+        let preamble = Preamble {
+            head,
+            leases: plan.leases(copies)?,
+            users: Vec::new(),
+        };
         let file = temporary()?;
         let mut writer = Writer::begin(BufWriter::new(&file), &preamble)?;
-        for_each_key(parts, |item, _| {
-            writer.push(item).map_err(in_temporary_folder)
-        })?;
+        plan.scan(&mut |item| writer.push(item).map_err(in_temporary_folder))?;
         drop(writer.finish().map_err(in_temporary_folder)?);
-        check(name, file)
+        check(format!("the keys of range {range}"), file)
     }
 
     /// This store, and those of its ranges.
@@ -139,21 +139,22 @@ impl BackupFile {
     }
 }
 
-fn for_each_key(
-    parts: &[(Keys, &BackupFile)],
-    mut take: impl FnMut(&KeyValue, &BackupFile) -> io::Result<()>,
-) -> Result<(), Bad> {
-    let mut last = Payload::default();
-    for (keys, store) in parts {
-        let mut reader = store.read()?;
-        while let Some(item) = reader.next_key()? {
-            if item.key > last && keys.contains(&item.key) {
-                take(&item, store)?;
-                last = item.key;
-            }
-        }
+impl SavedStore for BackupFile {
+    fn revision(&self) -> u64 {
+        self.preamble.head.revision
     }
-    Ok(())
+
+    fn leases(&self) -> Vec<Lease> {
+        self.preamble.leases.clone()
+    }
+
+    fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+        let mut reader = self.read()?;
+        while let Some(item) = reader.next_key()? {
+            visit(&item)?;
+        }
+        Ok(())
+    }
 }
 
 fn seekable(path: &Path) -> Result<File, Bad> {

@@ -3,29 +3,28 @@
 //! Guarantees: the new group replaces the surviving replicas, so their data is first saved to a file. If the
 //! command ends early, it is run again with that file.
 
-mod leases;
-mod stores;
-
 use super::list::figures;
 use super::{look, naming};
 use crate::cli::ClientFlags;
-use crate::cli::backup::{BackupFile, accepting_all, begin, save};
+use crate::cli::backup::{BackupFile, Kind, accepting_all, begin, save};
 use crate::cli::endpoints::{Endpoints, read};
+use crate::cli::older_versions;
 use crate::cli::output::{Failure, Output, complain, warn};
 use crate::cli::recover::confirm;
+use crate::cli::restore::leases::copies_for;
 use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
-use raftwerk_disk::backup::{Head, best_survivor};
+use raftwerk_disk::backup::{Bad, Head, best_survivor};
+use raftwerk_disk::recover::plan::{Planner, Role};
 use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::counted;
-use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView};
+use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView, range_keys, without};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
-use stores::{Stores, is_sealed};
 
 pub const HELP: &str = "\
 Examples:
@@ -85,12 +84,12 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     let view = look(to).await?;
     let range = range_of(&view, name)?;
     let survivors = survivors(to, &view, range).await?;
-    let chosen = match &given {
-        Some(file) => Some(stores_in(file, range)?),
-        None => flags
-            .empty
-            .then(|| Stores::none(range, view.map.complete_in(range, range.received))),
-    };
+    let mut planner = Planner::new(&view.map, range.group);
+    match &given {
+        Some(file) => add_stores(&mut planner, file, range)?,
+        None if flags.empty => planner.discard_own(),
+        None => {}
+    }
     let source = match &given {
         Some(file) => format!("its keys in {}; later writes are lost", file.name),
         None if flags.empty => "no data: its keys are discarded".to_string(),
@@ -100,39 +99,38 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         }
     };
     complain(&format!("Range {name} will be recreated with {source}."));
-    if let (Some(file), Some(stores)) = (&given, &chosen) {
-        compare_backup(to, name, file, stores, !survivors.is_empty()).await?;
+    if let Some(file) = &given {
+        compare_backup(to, name, file, &planner, !survivors.is_empty()).await?;
     }
+    let copies = copies_for(to, &view, range.group).await;
     if !flags.yes {
         confirm("Are its failed nodes permanently lost?")?;
     }
     let saved = save_all(&naming(to, name)?, &survivors, flags).await?;
-    let survived = chosen
-        .is_none()
-        .then(|| best(&saved, flags))
-        .transpose()?
-        .flatten();
-    let mut stores = match (chosen, &survived) {
-        (Some(stores), _) => stores,
-        (None, file) => stores_in(file.as_ref().ok_or_else(|| no_survivor(name))?, range)?,
+    let survived = match given.is_none() && !flags.empty {
+        true => Some(best(&saved, flags)?.ok_or_else(|| no_survivor(name))?),
+        false => None,
     };
-    let arriving = view.map.arriving_at(range.group);
-    let sealed;
-    if let Some(state) = arriving
-        && stores.lacks(state)
+    if let Some(file) = &survived {
+        add_stores(&mut planner, file, range)?;
+    }
+    let donor;
+    if let Some(state) = planner.pending_migration()
         && let Some(file) = save_source(to, &view, state, flags).await?
     {
-        sealed = file;
-        stores.add_source(state, &sealed);
+        let role = if is_sealed(&file.preamble.head) {
+            Role::Sealed
+        } else {
+            Role::Partial
+        };
+        donor = file;
+        planner.add(role, state.parts(), &donor);
     }
-    let copies = match view.map.hand_overs > 0 && stores.has_leases() {
-        true => leases::copies_for(to, &view, range).await,
-        false => Vec::new(),
-    };
-    let (store, missing) = stores.gather(&copies)?;
-    if !missing.is_empty() {
-        accept(&lacking(name, &missing, given.as_ref()), flags)?;
+    let (plan, arriving) = (planner.plan(), view.map.arriving_at(range.group));
+    if !plan.missing.is_empty() {
+        accept(&lacking(name, &plan.missing, given.as_ref()), flags)?;
     }
+    let store = BackupFile::of_plan(name, &plan, &copies).map_err(|why| unreadable(&why))?;
     let file = given.as_ref().or(survived.as_ref()).map(|file| &*file.name);
     let mut output = replace(to, range, arriving, &store, file).await?;
     output.json["file"] = file.into();
@@ -144,10 +142,16 @@ async fn compare_backup(
     to: &Endpoints,
     name: &str,
     file: &BackupFile,
-    stores: &Stores<'_>,
+    planner: &Planner<'_, BackupFile>,
     has_survivor: bool,
 ) -> Result<(), Failure> {
-    let keys = counted(stores.gather(&[])?.0.preamble.head.keys, "key");
+    let mut keys = 0_u64;
+    let scanned = planner.plan().scan(&mut |_| {
+        keys += 1;
+        Ok(())
+    });
+    scanned.map_err(|why| unreadable(&why))?;
+    let keys = counted(keys, "key");
     let mut line = format!("{} has {keys} for this range.", file.name);
     if has_survivor
         && let Some(range) = figures(to).await.ranges.iter().find(|range| range.name == name)
@@ -402,14 +406,61 @@ fn no_survivor(name: &str) -> Failure {
     ))
 }
 
-fn stores_in<'a>(file: &'a BackupFile, range: &'a KeyRange) -> Result<Stores<'a>, Failure> {
+/// Adds the stores of a backup, each with the intervals that it held.
+fn add_stores<'a>(
+    planner: &mut Planner<'a, BackupFile>,
+    file: &'a BackupFile,
+    range: &KeyRange,
+) -> Result<(), Failure> {
     file.warnings().for_each(|warning| complain(&warning));
-    Stores::of(range, file).ok_or_else(|| {
-        refused(format!(
+    let head = &file.preamble.head;
+    let role_of = |store: &BackupFile| match store.preamble.head.range == range.name {
+        true => Role::Own,
+        false => Role::Donor,
+    };
+    let listed = Vec::from_iter(head.ranges.iter().map(|it| range_keys(&it.from, &it.to)));
+    let (role, keys) = match &head.holds {
+        _ if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) => {
+            (Role::Partial, Vec::new())
+        }
+        Some(bounds) => (
+            role_of(file),
+            bounds
+                .iter()
+                .flat_map(|(from, to)| range_keys(from, to))
+                .collect(),
+        ),
+        None if head.range.is_empty() && !older_versions::has_only_keys(file) => {
+            (Role::Donor, without(&[Keys::all()], &listed.concat()))
+        }
+        None if older_versions::has_all_keys_of(range) => {
+            (Role::Own, range_keys(&range.from, &range.to))
+        }
+        None => (Role::Partial, range_keys(&range.from, &range.to)),
+    };
+    planner.add(role, keys, file);
+    for (keys, store) in listed.into_iter().zip(&file.ranges) {
+        planner.add(role_of(store), keys, store);
+    }
+    if planner.plan().stores().next().is_none() {
+        return Err(refused(format!(
             "{} is not a complete backup of range {}; `raftwerk inspect` shows its contents",
             file.name, range.name
-        ))
-    })
+        )));
+    }
+    Ok(())
+}
+
+/// Whether the saved source of a migration had sealed its keys.
+fn is_sealed(head: &Head) -> bool {
+    head.holds.as_ref().is_some_and(|bounds| !bounds.is_empty())
+}
+
+fn unreadable(why: &Bad) -> Failure {
+    Failure::new(
+        "backup",
+        format!("cannot combine the keys: {why}. Nothing was changed"),
+    )
 }
 
 fn refused(why: String) -> Failure {

@@ -1,30 +1,36 @@
-//! The copies that other groups have of the leases of a recovered range.
-//!
-//! A saved lease knows nothing of the hand-overs that came later. Its copies would take it for lost, and end.
+//! Reads the leases of the other groups, so that a restored range can be linked with them.
 
 use crate::cli::backup::accepting_all;
 use crate::cli::endpoints::Endpoints;
 use crate::cli::output::{Failure, complain};
 use crate::cli::range::naming;
 use raftwerk_disk::backup::Reader;
+use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_kv::Lease;
-use raftwerk_wire::ranges::{KeyRange, RangesView, range_keys};
+use raftwerk_wire::ranges::RangesView;
 
-/// The leases of other groups that have an anchor in this range. A group that is lost as well must not hold
-/// the recovery up.
-pub async fn copies_for(to: &Endpoints, view: &RangesView, range: &KeyRange) -> Vec<Lease> {
-    let others = view.map.ranges.iter().filter(|it| it.group != range.group);
-    // The keys of DNS stay in `main`, also within the bounds.
-    let (keys, mut copies) = (range_keys(&range.from, &range.to), Vec::new());
-    for name in std::iter::once("main").chain(others.map(|it| &*it.name)) {
+/// Any replica of a group will do. A group that has none left must not block the recovery.
+pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseCopies {
+    let (map, mut copies) = (&view.map, LeaseCopies::default());
+    let groups = map.ranges.iter().map(|range| range.group).chain([0]);
+    for other in groups.filter(|other| *other != group) {
+        let (name, range) = (map.name_of(other), map.group(other));
+        let is_empty = range.is_some_and(|range| view.awaits_keys(range));
+        if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
+            copies.unavailable.push(other);
+        }
+        if is_empty {
+            continue;
+        }
         match leases_in(to, name).await {
-            Ok(leases) => copies.extend(leases),
+            Ok(leases) => copies
+                .leases
+                .extend(leases.into_iter().filter(|it| it.copies.is_some())),
             Err(Failure { detail, .. }) => complain(&format!(
-                "warning: cannot read the leases of {name}: {detail}. Leases shared with that \
-                 range may expire early"
+                "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
+                 lost, start one of its nodes first, or leases shared with it may expire"
             )),
         }
-        copies.retain(|lease: &Lease| lease.is_anchored_in(&keys));
     }
     copies
 }

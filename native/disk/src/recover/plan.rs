@@ -1,0 +1,261 @@
+//! The recovery planner: builds a group's new store from saved ones, which may predate a split or merge.
+//!
+//! `recover`, `range recover` and the simulator all use it. Keys that now belong to another group are left
+//! out. Keys that have since migrated in come from the store that held them, a *donor*.
+
+use super::leases::{LeaseCopies, NewLeases};
+use crate::backup::Bad;
+use raftwerk_kv::{KeyValue, Keys, Lease, Payload, Store};
+use raftwerk_wire::ranges::{DNS_PREFIX, HandOver, KeyRange, RangeMap, range_keys, without};
+use std::io;
+
+/// Receives keys in ascending order.
+pub type Visitor<'a> = &'a mut dyn FnMut(&KeyValue) -> io::Result<()>;
+
+/// A store in a backup or on a surviving replica.
+pub trait SavedStore {
+    /// Its revision.
+    fn revision(&self) -> u64;
+
+    /// Its leases.
+    fn leases(&self) -> Vec<Lease>;
+
+    /// Visits all its keys.
+    ///
+    /// # Errors
+    /// Reading or the visitor fails.
+    fn scan(&self, visit: Visitor) -> Result<(), Bad>;
+}
+
+impl SavedStore for Store {
+    fn revision(&self) -> u64 {
+        Store::revision(self)
+    }
+
+    fn leases(&self) -> Vec<Lease> {
+        Store::leases(self).collect()
+    }
+
+    fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+        Ok(self
+            .range(b"", None, usize::MAX)
+            .items
+            .iter()
+            .try_for_each(visit)?)
+    }
+}
+
+/// The saved stores that are available for one group.
+pub struct Planner<'a, S> {
+    map: &'a RangeMap,
+    group: u32,
+    sources: Vec<Source<'a, S>>,
+    /// The intervals that need no donor.
+    complete: Vec<Keys>,
+}
+
+/// What a saved store is to the recovered group. Stores are preferred in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// The source of the migration in progress, after it has sealed the keys.
+    Sealed,
+    /// The group's own store.
+    Own,
+    /// Another group's store.
+    Donor,
+    /// A store that may lack some keys of its intervals.
+    Partial,
+}
+
+struct Source<'a, S> {
+    role: Role,
+    keys: Vec<Keys>,
+    store: &'a S,
+}
+
+/// Where the keys of the new store come from.
+pub struct Plan<'a, S> {
+    planner: &'a Planner<'a, S>,
+    /// In ascending order. If an interval is listed twice, the second store continues after the first.
+    parts: Vec<(Keys, &'a Source<'a, S>)>,
+    /// The intervals in which keys may be missing.
+    pub missing: Vec<Keys>,
+}
+
+impl<'a, S: SavedStore> Planner<'a, S> {
+    /// A planner for a group of this map.
+    #[must_use]
+    pub fn new(map: &'a RangeMap, group: u32) -> Self {
+        Planner {
+            map,
+            group,
+            sources: Vec::new(),
+            complete: Vec::new(),
+        }
+    }
+
+    /// Gives up the group's own keys, except those of the migration in progress.
+    pub fn discard_own(&mut self) {
+        let arriving = self.map.arriving_at(self.group).map(HandOver::parts);
+        self.complete = without(
+            &owned_keys(self.map, self.group),
+            &arriving.unwrap_or_default(),
+        );
+    }
+
+    /// Adds a store that holds the keys of these intervals.
+    pub fn add(&mut self, role: Role, keys: Vec<Keys>, store: &'a S) {
+        if role == Role::Own {
+            self.complete.clone_from(&keys);
+        }
+        // Within a role, a store that is added later is newer.
+        let at = self.sources.partition_point(|other| other.role < role);
+        self.sources.insert(at, Source { role, keys, store });
+    }
+
+    /// The migration whose source is needed, because the own store lacks its keys or has older ones.
+    #[must_use]
+    pub fn pending_migration(&self) -> Option<&'a HandOver> {
+        let revision = self.own().map_or(0, |own| own.store.revision());
+        self.map.arriving_at(self.group).filter(|state| {
+            revision < state.revision || !without(&state.parts(), &self.complete).is_empty()
+        })
+    }
+
+    fn own(&self) -> Option<&Source<'a, S>> {
+        self.sources.iter().find(|source| source.role == Role::Own)
+    }
+
+    /// Chooses a store for each interval.
+    #[must_use]
+    pub fn plan(&self) -> Plan<'_, S> {
+        let bounds = owned_keys(self.map, self.group);
+        let sealed = self.sources.iter().find(|it| it.role == Role::Sealed);
+        let complete = without(&self.complete, sealed.map_or(&[], |it| &it.keys));
+        let mut open = without(&bounds, &complete);
+        // Keys that never were within its bounds stay: a client has put them there by selecting the range.
+        let fence = self.map.group(self.group).map(KeyRange::fence);
+        let given_away = [fence.unwrap_or_default(), without(&complete, &bounds)].concat();
+        let mut rest = without(&[Keys::all()], &given_away);
+        let (mut parts, mut missing) = (Vec::new(), Vec::new());
+        for donor in self.sources.iter().filter(|it| it.role != Role::Own) {
+            let left = without(&open, &donor.keys);
+            let given = without(&open, &left);
+            (open, rest) = (left, without(&rest, &given));
+            for part in given {
+                // A migration copies keys in ascending order, so the own store may have the first ones.
+                if donor.role == Role::Partial {
+                    parts.extend(self.own().map(|own| (part.clone(), own)));
+                    missing.push(part.clone());
+                }
+                parts.push((part, donor));
+            }
+        }
+        parts.extend(
+            rest.into_iter()
+                .filter_map(|part| Some((part, self.own()?))),
+        );
+        parts.sort_by_key(|(part, _)| part.first().clone());
+        missing.append(&mut open);
+        Plan {
+            planner: self,
+            parts,
+            missing,
+        }
+    }
+}
+
+impl<S: SavedStore> Plan<'_, S> {
+    /// The stores that contribute keys.
+    pub fn stores(&self) -> impl Iterator<Item = &S> {
+        self.parts.iter().map(|(_, source)| source.store)
+    }
+
+    /// Their highest revision.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.stores().map(S::revision).fold(0, u64::max)
+    }
+
+    /// Visits the keys of the new store.
+    ///
+    /// # Errors
+    /// Reading or the visitor fails.
+    pub fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+        let mut last = Payload::default();
+        for (keys, source) in &self.parts {
+            source.store.scan(&mut |item| {
+                if item.key > last && keys.contains(&item.key) {
+                    last = item.key.clone();
+                    visit(item)?;
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The leases of the new store in ascending order, linked with their copies in other groups.
+    ///
+    /// # Errors
+    /// Reading fails.
+    pub fn leases(&self, copies: &LeaseCopies) -> Result<Vec<Lease>, Bad> {
+        let mut leases = NewLeases::new(self.planner.map, self.planner.group, copies);
+        for source in &self.planner.sources {
+            let taken = self
+                .parts
+                .iter()
+                .filter(|(_, it)| std::ptr::eq(*it, source));
+            let taken = Vec::from_iter(taken.map(|(keys, _)| keys.clone()));
+            if source.role == Role::Own {
+                source
+                    .store
+                    .leases()
+                    .into_iter()
+                    .for_each(|lease| leases.keep(lease));
+            }
+            if !taken.is_empty() {
+                leases.take(source.store, &source.keys, source.home(), &taken)?;
+            }
+        }
+        Ok(leases.finish())
+    }
+}
+
+impl<S> Source<'_, S> {
+    /// A key that leads to the group where this store's clients now renew their leases.
+    fn home(&self) -> Option<Payload> {
+        let dns = DNS_PREFIX.as_bytes();
+        match self.role {
+            Role::Sealed | Role::Partial => None,
+            _ if self.keys.iter().any(|keys| keys.contains(dns)) => Some(dns.into()),
+            _ => self.keys.first().map(|keys| keys.first().clone()),
+        }
+    }
+}
+
+/// The intervals that the map gives to a range or to `main`.
+#[must_use]
+pub fn owned_keys(map: &RangeMap, group: u32) -> Vec<Keys> {
+    let keys = |range: &KeyRange| range_keys(&range.from, &range.to);
+    match map.group(group) {
+        Some(range) => keys(range),
+        None => without(
+            &[Keys::all()],
+            &Vec::from_iter(map.ranges.iter().flat_map(keys)),
+        ),
+    }
+}
+
+/// The intervals in which a replica lacks no migrated key, if it has applied the migrations up to `ended`.
+#[must_use]
+pub fn complete_keys(map: &RangeMap, group: u32, ended: u64) -> Vec<Keys> {
+    if map.group(group).is_some_and(|range| ended < range.received) {
+        return Vec::new();
+    }
+    let arriving = map.arriving_at(group).filter(|state| state.id > ended);
+    without(
+        &owned_keys(map, group),
+        &arriving.map(HandOver::parts).unwrap_or_default(),
+    )
+}

@@ -1,0 +1,268 @@
+//! Recovery from stores that predate a key migration, or stopped during one.
+
+use super::plan::{Planner, Role};
+use super::{LeaseCopies, Stores, reconcile};
+use raftwerk_kv::{
+    Command, Copies, HandOverStep, Keys, Lease, Operation, Put, Request, Store, StoreError,
+    Transaction,
+};
+use raftwerk_wire::ranges::{HandOver, KeyRange, Phase, Progress, RangeMap, range_keys};
+
+fn record(map: &mut RangeMap, progress: Progress) {
+    map.apply(&map.record(progress).unwrap());
+}
+
+fn settle<const N: usize>(map: &mut RangeMap, stores: [(u32, &mut Store); N]) -> Vec<String> {
+    let mut all = Stores::from_iter(stores.iter().map(|(group, it)| (*group, Store::clone(it))));
+    let lost = reconcile(map, &mut all);
+    for (group, store) in stores {
+        store.clone_from(&all[&group]);
+    }
+    lost
+}
+
+fn after(commands: &[Command]) -> Store {
+    let mut store = Store::new();
+    for (index, command) in (1..).zip(commands) {
+        store.apply(index, 0, &Request::from(command.clone()).encode());
+    }
+    store
+}
+
+/// Range 1 hands the keys from `m` on to the new range 2. The map is in this phase, or after the end.
+fn map(phase: Option<Phase>) -> RangeMap {
+    let range = |group, from: &str| KeyRange {
+        group,
+        from: from.into(),
+        ..KeyRange::default()
+    };
+    let mut map = RangeMap {
+        ranges: vec![range(1, "a")],
+        ..RangeMap::default()
+    };
+    let state = HandOver {
+        id: 1,
+        source: 1,
+        target: 2,
+        from: "m".into(),
+        spare: Some(range(2, "m")),
+        ..HandOver::default()
+    };
+    record(&mut map, Progress::Begin(state.into()));
+    if phase != Some(Phase::Copying) {
+        let (keys, revision) = (1, 9);
+        record(&mut map, Progress::Switch { keys, revision });
+    }
+    if phase.is_none() {
+        record(&mut map, Progress::End);
+    }
+    map
+}
+
+#[test]
+fn keys_of_its_own_in_the_target_are_no_sign_of_a_switch() {
+    let step = HandOverStep::Drop { fence: false };
+    let mut target = after(&[Command::put("o", "own"), Command::HandOver { id: 1, step }]);
+    let (mut map, mut source) = (map(Some(Phase::Copying)), after(&[Command::put("n", "v")]));
+    settle(&mut map, [(1, &mut source), (2, &mut target)]);
+    assert_eq!((map.group_of(b"n"), source.keys()), (1, 1));
+}
+
+#[test]
+fn a_target_goes_on_above_the_revisions_of_a_source_that_is_lost() {
+    let (mut map, mut target) = (map(Some(Phase::Switched)), Store::new());
+    settle(&mut map, [(2, &mut target)]);
+    assert!(target.revision() >= 9);
+}
+
+#[test]
+fn keys_that_were_handed_over_are_kept_or_reported() {
+    let step = |step| Command::HandOver { id: 1, step };
+    let (parts, whole) = (range_keys("m", ""), false);
+    let steps = [
+        Command::put("n", "v"),
+        step(HandOverStep::Seal {
+            parts,
+            whole,
+            home: b"a"[..].into(),
+        }),
+        step(HandOverStep::Drop { fence: true }),
+    ];
+    let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| after(&steps[..count]));
+    let (parts, items) = (range_keys("m", ""), unsealed.range(b"", None, 1).items);
+    let leases = Vec::new();
+    let steps = [
+        step(HandOverStep::Receive { parts }),
+        step(HandOverStep::Add { leases, items }),
+        step(HandOverStep::Keep { revision: 9 }),
+    ];
+    let [new, receiving, copied, kept] = [0, 1, 2, 3].map(|count| after(&steps[..count]));
+    let (copying, switched) = (Some(Phase::Copying), Some(Phase::Switched));
+    // The last column is the group that has the key afterwards.
+    for (phase, source, target, loss, owner) in [
+        (copying, &sealed, &copied, None, Some(1)),
+        (copying, &sealed, &kept, Some("further"), Some(2)),
+        (copying, &dropped, &copied, Some("further"), Some(2)),
+        (switched, &sealed, &new, None, Some(2)),
+        (switched, &sealed, &receiving, None, Some(2)),
+        (switched, &unsealed, &kept, None, Some(2)),
+        (switched, &dropped, &copied, None, Some(2)),
+        (switched, &unsealed, &new, Some("missed part"), Some(2)),
+        (switched, &dropped, &receiving, Some("missed part"), None),
+        (None, &unsealed, &kept, None, Some(2)),
+        (None, &dropped, &copied, Some("missed part"), Some(2)),
+        (None, &dropped, &new, Some("missed part"), None),
+    ] {
+        let (mut map, mut source, mut target) = (map(phase), source.clone(), target.clone());
+        let lost = settle(&mut map, [(1, &mut source), (2, &mut target)]);
+        assert_eq!(lost.len(), usize::from(loss.is_some()), "{lost:?}");
+        assert!(loss.is_none_or(|loss| lost[0].contains(loss)), "{lost:?}");
+        assert_eq!(map.hand_over, None);
+        assert_eq!(map.group_of(b"n"), owner.unwrap_or(2));
+        let is_fenced = source.check_keys(&Keys::prefix(b"n")) == Err(StoreError::Moved);
+        assert_eq!(is_fenced, owner != Some(1));
+        for (group, store) in [(1, source), (2, target)] {
+            assert_eq!(store.keys(), usize::from(owner == Some(group)));
+            assert_eq!(Store::decode(&store.encode()).as_ref(), Ok(&store));
+        }
+    }
+    assert!(reconcile(&mut RangeMap::default(), &mut [(0, dropped)].into())[0].contains("further"));
+
+    for mut source in [unsealed, sealed] {
+        let mut map = map(switched);
+        settle(&mut map, [(1, &mut source)]);
+        assert!(
+            map.arriving_at(2).is_some()
+                && source.piece(1, Default::default(), 0).unwrap().keys == 1
+        );
+    }
+}
+
+#[test]
+fn each_key_comes_from_the_store_that_had_it_and_none_that_was_given_away() {
+    let mut map = map(None);
+    (map.ranges[0].from, map.ranges[0].former_to) = ("b".into(), Some("p".into()));
+    let store = |keys: &str, value| {
+        after(&Vec::from_iter(
+            keys.split(' ').map(|key| Command::put(key, value)),
+        ))
+    };
+    let (own, partial, whole) = (
+        store("a c h n r", "0"),
+        store("c d", "1"),
+        store("a d h", "2"),
+    );
+    let donors = [
+        (Role::Partial, "b", "g", &partial),
+        (Role::Donor, "a", "x", &whole),
+    ];
+    for (from, to, count, expected, is_complete) in [
+        ("b", "m", 0, "a0c0h0r0", true),
+        ("g", "x", 0, "a0c0h0", false),
+        ("g", "m", 1, "a0c0d1h0r0", false),
+        ("g", "m", 2, "a0d2h0r0", true),
+    ] {
+        let mut planner = Planner::new(&map, 1);
+        planner.add(Role::Own, range_keys(from, to), &own);
+        for (role, from, to, store) in &donors[..count] {
+            planner.add(*role, range_keys(from, to), store);
+        }
+        let (plan, mut found) = (planner.plan(), Vec::new());
+        plan.scan(&mut |item| {
+            found.extend([item.key[0], item.value[0]]);
+            Ok(())
+        })
+        .unwrap();
+        assert_eq!(str::from_utf8(&found), Ok(expected));
+        assert_eq!(
+            plan.missing,
+            range_keys("b", if is_complete { "b" } else { "g" })
+        );
+    }
+}
+
+/// Grants lease 7, and attaches the key `n`.
+fn leased() -> Vec<Command> {
+    let put = Put {
+        lease: Some(7),
+        ..Put::new("n", "v")
+    };
+    let attach = Transaction {
+        success: vec![Operation::Put(put)],
+        ..Transaction::default()
+    };
+    vec![
+        Command::GrantLease {
+            lease: 7,
+            seconds: 9,
+        },
+        Command::Transaction(attach),
+    ]
+}
+
+fn copy(mark: u64, anchors: &str) -> Lease {
+    let anchors = anchors
+        .split(' ')
+        .map(|key| key.as_bytes().into())
+        .collect();
+    Lease {
+        copies: Some(Copies { mark, anchors }.into()),
+        ..Lease::new(7, 9)
+    }
+}
+
+#[test]
+fn saved_leases_are_linked_with_their_current_copies() {
+    let (plain, shared) = (|| Lease::new(7, 9), || copy(5, "a m"));
+    for (saved, leases, expected) in [
+        (vec![], vec![shared()], shared()),
+        (vec![plain()], vec![shared()], shared()),
+        (vec![copy(4, "a z")], vec![shared()], shared()),
+        (vec![plain()], vec![copy(5, "0 m")], plain()),
+        (vec![shared(), copy(5, "b z")], vec![], copy(5, "a b m z")),
+        (vec![shared(), Lease::new(7, 60)], vec![], Lease::new(7, 60)),
+    ] {
+        let copies = LeaseCopies {
+            leases,
+            unavailable: Vec::new(),
+        };
+        assert_eq!(copies.relink(&map(None), 1, saved), [expected]);
+    }
+}
+
+#[test]
+fn both_halves_of_a_split_share_a_lease_from_an_earlier_backup() {
+    let (map, saved) = (map(None), after(&leased()));
+    let [low, high] = [(1, Role::Own), (2, Role::Donor)].map(|(group, role)| {
+        let mut planner = Planner::new(&map, group);
+        planner.add(role, range_keys("a", ""), &saved);
+        let copies = LeaseCopies {
+            leases: Vec::new(),
+            unavailable: vec![3 - group],
+        };
+        planner.plan().leases(&copies).unwrap()
+    });
+    assert_eq!(low, [copy(low[0].mark().unwrap(), "a m")]);
+    assert_eq!(low, high);
+}
+
+#[test]
+fn a_survivor_gets_the_copies_of_only_the_migrations_that_it_missed() {
+    let step = |step| Command::HandOver { id: 1, step };
+    let target = after(&[
+        step(HandOverStep::Receive {
+            parts: range_keys("m", ""),
+        }),
+        step(HandOverStep::Add {
+            leases: vec![copy(5, "a m")],
+            items: Vec::new(),
+        }),
+        step(HandOverStep::Keep { revision: 9 }),
+    ]);
+    let regranted = vec![step(HandOverStep::Drop { fence: true }), leased().remove(0)];
+    for (commands, mark) in [(vec![], Some(5)), (leased(), Some(5)), (regranted, None)] {
+        let (mut map, mut source) = (map(Some(Phase::Switched)), after(&commands));
+        settle(&mut map, [(1, &mut source), (2, &mut target.clone())]);
+        assert_eq!(source.lease(7).unwrap().mark(), mark);
+    }
+}
