@@ -1,4 +1,4 @@
-//! Writes the keys and values of a backup to a cluster, as ordinary writes.
+//! Writes the keys and values of a backup to a cluster, in batched transactions.
 //!
 //! Guarantees: nothing is written before the whole file was compared with the keys of the cluster. A
 //! key that another client changes meanwhile is left as it is, and reported. Each write depends on
@@ -13,29 +13,23 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_disk::backup::{Bad, Reader};
-use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use raftwerk_kv::{MAX_KEY_BYTES, Payload};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
-use raftwerk_wire::transaction::TxnResult;
+use raftwerk_wire::transaction::{StepResult, TxnResult};
 use serde_json::json;
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::sync::{Mutex, mpsc};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 
-/// Writes in progress at a time.
-const WRITES: usize = 16;
+/// The limits of one transaction. A larger key and value get a transaction of their own.
+const BATCH_KEYS: usize = 100;
+const BATCH_BYTES: usize = 256 << 10;
 
 /// Keys named in a message.
 const NAMED: usize = 5;
-
-/// Pause before a failed write is repeated.
-const PAUSE: Duration = Duration::from_millis(200);
-
-/// How long to wait for the node that accepted the last write, before all others are asked.
-const NEAR: Duration = Duration::from_secs(2);
 
 /// What to do with one key of the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,12 +82,27 @@ pub async fn merge(
         );
         return Err(Failure::new("exists", why));
     }
-    let (mut write, mut changed) = (0, Vec::new());
-    for ((to, file), Plan { steps, .. }) in stores.iter().zip(plans) {
-        let writes = steps.iter().filter(|step| **step != Step::Keep).count();
-        changed.extend(carry_out(to, file, below, steps, writes).await?);
-        write += writes;
+    let steps = plans.iter().flat_map(|plan| &plan.steps);
+    let write = steps.filter(|step| **step != Step::Keep).count();
+    let mut writer = Writer {
+        progress: Progress::new("restore", "keys", write as u64),
+        done: 0,
+        changed: Vec::new(),
+    };
+    for ((to, file), plan) in stores.iter().zip(plans) {
+        if let Err(Failure { detail, .. }) = writer.write_store(to, file, below, plan.steps).await {
+            let why = format!(
+                "{detail}\n{} of {write} keys were restored, and up to {BATCH_KEYS} more may have \
+                 been. Run the command again to resume",
+                writer.done - writer.changed.len()
+            );
+            return Err(Failure {
+                unknown: true,
+                ..Failure::new("partly_restored", why)
+            });
+        }
     }
+    let changed = writer.changed;
     let (kept, written) = (total - write, write - changed.len());
     let line = format!(
         "wrote {written} of {total} keys (revision {}): {kept} were there already, {others} had \
@@ -248,150 +257,111 @@ fn plan(
     Ok(plan)
 }
 
-/// Makes the writes. Returns the keys that other clients changed meanwhile.
-async fn carry_out(
-    to: &Endpoints,
-    file: &BackupFile,
-    below: &Arc<[u8]>,
-    steps: Vec<Step>,
-    total: usize,
-) -> Result<Vec<String>, Failure> {
-    let (give, items) = mpsc::channel::<(KeyValue, u64)>(WRITES);
-    let backup = file.read();
-    let reading = spawn_blocking(move || -> Result<(), Bad> {
-        let mut backup = backup?;
-        for step in steps {
-            let Some(item) = backup.next_key()? else {
-                break;
-            };
-            if let Step::Write(over) = step
-                && give.blocking_send((item, over)).is_err()
-            {
-                break;
-            }
-        }
-        Ok(())
-    });
-    let items = Arc::new(Mutex::new(items));
-    let (mut writers, (results, mut finished)) = (JoinSet::new(), mpsc::channel(WRITES));
-    for _ in 0..WRITES {
-        let (items, results) = (Arc::clone(&items), results.clone());
-        let below = Arc::clone(below);
-        let mut writer = Writer {
-            to: to.clone(),
-            near: None,
-            patience: to.patience(),
-        };
-        writers.spawn(async move {
-            loop {
-                let next = items.lock().await.recv().await;
-                let Some((item, over)) = next else { return };
-                let key = [&below[..], &item.key[..]].concat();
-                let written = writer.write(&key, &item.value, over).await;
-                let skipped = written.map(|done| (!done).then(|| words::shown(&key)));
-                if results.send(skipped).await.is_err() {
-                    return;
-                }
-            }
-        });
-    }
-    drop(results);
-    let (mut progress, mut done, mut changed) = (
-        Progress::new("restore", "keys", total as u64),
-        0,
-        Vec::new(),
-    );
-    let part = |done: usize, why: &str| {
-        let why = format!(
-            "{why}\n{done} of {total} keys were restored, and up to {WRITES} more may have been. \
-             Run the command again to resume"
-        );
-        Failure {
-            unknown: true,
-            ..Failure::new("partly_restored", why)
-        }
-    };
-    while let Some(written) = finished.recv().await {
-        match written {
-            Ok(skipped) => changed.extend(skipped),
-            Err(failure) => return Err(part(done, &failure.detail)),
-        }
-        done += 1;
-        progress.at(done as u64);
-    }
-    let read = reading.await.map_err(|why| part(done, &why.to_string()))?;
-    read.map_err(|why| part(done, &format!("{}: {why}", file.name)))?;
-    if done == total {
-        Ok(changed)
-    } else {
-        Err(part(done, "the file changed during the restore"))
-    }
+/// A put that applies only if the key still has the revision that was compared, so it is safe to retry.
+struct Put {
+    key: Vec<u8>,
+    value: Payload,
+    revision: u64,
 }
 
-/// One of several tasks that write at the same time.
 struct Writer {
-    to: Endpoints,
-    /// The node that accepted the last write. It is asked alone, without a probe of all endpoints.
-    near: Option<Endpoints>,
-    patience: Duration,
+    progress: Progress,
+    done: usize,
+    /// The keys that other clients changed meanwhile.
+    changed: Vec<String>,
 }
 
 impl Writer {
-    /// Writes one key; `false`: another client has changed it since the comparison. A write with an
-    /// unknown outcome is repeated, since its condition prevents it from being executed twice.
-    async fn write(&mut self, key: &[u8], value: &[u8], over: u64) -> Result<bool, Failure> {
-        let path = format!("/v1/kv/{}", encode(key));
-        let (method, target, body) = conditional_write(key, value, over);
-        let since = Instant::now();
-        loop {
-            let through = self.near.as_ref().unwrap_or(&self.to);
-            let put = through.ask(method.clone(), &target, body.clone());
-            let failure = match put.await {
-                Ok((_, answer))
-                    if method == Method::POST && !read::<TxnResult>(&answer)?.succeeded =>
-                {
-                    break;
-                }
-                Ok((url, _)) => {
-                    if self.near.is_none() {
-                        self.near = Some(self.to.only(url, NEAR));
-                    }
-                    return Ok(true);
-                }
-                Err(failure) if failure.answer == Some(ErrorKind::PreconditionFailed) => break,
-                Err(failure) => failure,
-            };
-            if self.near.take().is_some() {
+    async fn write_store(
+        &mut self,
+        to: &Endpoints,
+        file: &BackupFile,
+        below: &[u8],
+        steps: Vec<Step>,
+    ) -> Result<(), Failure> {
+        let unreadable = |why: Bad| Failure::new("backup", format!("{}: {why}", file.name));
+        let (mut to, mut reader) = (to.repeating(), file.read().map_err(unreadable)?);
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        for step in steps {
+            let item = reader.next_key().and_then(|item| item.ok_or(Bad::Short));
+            let (item, Step::Write(revision)) = (item.map_err(unreadable)?, step) else {
                 continue;
+            };
+            let (key, value) = ([below, &item.key].concat(), item.value);
+            let size = 2 * key.len() + value.len();
+            if batch.len() == BATCH_KEYS || bytes + size > BATCH_BYTES {
+                self.write_batch(&mut to, &std::mem::take(&mut batch))
+                    .await?;
+                bytes = 0;
             }
-            let passes = failure.unknown || failure.answer.is_none_or(|kind| kind.status() == 503);
-            if !passes || since.elapsed() > self.patience {
-                return Err(failure);
+            batch.push(Put {
+                key,
+                value,
+                revision,
+            });
+            bytes += size;
+        }
+        self.write_batch(&mut to, &batch).await
+    }
+
+    /// A batch that spans ranges is halved until it fits, which also follows a concurrent split.
+    async fn write_batch(&mut self, to: &mut Endpoints, mut puts: &[Put]) -> Result<(), Failure> {
+        let mut count = puts.len();
+        while count > 0 {
+            let (batch, rest) = puts.split_at(count);
+            let (url, response) = match to.ask(Method::POST, "/v1/txn", transaction(batch)).await {
+                Err(failure) if failure.answer == Some(ErrorKind::AcrossRanges) && count > 1 => {
+                    count /= 2;
+                    continue;
+                }
+                result => result?,
+            };
+            *to = to.first(url);
+            let mut results = read::<TxnResult>(&response)?.results.into_iter();
+            for put in batch {
+                let succeeded = matches!(
+                    results.next(),
+                    Some(StepResult::Txn {
+                        succeeded: true,
+                        ..
+                    })
+                );
+                // An earlier attempt may have written it, and lost its response.
+                if !succeeded && !has_value(to, put).await? {
+                    self.changed.push(words::shown(&put.key));
+                }
+                self.done += 1;
             }
-            tokio::time::sleep(PAUSE).await;
+            self.progress.at(self.done as u64);
+            (puts, count) = (rest, rest.len());
         }
-        // The change may come from an earlier attempt whose answer was lost.
-        match self.to.ask(Method::GET, &path, Bytes::new()).await {
-            Ok((_, found)) => Ok(found.body == value),
-            Err(failure) if failure.answer == Some(ErrorKind::NotFound) => Ok(false),
-            Err(failure) => Err(failure),
-        }
+        Ok(())
     }
 }
 
-/// The request that writes a key if it has the revision `over`. Only a transaction takes the longest
-/// values, and only `PUT` is known to all versions.
-fn conditional_write(key: &[u8], value: &[u8], over: u64) -> (Method, String, Bytes) {
-    if value.len() <= MAX_VALUE_BYTES {
-        let target = format!("/v1/kv/{}?if_revision={over}", encode(key));
-        return (Method::PUT, target, Bytes::copy_from_slice(value));
-    }
-    let (key, value) = (BASE64_STANDARD.encode(key), BASE64_STANDARD.encode(value));
-    let txn = json!({
-        "if": [{ "key_base64": key, "mod_revision": over }],
-        "then": [{ "do": "put", "key_base64": key, "value_base64": value }],
+/// Each put is a nested transaction, so that a conflict does not affect the other keys.
+fn transaction(puts: &[Put]) -> Bytes {
+    let steps = puts.iter().map(|put| {
+        let (key, value) = (
+            BASE64_STANDARD.encode(&put.key),
+            BASE64_STANDARD.encode(&put.value[..]),
+        );
+        json!({
+            "do": "txn",
+            "if": [{ "key_base64": key, "mod_revision": put.revision }],
+            "then": [{ "do": "put", "key_base64": key, "value_base64": value }],
+        })
     });
-    (Method::POST, "/v1/txn".into(), txn.to_string().into())
+    json!({ "then": Vec::from_iter(steps) }).to_string().into()
+}
+
+async fn has_value(to: &Endpoints, put: &Put) -> Result<bool, Failure> {
+    let path = format!("/v1/kv/{}", encode(&put.key));
+    match to.ask(Method::GET, &path, Bytes::new()).await {
+        Ok((_, found)) => Ok(found.body == put.value[..]),
+        Err(failure) if failure.answer == Some(ErrorKind::NotFound) => Ok(false),
+        Err(failure) => Err(failure),
+    }
 }
 
 /// Bytes that arrive in pieces, as a reader.
