@@ -12,6 +12,9 @@ const ROUNDED_BY_LUA: u64 = 100_000_000_000_000;
 /// 2025-01-01 in Unix time.
 const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 
+/// 2026-12-01 in Unix time. It stands in for the creation time, which an etcd snapshot does not record.
+const ETCD_CREATED: u64 = 1_796_083_200;
+
 /// The increment if the clock is behind the store, as etcd recommends.
 pub const LOST_REVISIONS: u64 = 1_000_000_000;
 
@@ -53,15 +56,41 @@ impl RevisionClock {
         )
     }
 
-    fn at(self, revision: u64, now: Duration) -> u64 {
-        let reading = match self {
-            RevisionClock::Short => now.saturating_sub(EPOCH).as_micros() / 10,
-            RevisionClock::Long => now.as_micros(),
+    /// The next revision of a store that is restored at a Unix time. `highest` is the highest known revision.
+    ///
+    /// A backup that was ahead of the clock keeps its lead, so each restore continues above the last.
+    #[must_use]
+    pub fn after_restore(self, backup: &Head, highest: u64, now: Duration) -> u64 {
+        let created = match backup.created {
+            0 if backup.version.is_empty() => ETCD_CREATED,
+            0 => return self.at(highest, now),
+            created => created,
         };
-        match u64::try_from(reading) {
-            Ok(reading) if reading > revision => reading,
-            _ => revision.saturating_add(LOST_REVISIONS),
-        }
+        let [start, end] = [created, created.saturating_add(1)]
+            .map(|time| self.reading(Duration::from_secs(time)));
+        let saved = backup.highest_revision();
+        let lead = if saved > end { saved - start } else { 0 };
+        above(highest, self.reading(now).saturating_add(lead))
+    }
+
+    fn at(self, revision: u64, now: Duration) -> u64 {
+        above(revision, self.reading(now))
+    }
+
+    fn reading(self, time: Duration) -> u64 {
+        let reading = match self {
+            RevisionClock::Short => time.saturating_sub(EPOCH).as_micros() / 10,
+            RevisionClock::Long => time.as_micros(),
+        };
+        u64::try_from(reading).unwrap_or(u64::MAX)
+    }
+}
+
+fn above(revision: u64, reading: u64) -> u64 {
+    if reading > revision {
+        reading
+    } else {
+        revision.saturating_add(LOST_REVISIONS)
     }
 }
 
@@ -94,6 +123,30 @@ mod tests {
         assert!(after(29 * 365 * 86_400) < ROUNDED_BY_LUA);
         for ahead in [after(1), 1 << 60] {
             assert_eq!(revision_after_loss_at(ahead, NOW), ahead + LOST_REVISIONS);
+        }
+    }
+
+    #[test]
+    fn repeated_restores_rise_even_if_the_backup_is_ahead_of_the_clock() {
+        let just_ahead = revision_after_loss_at(7, NOW) + 1_000_000;
+        for created in [0, NOW.as_secs() - 1] {
+            for revision in [7, just_ahead, ROUNDED_BY_LUA / 2, 1 << 60] {
+                let head = Head {
+                    revision,
+                    created,
+                    ..Head::default()
+                };
+                let after = |seconds| {
+                    RevisionClock::of(&head).after_restore(
+                        &head,
+                        revision,
+                        NOW + Duration::from_secs(seconds),
+                    )
+                };
+                assert!(after(0) > revision);
+                assert!((0..20).all(|second| after(second + 1) >= after(second) + 100_000));
+                assert_eq!(after(0) < ROUNDED_BY_LUA, revision < ROUNDED_BY_LUA);
+            }
         }
     }
 

@@ -125,7 +125,8 @@ impl Restore {
             )
         })?;
         let clock = RevisionClock::of(head).max(RevisionClock::covering(highest));
-        let by_clock = clock.after_loss(highest);
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let by_clock = clock.after_restore(head, highest, now);
         let next = |revision: u64| match start {
             NextRevision::Clock => by_clock,
             NextRevision::Seamless => revision.saturating_add(1),
