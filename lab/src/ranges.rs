@@ -54,6 +54,8 @@ const LETTERS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 pub struct Played {
     /// The healed cluster.
     pub cluster: Cluster,
+    /// How many nodes stayed down while a copy of the cluster made progress.
+    pub left_down: usize,
     /// Its readers.
     pub readers: Readers,
     /// What its operator has done.
@@ -107,9 +109,11 @@ pub(crate) fn range_storm_with(
         Ok(())
     })?;
     on_ranges::rest(&mut cluster);
+    let unhealed = cluster.clone();
     readers.finish(&mut cluster)?;
     on_ranges::finish(&mut cluster)?;
     Ok(Played {
+        left_down: unhealed.finish_with_majority()?,
         cluster,
         readers,
         rescues: Rescues::default(),

@@ -140,3 +140,11 @@ fn a_range_has_its_world_before_a_node_acts_on_it() {
         assert_eq!(hand_over_storm(seed).err(), None);
     }
 }
+
+#[test]
+fn most_runs_prove_progress_while_nodes_stay_down() {
+    for run in [range_storm, hand_over_storm] {
+        let proofs = (0..8).filter(|seed| run(*seed).unwrap().left_down > 0);
+        assert!(proofs.count() >= 4);
+    }
+}

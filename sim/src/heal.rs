@@ -32,11 +32,10 @@ pub fn heal(world: &mut World) {
 
 /// The same with a watcher.
 pub fn heal_watched(world: &mut World, watch: &mut impl Watch) {
-    // Nodes with server options depend on the watcher to forward requests, and it cannot be copied.
-    let copy = (!world.setup().as_server).then(|| world.clone());
+    let copy = world.clone();
     heal_all(world, watch);
     if world.violation().is_none()
-        && let Some(detail) = copy.and_then(majority::failure)
+        && let Some(detail) = majority::failure(copy)
     {
         world.report_stuck(detail);
     }

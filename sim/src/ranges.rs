@@ -19,6 +19,7 @@
 //! | `callers`  | operators and new machines, which ask `main`'s leader    |
 //! | `writers`  | clients, which route by the map of any node              |
 //! | `checks`   | what must hold across groups                             |
+//! | `majority` | progress with only a majority of each group healed       |
 //! | `start`    | clusters to begin with                                   |
 
 mod callers;
@@ -29,6 +30,7 @@ mod group;
 mod lending;
 mod links;
 mod machine;
+mod majority;
 mod maps;
 mod recovery;
 mod start;

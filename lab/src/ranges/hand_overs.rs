@@ -99,6 +99,7 @@ pub(crate) fn hand_over_storm_with(
         dice.hand_over().map(Event::Change).into_iter().collect()
     }));
     rage(&mut cluster, &mut draw, &kinds, |it| clients.tick(it))?;
+    let unhealed = cluster.clone();
     clients.finish(&mut cluster)?;
     let rescues = Rescues {
         backups: clients.backups.taken,
@@ -107,6 +108,7 @@ pub(crate) fn hand_over_storm_with(
     };
     let watched_in_main = cluster.in_world(0, |world| witness_of(world).watched());
     Ok(Played {
+        left_down: unhealed.finish_with_majority()?,
         cluster,
         readers: clients.readers,
         rescues,

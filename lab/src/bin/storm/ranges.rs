@@ -39,6 +39,8 @@ pub struct RangeTotal {
     totals: Totals,
     rescues: Rescues,
     revocations: u64,
+    /// Runs that made progress while some nodes stayed down.
+    with_majority: u64,
     events_in_main: u64,
     reads: u64,
     refused_reads: u64,
@@ -74,12 +76,14 @@ impl RangeTotal {
         match result {
             Ok(Played {
                 cluster,
+                left_down,
                 readers,
                 rescues,
                 revocations,
                 watched_in_main: (events, _),
             }) => {
                 self.revocations += revocations;
+                self.with_majority += u64::from(left_down > 0);
                 self.events_in_main += events;
                 let (all, one) = (&mut self.totals, cluster.totals());
                 all.written += one.written;
@@ -132,13 +136,14 @@ impl RangeTotal {
                  of members, {switches} hand-overs and {aborts} aborted ones, {backups} backups \
                  ({backups_in_hand_overs} during a hand-over), {recoveries} recoveries \
                  ({recoveries_from_backups} from a backup, {recoveries_in_hand_overs} during a hand-over), \
-                 {} revocations in several groups, {} events of watches in main, \
+                 {} revocations in several groups, {} events of watches in main, {} runs with a bare majority, \
                  {written} writes, {} reads; refused for an old map: {misrouted} writes, {} reads",
                 self.clusters,
                 self.seconds,
                 self.last_replica,
                 self.revocations,
                 self.events_in_main,
+                self.with_majority,
                 self.reads,
                 self.refused_reads
             );
