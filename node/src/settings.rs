@@ -5,6 +5,7 @@
 //! the settings: a new field needs a feature level.
 
 use crate::access::Access;
+use crate::admission::UsedIds;
 use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION, keys_of};
 use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,9 @@ pub struct Settings {
     pub ranges: RangeMap,
     /// The last id that was reserved for a node without `--id`.
     pub last_id: u64,
+    /// The IDs of past and present members. If an older node drops them, the leader records them again.
+    #[serde(skip_serializing_if = "UsedIds::is_empty")]
+    pub used_ids: UsedIds,
     /// For each group, the last compaction that an etcd client requested. It needs no feature level: if an
     /// older node drops it, repeating that compaction merely succeeds once more.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

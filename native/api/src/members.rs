@@ -148,6 +148,12 @@ pub async fn make_change(
     check(main, &wish.change)?;
     check_removal(&main.node, wish)?;
     let here = |limits| async move {
+        if matches!(
+            wish.change,
+            MemberChange::Remove { .. } | MemberChange::Replace { .. }
+        ) {
+            ids::record_used_ids(main).await;
+        }
         let ended = try_change(main, wish, limits).await?;
         learn_address(main, &wish.change);
         match ended.outcome {

@@ -161,10 +161,15 @@ impl Peers {
             disks.clone(),
             tasks.clone(),
         );
-        let streams = Streams::new(links.clone(), groups.clone(), settings, tasks.clone());
+        let streams = Streams::new(
+            links.clone(),
+            groups.clone(),
+            settings.clone(),
+            tasks.clone(),
+        );
         Peers {
             client: parts.client,
-            roster: Arc::new(Roster::new(me, disks.used(), tasks.clone())),
+            roster: Arc::new(Roster::new(me, disks.used(), settings, tasks.clone())),
             disks,
             groups,
             links,

@@ -3,6 +3,7 @@
 
 use crate::lock;
 use crate::tasks::Tasks;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Members, Membership};
 use raftwerk_node::admission::UsedIds;
 use std::collections::BTreeSet;
@@ -12,6 +13,7 @@ use std::sync::{Arc, Mutex};
 pub struct Roster {
     me: u64,
     known: Mutex<Known>,
+    settings: Arc<LocalSettings>,
     tasks: Arc<Tasks>,
 }
 
@@ -25,12 +27,22 @@ struct Known {
 }
 
 impl Roster {
-    pub(crate) fn new(me: u64, used: UsedIds, tasks: Arc<Tasks>) -> Roster {
+    pub(crate) fn new(
+        me: u64,
+        used: UsedIds,
+        settings: Arc<LocalSettings>,
+        tasks: Arc<Tasks>,
+    ) -> Roster {
         let known = Mutex::new(Known {
             used,
             ..Known::default()
         });
-        Roster { me, known, tasks }
+        Roster {
+            me,
+            known,
+            settings,
+            tasks,
+        }
     }
 
     /// The newest committed members, if this node knows any.
@@ -61,7 +73,9 @@ impl Roster {
     /// Ids that nodes ever had.
     #[must_use]
     pub fn used(&self) -> UsedIds {
-        lock(&self.known).used.clone()
+        let mut used = lock(&self.known).used.clone();
+        used.add(self.settings.get().used_ids.0.iter().copied());
+        used
     }
 
     /// Notes that the ids of these members are used. They are committed.

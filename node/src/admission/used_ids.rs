@@ -2,7 +2,8 @@
 //!
 //! A new node with an old id would count for votes and entries that it never promised to keep. The
 //! log does not contain all ids, since it is trimmed. So every node records the members that it
-//! sees committed, and a node that may have missed some asks the others.
+//! sees committed, and the leader copies them to the settings, so that snapshots include them. Older
+//! leaders do not, so a node that may have missed some also asks the others.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,12 @@ const MAX_RANGES: usize = 1_000;
 pub struct UsedIds(pub Vec<[u64; 2]>);
 
 impl UsedIds {
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether a node ever had this id.
     #[must_use]
     pub fn contains(&self, id: u64) -> bool {

@@ -5,6 +5,7 @@
 
 use crate::group::Group;
 use crate::members::change_members;
+use crate::members::ids::keep_used_ids;
 use crate::{ApiOptions, NodeInfo};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{FollowUp, Member, Settings};
@@ -48,6 +49,7 @@ pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
             info!("published to the etcd member list as {:?}", profile.name);
         }
         if leader == Some(main.node.id) {
+            keep_used_ids(main).await;
             let _ = follow_up(main).await;
         }
         if let Ok(Err(_ended)) = timeout(PAUSE, news.changed()).await {

@@ -1,4 +1,4 @@
-//! `POST /v1/cluster/ids`: reserves an id for a node that joins without one.
+//! Keeps member IDs unique. `POST /v1/cluster/ids` reserves one for a node that joins without an ID.
 //!
 //! The counter is replicated, so no id is given twice. A node that dies before it has stored its id
 //! leaves only a gap: it becomes a member by a second request.
@@ -9,9 +9,14 @@ use crate::{Answer, json};
 use axum::extract::State;
 use axum::http::StatusCode;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::admission::UsedIds;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A cluster that rejects writes must still be able to remove a member.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers with the id.
 pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
@@ -29,4 +34,38 @@ pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
         Ok(settings.last_id)
     };
     Ok(json(StatusCode::OK, &main.change_settings(next).await?))
+}
+
+/// Copies the used IDs to the settings. A node that catches up from a snapshot then also knows the members
+/// that joined and left while it was down. [`keep_used_ids`] retries a failure.
+pub(super) async fn record_used_ids(main: &Group) {
+    if has_unrecorded_ids(main) {
+        let record = |settings: &mut Settings| {
+            Ok::<_, ApiError>(settings.used_ids.add(main.node.peers.roster.used().0))
+        };
+        let _ = tokio::time::timeout(RECORD_TIMEOUT, Box::pin(main.change_settings(record))).await;
+    }
+}
+
+/// Called periodically on the leader, which also covers the members that the autopilot will remove. A cluster
+/// that has only had its initial members writes nothing.
+pub async fn keep_used_ids(main: &Group) {
+    if has_unrecorded_ids(main)
+        && let Ok(status) = main.status().await
+    {
+        let members = status.members.iter().map(|member| member.id);
+        let mut initial = UsedIds::default();
+        initial.add(
+            members
+                .filter(|id| status.founders.contains(id))
+                .map(|id| [id, id]),
+        );
+        if main.node.peers.roster.used() != initial {
+            record_used_ids(main).await;
+        }
+    }
+}
+
+fn has_unrecorded_ids(main: &Group) -> bool {
+    main.node.peers.roster.used() != main.node.settings().used_ids
 }
