@@ -161,16 +161,7 @@ pub async fn monitor(main: &Group) {
         let problems = match status(main).await {
             Ok(status) => status.problems,
             Err(_) if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,
-            // The earlier problems are not known to be resolved.
-            Err(_) => {
-                let message = "its event loop does not respond";
-                let stalled =
-                    Critical.problem("unresponsive", message, "Check its disk and CPU load.");
-                let mut all = main.node.problems.borrow().clone();
-                all.push(stalled.on(main.node.id));
-                all.dedup();
-                all
-            }
+            Err(_) => HealthProblem::while_unresponsive(main.node.id, &main.node.problems.borrow()),
         };
         let before = main.node.problems.send_replace(problems.clone());
         let is_ours = |problem: &&HealthProblem| !LOGGED_AT_SOURCE.contains(&problem.kind.as_str());

@@ -80,6 +80,17 @@ fn raised_by(node: Option<u64>) -> String {
 }
 
 impl HealthProblem {
+    /// The problems of a node whose event loop does not respond. Its earlier ones are not known to be resolved.
+    #[must_use]
+    pub fn while_unresponsive(node: u64, earlier: &[HealthProblem]) -> Vec<HealthProblem> {
+        let message = "its event loop does not respond";
+        let stalled =
+            Severity::Critical.problem("unresponsive", message, "Check its disk and CPU load.");
+        let mut all = [earlier, &[stalled.on(node)]].concat();
+        all.dedup();
+        all
+    }
+
     /// The NOSPACE alarm, with the node that raised it if that is known.
     #[must_use]
     pub fn nospace_alarm(node: Option<u64>) -> HealthProblem {
@@ -204,5 +215,22 @@ impl Status {
             all.push(Critical.problem("range_unavailable", &format!("The {advice}."), ""));
         }
         all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unresponsive_node_is_critical_once_and_keeps_its_other_problems() {
+        let earlier = [HealthProblem::nospace_alarm(Some(2))];
+        let all = HealthProblem::while_unresponsive(1, &earlier);
+        assert_eq!(all[..1], earlier);
+        assert_eq!(
+            (&*all[1].kind, all[1].severity),
+            ("unresponsive", Severity::Critical)
+        );
+        assert_eq!(HealthProblem::while_unresponsive(1, &all), all);
     }
 }
