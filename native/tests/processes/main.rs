@@ -34,3 +34,4 @@ mod stopping;
 mod storm;
 mod together;
 mod upgrade;
+mod used_ids;

@@ -35,7 +35,7 @@ impl Cluster {
     }
 
     /// Its output, or its error.
-    fn run(&self, node: u64, line: &str) -> Result<String, String> {
+    pub(crate) fn run(&self, node: u64, line: &str) -> Result<String, String> {
         let output = self.command(node, line).output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
         if output.status.success() {

@@ -11,6 +11,8 @@ use axum::http::{HeaderMap, StatusCode};
 use raftwerk_net::client::{Limits, request};
 use serde_json::Value;
 use std::process::{Command, Output};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 /// A proxy of a node. It asks `instead` first, with method and path: a status is the whole answer.
 async fn proxy(
@@ -20,13 +22,17 @@ async fn proxy(
     let pass = async move |asked: Request| {
         let (head, body) = asked.into_parts();
         if let Some(status) = instead(&format!("{} {}", head.method, head.uri.path())) {
-            return (StatusCode::from_u16(status).unwrap(), Bytes::new());
+            return (
+                StatusCode::from_u16(status).unwrap(),
+                HeaderMap::new(),
+                Bytes::new(),
+            );
         }
         let body = to_bytes(body, 1 << 20).await.unwrap();
         let url = format!("{node}{}", head.uri);
         let answer = request(head.method, &url, HeaderMap::new(), body, Limits::default()).await;
         let answer = answer.unwrap();
-        (answer.status, answer.body)
+        (answer.status, answer.headers, answer.body)
     };
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -85,7 +91,7 @@ async fn a_restore_leaves_what_others_delete_and_never_says_that_nothing_was_don
     // Somebody deletes `a` just before it is written.
     let node = cluster.url(1);
     let meanwhile = proxy(cluster.url(1), move |asked| {
-        if asked == "PUT /v1/kv/a" {
+        if asked == "POST /v1/txn" {
             assert_eq!(code(&run(&node, &["del", "a"])), 0);
         }
         None
@@ -98,10 +104,40 @@ async fn a_restore_leaves_what_others_delete_and_never_says_that_nothing_was_don
         "{why}"
     );
     assert_eq!(said(&cluster, &["list"]), "b\told\n");
+}
 
-    both("new");
-    let strict = proxy(cluster.url(1), |asked| {
-        (asked == "PUT /v1/kv/a").then_some(403)
-    });
-    assert_eq!(code(&run(&strict.await, &restore)), 2, "b may be written");
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partial_restore_exits_with_2_and_can_be_repeated() {
+    let old = Cluster::start(1, &[]);
+    old.leader().await;
+    for key in 0..250 {
+        old.put_with_retry(1, &format!("k{key:03}"), "v").await;
+    }
+    let file = old.data(9).display().to_string();
+    said(&old, &["backup", &file]);
+    for (route, accepted, visible, flags) in [
+        ("POST /v1/restore", 1, 0, &[][..]),
+        ("POST /v1/restore", 2, 0, &[]),
+        ("POST /v1/txn", 1, 100, &["--keys-only"]),
+    ] {
+        let (new, count) = (Cluster::start(1, &[]), Arc::new(AtomicUsize::new(0)));
+        new.leader().await;
+        let failing = proxy(new.url(1), move |asked| {
+            (asked == route && count.fetch_add(1, SeqCst) >= accepted).then_some(403)
+        });
+        let restore = [&["restore", &file, "--json"][..], flags].concat();
+        let ended = run(&failing.await, &restore);
+        let printed = String::from_utf8_lossy(&ended.stdout);
+        assert!(
+            code(&ended) == 2 && printed.contains("partly_restored"),
+            "{ended:?}"
+        );
+        assert_eq!(new.all_keys(1).await.len(), visible);
+        if visible > 0 {
+            // The next batch spans two groups.
+            said(&new, &["range", "add", "high", "k137.."]);
+        }
+        said(&new, &restore);
+        assert_eq!(new.all_keys(1).await.len(), 250);
+    }
 }

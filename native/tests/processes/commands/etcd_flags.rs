@@ -299,9 +299,9 @@ fn a_burst_of_connections_is_queued() {
     }
 }
 
-fn watch(cluster: &Cluster, progress_notify: bool) -> Running {
+fn watch(cluster: &Cluster, request: &Value) -> Running {
     said(cluster, &["put", "other", "", "--timeout", "60"]);
-    let request = json!({"create_request": {"key": "aw==", "progress_notify": progress_notify}});
+    let request = json!({"create_request": request});
     let mut curl = Command::new("curl");
     curl.args(["-sN", "--noproxy", "*", "-d", &request.to_string()])
         .arg(cluster.url(1) + "/v3/watch");
@@ -313,26 +313,12 @@ fn watch(cluster: &Cluster, progress_notify: bool) -> Running {
 #[test]
 fn progress_notifications_follow_the_configured_interval() {
     let cluster = Cluster::start(1, &["--watch-progress-notify-interval=100ms"]);
-    let (watch, deadline) = (watch(&cluster, true), Instant::now() + TIMEOUT);
+    let request = json!({"key": "aw==", "progress_notify": true});
+    let (watch, deadline) = (watch(&cluster, &request), Instant::now() + TIMEOUT);
     // At the default interval, these would take 200 seconds.
     for _ in 0..20 {
         assert!(watch.line().contains("revision") && Instant::now() < deadline);
     }
-}
-
-#[tokio::test]
-async fn shutdown_moves_an_idle_watch_past_the_compacted_history() {
-    let cluster = Cluster::start(1, &[]);
-    let idle = watch(&cluster, false);
-    said(&cluster, &["put", "other", ""]);
-    let recent = watch(&cluster, false);
-    let compact = cluster
-        .client(1)
-        .post("/v3/kv/compaction", r#"{"revision":4}"#);
-    assert_eq!(compact.await.status, 200);
-    cluster.signal(1, Signal::TERM);
-    assert!(idle.line().contains(r#""revision":"4""#));
-    assert!(idle.line().contains("error") && recent.line().contains("error"));
 }
 
 #[test]
@@ -344,13 +330,44 @@ fn a_call_that_requires_a_leader_waits_for_the_first_election() {
     assert!(response.contains("200 OK"), "{response}");
 }
 
-#[test]
-fn an_idle_watch_keeps_up_with_automatic_compaction() {
+#[tokio::test]
+async fn an_idle_watch_gets_only_events_and_resumes_after_automatic_compaction() {
     for flag in ["--history-seconds=1", "--history-bytes=1"] {
-        let cluster = Cluster::start(1, &[flag]);
-        let idle = watch(&cluster, false);
-        said(&cluster, &["put", "other", ""]);
-        assert!(idle.line().contains(r#""revision":"3""#), "{flag}");
+        let mut cluster = Cluster::start(1, &[flag, "--snapshot-entries=2"]);
+        // The prefix `k`.
+        let request = json!({"key": "aw==", "range_end": "bA==", "start_revision": 2});
+        let idle = watch(&cluster, &request);
+        for words in [
+            &["put", "a", ""][..],
+            &["del", "a"],
+            &["put", "b", ""],
+            &["put", "b", ""],
+        ] {
+            said(&cluster, words);
+        }
+        let read = || {
+            cluster
+                .client(1)
+                .post("/v3/kv/range", r#"{"key":"YQ==","revision":4}"#)
+        };
+        wait_for("automatic compaction", async || read().await.status == 400).await;
+        cluster.signal(1, Signal::TERM);
+        assert!(idle.line().contains("error"));
+        cluster.wait_for_exit(1).await;
+        cluster.restart(1);
+
+        let deleted = watch(&cluster, &json!({"key": "YQ==", "start_revision": 4}));
+        assert!(deleted.line().contains("compact_revision"));
+        let resumed = watch(&cluster, &request);
+        said(&cluster, &["put", "k1", ""]);
+        assert!(resumed.line().contains("events"), "{flag}");
+
+        let compact = cluster
+            .client(1)
+            .post("/v3/kv/compaction", r#"{"revision":3}"#);
+        assert_eq!(compact.await.status, 200);
+        let cancelled = watch(&cluster, &json!({"key": "eg==", "start_revision": 2}));
+        assert!(cancelled.line().contains("compact_revision"));
     }
 }
 

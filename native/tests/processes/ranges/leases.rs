@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     /// Enables users: `root` with the password `r`, and `app` with `a`.
-    async fn add_users(&self) {
+    pub(crate) async fn add_users(&self) {
         // From a up to z.
         let right = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
         for (path, body) in [
@@ -105,7 +105,7 @@ async fn copies_are_one_lease_after_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_has_lost_a_copy_ends_with_its_next_renewal() {
+async fn a_lease_that_has_lost_a_copy_stays_alive() {
     let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
     let file = cluster.data(9).display().to_string();
@@ -125,10 +125,9 @@ async fn a_lease_that_has_lost_a_copy_ends_with_its_next_renewal() {
     );
     let (path, id) = ("/v3/lease/keepalive", json!({"ID": 7}));
     let kept = new.json_in("high", Method::POST, path, id).await;
-    assert!(
-        kept["result"]["ID"] == "7" && kept["result"]["TTL"].is_null(),
-        "{kept}"
-    );
+    assert_eq!(kept["result"]["TTL"], "3600", "{kept}");
+    assert_eq!(new.run(1, "get n").unwrap(), "leased");
+    new.run_all(&["lease revoke 7 --range high"]);
     assert_eq!(new.all_keys(1).await.len(), 1);
     assert_eq!(new.run(1, "get b").unwrap(), "other");
 }
@@ -254,4 +253,18 @@ async fn generated_ids_do_not_prevent_a_merge() {
             .count(),
         2
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restoring_one_range_keeps_the_leases_that_it_shares() {
+    let cluster = Cluster::after(&["range add low b..t"]).await;
+    let file = cluster.data(9).display().to_string();
+    cluster.run_all(&[
+        &format!("backup {file}"),
+        "lease grant 3600 --id 7 --range low",
+        "put n leased --lease 7 --range low",
+        "range split low m --new high",
+        &format!("restore {file} --range low"),
+    ]);
+    cluster.renewal_reaches("low", "high").await;
 }

@@ -332,3 +332,61 @@ async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
     cluster.run(survivor, "lease revoke 8 --range low").unwrap();
     assert_eq!(cluster.run(survivor, "get z").unwrap(), "other");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_that_is_newer_than_the_backup_keeps_its_keys_in_other_groups() {
+    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    cluster.leader().await;
+    let file = cluster.data(9).display().to_string();
+    cluster.run_all(&[
+        &format!("backup {file}"),
+        "lease grant 3600 --id 7",
+        "put n leased --lease 7",
+        "put c leased --lease 7",
+        "range add low b..f",
+    ]);
+    let node = cluster.lose_low(&cluster.settled(1, 5).await).await;
+    cluster
+        .recover(node, &format!("low --from {file}"))
+        .unwrap();
+    for range in ["main", "low"] {
+        let client = cluster
+            .client(node)
+            .with_headers(&[("raftwerk-range", range)]);
+        assert_eq!(client.post("/v1/leases/7", "").await.status, 200);
+    }
+    assert_eq!(cluster.run(node, "get n").unwrap(), "leased");
+    cluster
+        .run(node, "put c again --lease 7 --range low")
+        .unwrap();
+    cluster.run(node, "lease revoke 7").unwrap();
+    assert!(cluster.all_keys(node).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_revokes_a_lease_unless_a_lost_range_has_a_key_that_it_must_not_write() {
+    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    cluster.leader().await;
+    // The user may not write digits.
+    for id in 7..=9 {
+        cluster.run_all(&[
+            &format!("lease grant 3600 --id {id}"),
+            &format!("put {id} v --lease {id}"),
+            &format!("put n{id} v --lease {id}"),
+        ]);
+    }
+    cluster.run_all(&["range add low 0..f", "del 7", "del 8"]);
+    let view = cluster.settled(1, 5).await;
+    let holders = nodes(&view, "low");
+    cluster.run(holders[0], "get 9 --read follower").unwrap();
+    cluster.add_users().await;
+    holders[1..].iter().for_each(|node| cluster.kill(*node));
+    for (id, node) in [(7, holders[0]), (8, super::outsider(&view, "low"))] {
+        let run = |line: &str| cluster.run(node, &format!("{line} --user app:a"));
+        run(&format!("get n{id}")).unwrap();
+        let denied = run("lease revoke 9").unwrap_err();
+        assert!(denied.contains("permission denied"), "{denied}");
+        run(&format!("lease revoke {id}")).unwrap();
+        assert!(run(&format!("get n{id}")).is_err() && run("get n9").is_ok());
+    }
+}
