@@ -50,6 +50,8 @@ pub const ELECTION: Span = Span::millis(7_000);
 /// Pause before a request is sent to the same leader again.
 pub const RETRY_DELAY: Span = Span::millis(200);
 
+/// How long a forwarded request queues at an overloaded leader before its sender has to resend it.
+pub const FORWARDED_QUEUE_WAIT: Span = Span::millis(1_000);
 /// Pause while a node catches up with what this one already knows.
 const MOMENT: Span = Span::millis(20);
 

@@ -17,7 +17,7 @@ pub struct Options {
     /// Its group: 0 for `main`, or that of a range.
     pub group: u32,
     /// It takes part in its range only while its node's map is confirmed: see
-    /// [`Replica::confirm_map`](crate::Replica::confirm_map).
+    /// `Replica::confirm_map`.
     pub needs_confirmed_map: bool,
     /// Tickets continue after this one, so that a trace can tell those of two lives apart.
     pub last_ticket: u64,

@@ -1,23 +1,25 @@
-//! One node: its replicas, the requests that are on their way to one or wait for a lock, its part in the
-//! cluster, and the placement of ranges.
+//! One node: its replicas, the requests in progress, cluster admission and range placement.
 //!
-//! | file           | content                                                              |
-//! |----------------|----------------------------------------------------------------------|
-//! | `io`           | its options, what callers ask for, and what the driver has to do     |
-//! | `groups`       | its replicas, and the leader of each group                           |
-//! | `calls`        | each request goes to a replica that can serve it, here or elsewhere  |
-//! | `rerouting`    | a request that an old map or a hand-over has refused waits           |
-//! | `locks`        | the calls that wait for a lock, and what they leave behind           |
-//! | `leases`       | shared leases follow the lease log in `main`                         |
-//! | `admitting`    | whether it takes part in its cluster                                 |
-//! | `tasks`        | what placement asks of `main` and of the ranges                      |
-//! | `members`      | a change of the members is examined before it is made                |
-//! | `confirmation` | `main` confirms the map again and again, or the ranges pause         |
+//! | file           | content                                                       |
+//! |----------------|---------------------------------------------------------------|
+//! | `input`, `io`  | inputs; options, calls and outputs                            |
+//! | `driving`      | the order in which a replica is advanced, drained and served  |
+//! | `groups`       | the local replicas, and each group's leader                   |
+//! | `calls`        | routing, forwarding and retries                               |
+//! | `rerouting`    | requests that wait for a newer range map or a key migration   |
+//! | `locks`        | lock waiters and their cleanup                                |
+//! | `leases`       | shared leases, which follow the lease log in `main`           |
+//! | `admitting`    | whether the node takes part in its cluster                    |
+//! | `tasks`        | the reads and writes that placement needs                     |
+//! | `members`      | safety checks before a membership change                      |
+//! | `confirmation` | periodic confirmation of the range map                        |
 
 mod admitting;
 mod calls;
 mod confirmation;
+mod driving;
 mod groups;
+mod input;
 mod io;
 mod leases;
 mod locks;
@@ -28,10 +30,12 @@ mod tasks;
 mod tests;
 
 pub use calls::holder;
+pub use driving::{ReplicaOutput, Step};
 pub use groups::{Recipient, Work};
+pub use input::Input;
 pub use io::{
-    Attempt, AttemptId, Call, Caller, ChangeError, Copying, Environment, Failure, LockStep,
-    Options, Output, OwnReplica,
+    Attempt, AttemptId, AttemptResult, Call, Caller, ChangeError, Copying, Environment, Failure,
+    LockStep, Options, Output, OwnReplica,
 };
 pub use rerouting::Rerouting;
 
@@ -45,7 +49,6 @@ use locks::Locks;
 use members::Examination;
 use raftwerk_core::{NodeId, Time};
 use raftwerk_wire::ranges::RangesView;
-use raftwerk_wire::record;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -54,18 +57,17 @@ use tasks::Tasks;
 /// The number of the group that has the settings, and all keys outside the ranges.
 pub const MAIN: u32 = 0;
 
-/// See the module. `C` is whatever the driver needs to deliver a reply to a caller.
+/// A server's state machine. `C` is whatever the driver needs to deliver a reply to a caller.
 ///
-/// The driver [`start`](Self::start)s the replica of `main`, and then repeats these steps. Between two
-/// rounds it sleeps until new input, the [`deadline`](Self::deadline), or that of a replica.
+/// The driver starts the replica of `main` with [`Input::Start`] and then repeats these steps. In
+/// between, it sleeps until new input, the node's [`deadline`](Self::deadline) or a replica's.
 ///
-/// 1. Pass on what has happened to the node: a [`call`](Self::call), the end of an attempt, a
-///    [report](Self::hear).
-/// 2. [`advance`](Self::advance), and carry out every output of [`poll`](Self::poll).
-/// 3. Give a turn to each replica that has input, as [`Replica`](crate::Replica) describes. The driver
-///    reaches it as `node[group]`, except for [`input`](Self::input), [`request`](Self::request),
-///    [`advance_replica`](Self::advance_replica), [`poll_replica`](Self::poll_replica) and
-///    [`poll_reply`](Self::poll_reply), which the node has to see. Then go back to 2.
+/// 1. [`handle`](Self::handle) each input, and [`complete`](Self::complete) forwarded attempts.
+/// 2. [`advance`](Self::advance), and carry out each output of [`poll`](Self::poll).
+/// 3. [`step`](Self::step) each replica that has work, and carry out each output of
+///    [`poll_replica`](Self::poll_replica). Then go back to 2.
+///
+/// `node[group]` is a read-only view of a replica.
 #[derive(Clone)]
 pub struct Node<C> {
     id: u64,
@@ -88,6 +90,8 @@ pub struct Node<C> {
     /// Something has happened that [`advance`](Self::advance) has yet to see.
     has_news: bool,
     view_has_changed: bool,
+    /// Callers of [`Input::RefreshView`].
+    viewers: Vec<C>,
     outputs: VecDeque<Output<C>>,
     #[cfg(feature = "sabotage")]
     fault: Option<crate::Fault>,
@@ -130,6 +134,7 @@ impl<C: Caller> Node<C> {
             replica_steps: ReplicaSteps::Done,
             has_news: false,
             view_has_changed: false,
+            viewers: Vec::new(),
             outputs: VecDeque::new(),
             #[cfg(feature = "sabotage")]
             fault: options.placement.fault,
@@ -137,13 +142,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Before the first round: the log holds this replica of a range, or the note that it was destroyed.
-    pub fn restore(&mut self, group: u32, replica: record::Replica) {
-        self.placement.restore(group, replica);
-    }
-
     /// The step of the last [`Output::Replica`] is done.
-    pub fn replica_step_done(&mut self) {
+    fn replica_step_done(&mut self) {
         (self.replica_steps, self.has_news) = (ReplicaSteps::Due, true);
         self.pass_confirmation_on();
     }
@@ -152,6 +152,9 @@ impl<C: Caller> Node<C> {
     pub fn advance(&mut self, now: Time, world: &impl Environment) {
         self.follow_map();
         self.stay_in_touch(now);
+        if !self.viewers.is_empty() {
+            self.look(now, world);
+        }
         // Each part may give work to those before it.
         while self.deadline() <= now {
             self.has_news = false;
@@ -171,6 +174,8 @@ impl<C: Caller> Node<C> {
         if std::mem::take(&mut self.view_has_changed) {
             self.outputs.push_back(Output::View);
         }
+        self.outputs
+            .extend(self.viewers.drain(..).map(Output::Done));
     }
 
     /// The next thing to do.
@@ -198,7 +203,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Brings the [`view`](Self::view) up to date. False if this node knows no members yet.
-    pub fn look(&mut self, now: Time, world: &impl Environment) -> bool {
+    fn look(&mut self, now: Time, world: &impl Environment) -> bool {
         self.follow_map();
         self.report_own_ranges(now);
         let main = self[MAIN].raft().view();
@@ -226,7 +231,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Whether no leader has waited for a replica of this node, at some time since its start.
-    pub fn has_caught_up(&mut self, now: Time) -> bool {
+    fn has_caught_up(&mut self, now: Time) -> bool {
         self.follow_map();
         self.placement.has_caught_up(now)
     }

@@ -54,7 +54,7 @@ pub enum Input {
     LogInTheWay,
     /// Other nodes remember this one with another disk: it has lost its data.
     Forgot,
-    /// The snapshot that [`Replica::begin_snapshot`] began is on disk.
+    /// The snapshot that the replica began is on disk.
     SnapshotTaken(SnapshotMeta),
     /// That snapshot could not be written.
     SnapshotFailed,
@@ -77,17 +77,7 @@ pub enum Halt {
 
 /// One member of one Raft group. `C` is whatever the driver needs to deliver a reply to a caller.
 ///
-/// Its [`Node`](crate::Node) takes over `input`, `request`, `advance`, `poll` and `poll_reply`.
-///
-/// A driver repeats these steps, and then sleeps until [`deadline`](Self::deadline) or new input:
-///
-/// 1. Any number of [`input`](Self::input)s and [`request`](Self::request)s, then
-///    [`advance`](Self::advance).
-/// 2. [`poll`](Self::poll) until it returns `None`, and do what the outputs ask for.
-/// 3. [`apply`](Self::apply) what is committed, or [`install`](Self::install) a snapshot. This may
-///    also happen later, or in parts. It is an input, so go back to 2.
-/// 4. [`serve`](Self::serve), and deliver every [`poll_reply`](Self::poll_reply).
-/// 5. [`publish`](Self::publish), and [`begin_snapshot`](Self::begin_snapshot).
+/// Its [`Node`](crate::Node) drives it. Drivers construct it, and afterwards can only read it.
 #[derive(Clone, Debug)]
 pub struct Replica<C> {
     options: Options,
@@ -185,7 +175,7 @@ impl<C> Replica<C> {
     // ------------------------------------------------------------------ input
 
     /// Handles an input.
-    pub fn input(&mut self, now: Time, input: Input) {
+    pub(crate) fn input(&mut self, now: Time, input: Input) {
         match input {
             Input::Message(_) if self.is_paused(now) => {}
             Input::Message(message) => self.raft.receive(now, message),
@@ -219,7 +209,7 @@ impl<C> Replica<C> {
     }
 
     /// Takes a request. Its reply may be ready at once.
-    pub fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
+    pub(crate) fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
         match request {
             Request::Write(_) if self.options.gather_writes => {
                 self.gathering.add((request, caller))
@@ -234,7 +224,7 @@ impl<C> Replica<C> {
 
     /// Ends a round of inputs: proposes the writes that have waited long enough, the end of leases
     /// whose time is over, and a compaction that is due.
-    pub fn advance(&mut self, now: Time, host: &mut impl Host) {
+    pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
         #[cfg(feature = "sabotage")]
         self.skip_sync(now);
         if self.options.gather_writes {
@@ -270,7 +260,7 @@ impl<C> Replica<C> {
     ///
     /// The driver performs `Write`, `Send`, `Stream`, `Discard` and `Install`. All others are only
     /// news, for logs and checks.
-    pub fn poll(&mut self) -> Option<Output> {
+    pub(crate) fn poll(&mut self) -> Option<Output> {
         if self.halted.is_some() {
             return None;
         }
@@ -325,7 +315,7 @@ impl<C> Replica<C> {
     ///
     /// `now` must be read from the clock after the store last changed (trap L6): the process may
     /// have been paused since, and the leader's lease may be over.
-    pub fn serve(&mut self, now: Time, host: &mut impl Host) -> bool {
+    pub(crate) fn serve(&mut self, now: Time, host: &mut impl Host) -> bool {
         if self.halted.is_some() {
             return false;
         }
@@ -362,12 +352,12 @@ impl<C> Replica<C> {
     }
 
     /// The next reply. Take all of them before the store changes again: see [`ReadPermit`].
-    pub fn poll_reply(&mut self) -> Option<(C, Reply)> {
+    pub(crate) fn poll_reply(&mut self) -> Option<(C, Reply)> {
         self.replies.pop_front()
     }
 
     /// The next trace event of the core.
-    pub fn poll_event(&mut self) -> Option<Event> {
+    pub(crate) fn poll_event(&mut self) -> Option<Event> {
         self.raft.poll_event()
     }
 

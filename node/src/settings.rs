@@ -5,7 +5,7 @@
 //! the settings: a new field needs a feature level.
 
 use crate::access::Access;
-use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION, keys_of};
+use raftwerk_kv::{Command, Request, Store, keys_of};
 use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,23 +113,21 @@ impl Settings {
     /// keys of a range, nor add a range where keys exist: both would hide a write that was acknowledged.
     #[must_use]
     pub fn admit(&self, entry: &[u8], store: &Store) -> bool {
-        self.conflict(entry, store).is_none()
+        Request::decode(entry)
+            .ok()
+            .is_none_or(|request| self.conflict(&request.command, store).is_none())
     }
 
     /// Why it may not.
-    pub(crate) fn conflict(&self, entry: &[u8], store: &Store) -> Option<Conflict> {
+    pub(crate) fn conflict(&self, command: &Command, store: &Store) -> Option<Conflict> {
         let map = &self.ranges;
-        if map.ranges.is_empty() && Request::version_of(entry) <= TRANSACTION_VERSION {
-            return None;
-        }
-        match Request::decode(entry).ok()?.command {
+        match command {
             Command::SetSettings { value, .. } => {
-                let next = Settings::read(0, &value).ranges;
+                let next = Settings::read(0, value).ranges;
                 hides_keys(map, &next, store).then_some(Conflict::RangeOverKeys)
             }
-            command => map
-                .claims(&keys_of(&command))
-                .map(|_| Conflict::KeysOfRange),
+            _ if map.ranges.is_empty() => None,
+            command => map.claims(&keys_of(command)).map(|_| Conflict::KeysOfRange),
         }
     }
 

@@ -24,7 +24,7 @@ use clients::SimReplica;
 pub(crate) use clients::{Caller, Process};
 use raftwerk_core::{Durable, Raft, Span, Time};
 use raftwerk_kv::Store;
-use raftwerk_node::node::MAIN;
+use raftwerk_node::node::{Input as NodeInput, MAIN};
 use raftwerk_node::{Input, Options, Replica, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
@@ -190,20 +190,18 @@ impl Node {
             self.process = Some(Rc::new(Process::new(options)));
         }
         self.condition = NodeCondition::Up;
-        let (group, process) = (self.group, self.process_mut());
-        process
-            .expect("a cluster has lent it")
-            .start(group, replica);
+        assert!(self.process.is_some(), "a cluster has lent it");
+        self.tell(now, NodeInput::Start(self.group, replica.into()));
         (self.timer, self.timer_cause) = (Time::NEVER, 0);
         Ok(())
     }
 
     /// Stops at once: only the disk remains, with few or none of the unsynced writes.
-    pub fn crash(&mut self, model: &DiskModel) {
+    pub fn crash(&mut self, now: u64, model: &DiskModel) {
         self.last_ticket = self.last_ticket();
         match self.group {
             MAIN => self.process = None,
-            group => drop(self.process_mut().map(|process| process.stop(group))),
+            group => self.tell(now, NodeInput::Stop(group)),
         }
         self.replies.clear();
         self.condition = NodeCondition::Crashed;
@@ -262,10 +260,12 @@ impl Node {
         Some(&self.process.as_ref().filter(|_| runs)?[self.group])
     }
 
-    /// The same, to change it.
-    pub fn replica_mut(&mut self) -> Option<&mut SimReplica> {
-        let group = self.group;
-        Some(&mut self.process_mut()?[group])
+    /// Passes an input to the process, if it runs. `now` is the world's time.
+    pub fn tell(&mut self, now: u64, input: NodeInput<Caller>) {
+        let now = self.time(now);
+        if let Some(process) = self.process_mut() {
+            process.handle(now, input);
+        }
     }
 
     /// Its core, while it runs.
@@ -278,12 +278,9 @@ impl Node {
         self.replica().map(|replica| replica.store())
     }
 
-    /// Gives an input to the replica, if it runs, at a moment of the world.
+    /// Passes an input to the replica, if it runs.
     pub fn input(&mut self, now: u64, input: Input) {
-        let (now, group) = (self.time(now), self.group);
-        if let Some(process) = self.process_mut() {
-            process.input(now, group, input);
-        }
+        self.tell(now, NodeInput::Replica(self.group, input));
     }
 
     /// Whether its replica drops the messages of its peers, at a moment of the world.

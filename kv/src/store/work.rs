@@ -24,6 +24,14 @@ impl<'a> DecodedEntry<'a> {
         let request = Request::decode_with_detail(entry);
         Self { entry, request }
     }
+
+    /// The command, unless the entry is damaged or unreadable.
+    pub fn command(&self) -> Option<&Command> {
+        self.request
+            .as_ref()
+            .ok()
+            .map(|(request, _)| &request.command)
+    }
 }
 
 impl Store {

@@ -12,7 +12,7 @@ use raftwerk_node::admission::{
     Admission, Levels, Refusal, Start, UsedIds, asks_to_join, check_greeting, level_of,
 };
 use raftwerk_node::members::Objection;
-use raftwerk_node::node::{self, MAIN};
+use raftwerk_node::node::{self, MAIN, ReplicaOutput, Step};
 use raftwerk_node::{AdminOutcome, Host, Input, Options, Replica, Reply, Request, WriteOutcome};
 use raftwerk_wire::client::{MemberChange, MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, founders_sum};
@@ -153,44 +153,53 @@ impl Node {
         }
     }
 
-    /// Handles all outputs of the replica. Returns the messages to send.
-    fn drain(&mut self, now: Time, judge: &mut super::Judge) -> Vec<Message> {
-        let mut messages = Vec::new();
+    fn input(&mut self, now: Time, input: Input) {
+        self.process.handle(now, node::Input::Replica(MAIN, input));
+    }
+
+    /// Handles all outputs of the replica. Returns the messages to send, and the replies.
+    fn drain(
+        &mut self,
+        now: Time,
+        judge: &mut super::Judge,
+    ) -> (Vec<Message>, Vec<(Option<Caller>, Reply)>) {
+        let (mut messages, mut replies) = (Vec::new(), Vec::new());
         self.process.advance(now, &());
         // It has no calls and no map, and its notes are written from time to time.
         while self.process.poll().is_some() {}
-        self.process.advance_replica(now, MAIN, &mut self.host);
-        loop {
-            while let Some(output) = self.process.poll_replica(now, MAIN) {
-                match output {
-                    Output::Write(write) => self.unsynced.push(write),
-                    Output::Send(message) => messages.push(message),
-                    Output::Apply { from, to } => {
-                        for entry in self.process[MAIN].raft().entries(from, to) {
-                            judge.applied(entry);
-                            if let EntryBody::Membership(members) = &entry.body {
-                                let ids = members.all().into_iter();
-                                self.host.used.add(ids.map(|node| [node.0, node.0]));
-                            }
+        self.process.step(now, MAIN, Step::Flush, &mut self.host);
+        while let Some(output) = self.process.poll_replica(now, MAIN, &mut self.host) {
+            match output {
+                ReplicaOutput::Raft(Output::Write(write)) => self.unsynced.push(write),
+                ReplicaOutput::Raft(Output::Send(message)) => messages.push(message),
+                ReplicaOutput::Raft(Output::Apply { from, to }) => {
+                    for entry in self.process[MAIN].raft().entries(from, to) {
+                        judge.applied(entry);
+                        if let EntryBody::Membership(members) = &entry.body {
+                            let ids = members.all().into_iter();
+                            self.host.used.add(ids.map(|node| [node.0, node.0]));
                         }
                     }
-                    Output::Members {
-                        membership,
-                        committed,
-                    } => {
-                        let me = NodeId(self.identity.id);
-                        self.asks_to_join &= !(committed && membership.members.contains(me));
-                    }
-                    _ => {}
                 }
-            }
-            let to = self.process[MAIN].applicable();
-            if to > self.process[MAIN].applied() {
-                self.process[MAIN].apply(now, to, &mut self.host);
-            } else if !self.process[MAIN].serve(now, &mut self.host) {
-                return messages;
+                ReplicaOutput::Raft(Output::Members {
+                    membership,
+                    committed,
+                }) => {
+                    let me = NodeId(self.identity.id);
+                    self.asks_to_join &= !(committed && membership.members.contains(me));
+                }
+                ReplicaOutput::Drained => {
+                    let to = self.process[MAIN].applicable();
+                    if to > self.process[MAIN].applied() {
+                        self.process
+                            .step(now, MAIN, Step::Apply(to), &mut self.host);
+                    }
+                }
+                ReplicaOutput::Reply(caller, reply) => replies.push((caller, reply)),
+                _ => {}
             }
         }
+        (messages, replies)
     }
 }
 
@@ -222,7 +231,7 @@ impl Storm {
             Replica::new(raft, Store::new(), options),
         );
         replica.keep_settings();
-        process.start(MAIN, replica);
+        process.handle(self.now, node::Input::Start(MAIN, replica.into()));
         process.advance(self.now, &());
         let node = Node {
             asks_to_join,
@@ -247,7 +256,7 @@ impl Storm {
         let (now, writes_notes) = (self.now, self.percent(20));
         let node = self.machines[at].node()?;
         if now >= node.process[MAIN].raft().deadline() {
-            node.process.input(now, MAIN, Input::Deadline);
+            node.input(now, Input::Deadline);
         }
         let (id, asks_to_join) = (node.identity.id, node.asks_to_join);
         if writes_notes {
@@ -282,16 +291,14 @@ impl Storm {
             if let Some(hard_state) = write.hard_state {
                 self.judge.hard_state(&node.identity, hard_state);
             }
-            node.process
-                .input(self.now, MAIN, Input::Persisted(write.seq));
+            node.input(self.now, Input::Persisted(write.seq));
         }
     }
 
     /// Does what the replica asks for, and passes on its replies.
     fn turn(&mut self, at: usize) -> Option<()> {
         let node = self.machines[at].node()?;
-        let messages = node.drain(self.now, &mut self.judge);
-        let replies: Vec<_> = std::iter::from_fn(|| node.process.poll_reply(MAIN)).collect();
+        let (messages, replies) = node.drain(self.now, &mut self.judge);
         for (level, members) in std::mem::take(&mut node.host.proposed) {
             let is_member =
                 |one: &&Machine| one.id().is_some_and(|id| members.contains(NodeId(id)));
@@ -347,8 +354,12 @@ impl Storm {
             // Its version has no such request.
             return None;
         }
-        node.process
-            .request(self.now, MAIN, request, caller, &mut node.host);
+        node.process.step(
+            self.now,
+            MAIN,
+            Step::Request(request, caller),
+            &mut node.host,
+        );
         Some(())
     }
 
@@ -366,9 +377,8 @@ impl Storm {
         self.greet(from, to, false)?;
         let peer = self.greet(to, from, leads)?;
         let node = self.machines[from].node()?;
-        node.process.greeted(peer);
-        node.process
-            .input(self.now, MAIN, Input::Link(NodeId(peer), true));
+        node.process.handle(self.now, node::Input::Greeted(peer));
+        node.input(self.now, Input::Link(NodeId(peer), true));
         self.links.insert(link, peer);
         Some(())
     }
@@ -383,7 +393,8 @@ impl Storm {
             Err(Refusal::OtherDisk(_)) => {
                 let node = self.machines[speaker].node()?;
                 let was_out = node.process.admission().has_forgotten();
-                node.process.said_forgot(self.now, ours.node.0, leads);
+                node.process
+                    .handle(self.now, node::Input::SaidForgot(ours.node.0, leads));
                 self.judge.counts.shut_out +=
                     u64::from(node.process.admission().has_forgotten() != was_out);
             }
@@ -407,7 +418,10 @@ impl Storm {
             Ok(None) => {}
             Ok(Some(met)) => {
                 self.crashes_at_record(at);
-                self.machines[at].node()?.process.met(met.clone());
+                self.machines[at]
+                    .node()?
+                    .process
+                    .handle(self.now, node::Input::Met(met.clone(), Caller::Operator));
                 self.machines[at].disk.met = met;
                 self.crashes_at_record(at);
             }
@@ -453,7 +467,7 @@ impl Storm {
                 let detail = format!("node {id} of level {level} is sent newer entries");
                 self.judge.fail(Check::Readable, detail);
             }
-            node.process.input(now, MAIN, Input::Message(message));
+            node.input(now, Input::Message(message));
         }
     }
 }

@@ -144,10 +144,7 @@ impl Forwarding {
     }
 
     fn forward(&mut self, world: &mut World, from: u64, attempt: Attempt) {
-        let (to, request) = attempt
-            .node
-            .zip(attempt.request)
-            .expect("the node knows the request");
+        let (to, request) = (attempt.node, attempt.request);
         let fits = |one: &Connection| (one.from, one.to, one.is_broken) == (from, to, false);
         if !self.connections.iter().any(fits) {
             self.connections.extend(Connection::open(world, from, to));
@@ -234,6 +231,6 @@ fn leaves_outcome_open(failure: &Failure) -> bool {
         Failure::Reported(problem) => problem.error_kind().may_have_executed(),
         Failure::TimedOut | Failure::Silent | Failure::Replaced => true,
         Failure::Stopped(has_begun) => *has_begun,
-        Failure::Retired | Failure::Outside => false,
+        Failure::Retired | Failure::Outside | Failure::StaleSettings => false,
     }
 }

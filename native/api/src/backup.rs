@@ -110,7 +110,7 @@ impl Source {
 pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     groups
-        .with_newest_map(&call, || routed(&groups, &call))
+        .rerouted(call.origin(), || routed(&groups, &call))
         .await
 }
 

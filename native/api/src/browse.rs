@@ -10,20 +10,20 @@ mod scan;
 pub use bodies::{BrowsePage, VersionPage};
 
 use super::forwarding::Operation;
-use super::group::{Group, Origin, Served, store_of};
+use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::kv::{limit_of, own_path};
 use super::query::bytes;
-use super::{Answer, ApiCall, encoded_json, json_in, room};
+use super::{Answer, ApiCall, deferred_json, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use futures_util::{StreamExt, stream};
-use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Payload, Store};
 use raftwerk_net::background;
+use raftwerk_net::budget::response;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
@@ -69,7 +69,7 @@ pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         limit: limit_of(&query)?,
     };
     let attempt = || routed(&groups, &call, path, &listing);
-    groups.with_newest_map(&call, attempt).await
+    groups.rerouted(call.origin(), attempt).await
 }
 
 async fn routed(
@@ -112,12 +112,11 @@ async fn routed(
     groups
         .check_parts(call, &keys(), path.is_some(), &names)
         .await?;
-    let part = room(bodies::json_bound(&whole.items)).await?;
-    Ok(json_in(part, StatusCode::OK, &whole))
+    deferred_json(bodies::json_bound(&whole.items), || whole).await
 }
 
 /// A request for the page of one group.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Browse {
     path: Option<ReadPath>,
     /// The keys with the prefix that the client sees in this group.
@@ -178,7 +177,7 @@ pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>)
         let bytes = bodies::json_bound(&found.result.items);
         group.with_range(respond(found, path, bytes).await)
     };
-    groups.with_newest_map(&call, attempt).await
+    groups.rerouted(call.origin(), attempt).await
 }
 
 /// A request for the versions of a key.
@@ -231,8 +230,7 @@ where
     T: Send + 'static,
     W: FnOnce(&Store) -> T + Send + 'static,
 {
-    let found = group.read(origin, path, Query::All).await?;
-    let found = found.try_map(store_of)?;
+    let found = group.copy(origin, path).await?;
     group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
     let turn = timeout(QUEUE_WAIT, TURNS.acquire()).await.map_err(|_| {
@@ -244,7 +242,7 @@ where
     let (found, _turn) = done.await.map_err(|_| ApiError::stopping())?;
     // While response memory is short, further scans would only pile up copies.
     let bytes = size(&found.result).min(LIST_BYTES);
-    drop(room(bytes).await?);
+    drop(response::allocate(bytes).await?);
     Ok(found)
 }
 
@@ -255,8 +253,8 @@ async fn respond<T: Serialize + Send + 'static>(
     bytes: usize,
 ) -> Answer {
     let (body, served) = found.split();
-    let part = room(bytes.min(LIST_BYTES)).await?;
-    let encode = background::run(move || (serde_json::to_vec(&body), part));
-    let (text, part) = encode.await.map_err(|_| ApiError::stopping())?;
-    Ok(served.stamp(encoded_json(part, StatusCode::OK, text), path))
+    response::reserve(bytes.min(LIST_BYTES)).await?;
+    let encode = background::run(move || serde_json::to_vec(&body));
+    let text = encode.await.map_err(|_| ApiError::stopping())?;
+    Ok(served.stamp(encoded_json(StatusCode::OK, text), path))
 }

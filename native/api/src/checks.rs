@@ -1,10 +1,10 @@
-//! Who may use which route while users are enabled. Whatever is not listed in [`need`] is for root.
+//! Authenticates HTTP requests, and decides who may use each route. Routes not listed in [`need`] require root.
 //!
-//! **Outdated settings.** A node confirms with the leader that its settings are current before it
-//! judges a request. Only what has to work without a leader, such as a stale read, is judged by the
-//! settings at hand, unless newer ones are known to exist. A node that has not even heard that users
-//! are enabled admits everybody, so reads are checked again afterwards, and the leader refuses the
-//! writes of such a node.
+//! Settings must be current. Single-key requests and transactions confirm that as they execute
+//! (`service`), and other requests first make a quorum read. Requests that must work without a leader,
+//! such as stale reads, use the local settings unless newer ones are known to exist. A node that has not
+//! yet learned that authentication is enabled admits everybody, so reads are checked afterwards and the
+//! leader rejects anonymous writes.
 
 use super::group::Group;
 use super::local_node::LocalNode;
@@ -16,7 +16,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Caller, Change, ROOT};
 use raftwerk_wire::access::AccessError;
-use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -46,6 +46,22 @@ fn need(path: &str, remote: Option<&Remote>) -> Need {
         ("kv" | "txn" | "watch" | "leases" | "sessions", _) => Need::User,
         _ => Need::Root,
     }
+}
+
+/// A request extension: see [`Origin::unconfirmed`](crate::group::Origin::unconfirmed).
+#[derive(Clone, Copy)]
+pub(super) struct Unconfirmed(pub u64);
+
+/// Whether executing a request can confirm the settings. A session write is excluded because it is retried
+/// across elections, and a new leader cannot confirm them at first.
+fn confirms_settings(request: &Parts) -> bool {
+    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or_default());
+    // An escaped parameter could be `read=stale` or `node`.
+    (path.starts_with("/v1/kv/") || path == "/v1/txn")
+        && !request.headers.contains_key(HEADER_SESSION)
+        && !works_without_leader(request)
+        && !query.contains("node=")
+        && !query.contains('%')
 }
 
 fn works_without_leader(request: &Parts) -> bool {
@@ -115,6 +131,11 @@ impl Users {
         let need = need(request.uri.path(), remote);
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
+        } else if confirms_settings(&request)
+            && let Some((caller, revision)) = self.recognize(credentials(&request, remote)).await
+        {
+            request.extensions.insert(caller);
+            request.extensions.insert(Unconfirmed(revision));
         } else if need != Need::Anybody {
             self.main
                 .refresh_settings(!works_without_leader(&request))
@@ -127,6 +148,19 @@ impl Users {
             request.extensions.insert(caller);
         }
         Ok(Request::from_parts(request, body))
+    }
+
+    /// Identifies a caller by the local settings, and returns their revision. After `None`, update the
+    /// settings and use [`Users::identify`].
+    pub(super) async fn recognize(&self, shown: Credentials) -> Option<(Caller, u64)> {
+        let settings = self.node.settings();
+        if !settings.access.enabled || self.node.local_settings.is_behind() {
+            return None;
+        }
+        Some((
+            self.logins.recognize(&settings.access, shown).await?,
+            settings.revision,
+        ))
     }
 
     /// The caller with these credentials, if it is one that is needed.

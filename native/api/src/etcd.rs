@@ -37,20 +37,19 @@ pub mod proto {
 pub(super) use profile::{Profile, keep_member_list};
 
 use super::checks::Users;
-use super::group::{Group, Origin, Rerouting, Served, store_of};
-use super::groups::Groups;
+use super::group::{Group, Origin};
+use super::groups::{Groups, Scope};
+use super::service::{Get, Lookup, Operation, Scan, Write};
 use super::{ApiOptions, NodeInfo};
 use crate::limits::{LEADERLESS, LOCK_CALLS};
 use errors::RequestError;
 use proto::etcdserverpb as pb;
-use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{
-    Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Request, Store,
-    StoreError, Transaction, Watch, keys_of,
+    Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Store, Transaction,
+    Watch, keys_of,
 };
-use raftwerk_net::budget::Part;
+use raftwerk_net::background;
 use raftwerk_net::grpc::{Head, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
@@ -145,6 +144,8 @@ struct Call {
     /// It has come through the gateway, where etcd ignores that name, too.
     is_json: bool,
     caller: Caller,
+    /// See [`Origin::unconfirmed`].
+    unconfirmed: Option<u64>,
     /// The port of the listener, if that has chosen the range.
     range_port: Option<u16>,
 }
@@ -158,6 +159,7 @@ impl Call {
             remote,
             is_json: false,
             caller: Caller::Anonymous,
+            unconfirmed: None,
             range_port: None,
         }
     }
@@ -201,155 +203,150 @@ impl Call {
                 .is_some_and(|own| own.promote)
     }
 
-    /// Executes a command. What the store refuses is an error.
-    async fn write(&self, command: Command) -> Result<Answer, RequestError> {
-        Ok(self.write_counted(command).await?.0)
+    /// Executes an operation in this call's group.
+    async fn submit<O: Operation>(&self, operation: &O) -> Result<O::Reply, RequestError> {
+        self.submit_read(operation, true).await
     }
 
-    /// The same, with the memory for a response that has the keys of the answer.
-    async fn write_counted(&self, command: Command) -> Result<(Answer, Part), RequestError> {
+    /// A read that is not `fresh` needs no leader, so the local settings decide its permissions.
+    async fn submit_read<O: Operation>(
+        &self,
+        operation: &O,
+        fresh: bool,
+    ) -> Result<O::Reply, RequestError> {
+        let origin = Origin {
+            unconfirmed: self.unconfirmed.filter(|_| fresh),
+            ..self.origin()
+        };
+        let result = self
+            .etcd
+            .groups
+            .submit(origin, Scope::Group(&self.group), operation)
+            .await;
+        Ok(result.map_err(|error| self.error(error))?.1)
+    }
+
+    /// Executes a command. A rejection by the store is an error.
+    async fn write(&self, command: Command) -> Result<Answer, RequestError> {
         command
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
-        self.group.check_claims(|| keys_of(&command))?;
-        let (group, caller) = (&self.group, &self.caller);
-        group
-            .check_command::<RequestError>(caller, &command)
-            .await?;
-        group.check_sibling_write(&command).await?;
-        let check = || self.etcd.groups.check_copies(group, caller, &command);
-        lease::past_hand_over(self, check).await?;
-        let part = match &command {
-            Command::Transaction(transaction) => memory::for_write(self, transaction).await?,
-            _ => Part::default(),
-        };
-        // The caller may have lost its rights while it waited for that memory.
-        if part.is_counted() {
-            Box::pin(group.check_command::<RequestError>(caller, &command)).await?;
+        let mut write = Write::new(command, Detail::Revisions);
+        if let Command::Transaction(transaction) = &write.request.command {
+            write.response_bytes = memory::of_write(self, transaction).await?;
         }
-        let entry: raftwerk_core::Payload =
-            Request::from(command).encode_with(Detail::Revisions).into();
-        let mut rerouting = Rerouting::until(self.head.deadline);
-        let applied = loop {
-            let origin = Origin {
-                has_long_answer: part.is_counted(),
-                ..self.origin()
-            };
-            let applied = self.group.write(origin, entry.clone()).await;
-            let is_sealed = applied
-                .as_ref()
-                .is_err_and(|why| why.kind() == ErrorKind::OldMap);
-            if !is_sealed || !rerouting.wait(&self.group).await {
-                break applied;
-            }
-            let keys = || Request::decode(&entry).map_or(Vec::new(), |it| keys_of(&it.command));
-            self.group.check_claims(keys)?;
-        };
-        match applied.map_err(|error| self.error(error))?.answer {
+        match self.submit(&write).await?.answer {
             Answer::Refused(error) => Err(RequestError::Refused(error)),
-            answer => Ok((answer, part.of_write(true))),
+            answer => Ok(answer),
         }
     }
 
     /// A copy of the store; if `fresh`, it has every write that ended before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
-        let store = store_of(self.read(fresh, Query::All).await?.result)?;
+        let found = self
+            .group
+            .copy(self.origin(), self.group.local_path(fresh).await)
+            .await;
+        let store = found.map_err(|error| self.status(error))?.result;
         self.check_again()?;
         Ok(store)
     }
 
-    /// The same, if it has these keys. While they are being handed over, it waits for the outcome.
-    async fn store_with(&self, keys: &[Keys], fresh: bool) -> Result<Store, Status> {
-        let mut rerouting = Rerouting::until(self.head.deadline);
-        loop {
-            let store = self.store(fresh).await?;
-            match keys.iter().try_for_each(|keys| store.check_keys(keys)) {
-                Ok(()) => return Ok(store),
-                Err(StoreError::Sealed) if rerouting.wait(&self.group).await => {}
-                Err(_) if self.is_probe(&keys[0]) => {
-                    return Err(AccessError::Denied(String::new()).into());
+    /// The same, if the store has these keys and the caller may read them.
+    async fn scan(&self, keys: Vec<Keys>, fresh: bool) -> Result<Store, Status> {
+        let is_probe = keys.first().is_some_and(|keys| self.is_probe(keys));
+        let scan = Scan {
+            path: self.group.local_path(fresh).await,
+            keys,
+        };
+        let store = self
+            .submit_read(&scan, fresh)
+            .await
+            .map_err(|error| match error {
+                // The probe counts this rejection as healthy.
+                RequestError::Node(why)
+                    if is_probe
+                        && matches!(why.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
+                {
+                    AccessError::Denied(String::new()).into()
                 }
-                Err(why) => return Err(errors::refused(why)),
+                error => error,
+            })?;
+        for keys in &scan.keys {
+            self.check_range(keys)?;
+            if !is_probe {
+                self.group.check_sibling_read(keys).await?;
             }
-        }
-    }
-
-    /// The same, if the caller may read these keys in it.
-    async fn store_for(&self, keys: &Keys, fresh: bool) -> Result<Store, Status> {
-        let store = self.store_with(std::slice::from_ref(keys), fresh).await?;
-        self.may_read(keys)?;
-        self.check_range(keys)?;
-        if !self.is_probe(keys) {
-            self.group.check_sibling_read(keys).await?;
         }
         Ok(store)
     }
 
-    /// Reads a few keys. Returns them behind the revision of the store.
+    /// Reads a few keys. Returns the revision of the store, and the keys.
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
-        let store = self.store_for(&range.keys, fresh).await?;
-        Ok((store.revision(), list::read(store, range).await?.0))
+        if !matches!(range.keys, Keys::One(_)) || self.is_probe(&range.keys) {
+            return Box::pin(async {
+                let store = self.scan(vec![range.keys.clone()], fresh).await?;
+                Ok((store.revision(), list::read(store, range).await?))
+            })
+            .await;
+        }
+        let get = Get {
+            path: self.group.local_path(fresh).await,
+            range,
+        };
+        let found = self.submit_read(&get, fresh).await?;
+        self.check_range(&get.range.keys)?;
+        Ok((found.revision, found.result.map_err(errors::refused)?))
     }
 
     /// Executes a transaction; one that only reads needs no entry in the log.
-    async fn transact(
-        &self,
-        transaction: Transaction,
-        fresh: bool,
-    ) -> Result<(Answer, Part), Status> {
+    async fn transact(&self, transaction: Transaction, fresh: bool) -> Result<Answer, Status> {
         if !transaction.only_reads() {
-            return Ok(self
-                .write_counted(Command::Transaction(transaction))
-                .await?);
+            return Ok(self.write(Command::Transaction(transaction)).await?);
         }
         transaction
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
-        let all = keys_of(&Command::Transaction(transaction.clone()));
-        let store = self.store_with(&all, fresh).await?;
-        self.group.node.authorize(&self.caller, |rights| {
-            rights.transaction(&transaction, &store)
-        })?;
-        for keys in &all {
-            self.check_range(keys)?;
-            self.group.check_sibling_read(keys).await?;
-        }
-        let part = memory::for_transaction(&transaction, &store, false).await?;
-        let (answer, part) = memory::apart(part, move || store.look(transaction)).await?;
-        Ok((answer.map_err(errors::refused)?, part))
+        let keys = keys_of(&Command::Transaction(transaction.clone()));
+        let store = self.scan(keys, fresh).await?;
+        memory::reserve_for_reads(&transaction, &store).await?;
+        background::run(move || store.look(transaction))
+            .await?
+            .map_err(errors::refused)
     }
 
-    /// Opens a watch. Returns it behind the revision of the store.
+    /// Opens a watch. Returns the revision of the store, and the watcher.
     async fn watch(
         &self,
         watch: Watch,
         from_now: bool,
     ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
-        watch.keys.validate().map_err(errors::invalid)?;
-        self.may_read(&watch.keys)?;
-        self.check_range(&watch.keys)?;
+        let keys = watch.keys.clone();
+        keys.validate().map_err(errors::invalid)?;
+        self.check_range(&keys)?;
         if self.group.range.is_some() || self.group.node.settings().ranges.hand_overs > 0 {
-            self.store_for(&watch.keys, false).await?;
+            self.scan(vec![keys], false).await?;
         }
-        let found = self.read(false, Query::Watch { watch, from_now }).await?;
+        let found = self
+            .submit(&Lookup::watch(
+                self.group.local_path(false).await,
+                watch,
+                from_now,
+            ))
+            .await?;
         let watcher = match found.result {
-            QueryResult::Watcher(Ok(watcher)) => Ok(watcher),
-            QueryResult::Watcher(Err(WatchRefusal::Compacted(compacted))) => Err(compacted),
-            QueryResult::Watcher(Err(WatchRefusal::TooMany(_))) => return Err(errors::BUSY),
-            _ => return Err(errors::WRONG_ANSWER),
+            Ok(watcher) => Ok(watcher),
+            Err(WatchRefusal::Compacted(compacted)) => Err(compacted),
+            Err(WatchRefusal::TooMany(_)) => return Err(errors::BUSY),
         };
         Ok((found.revision, watcher))
-    }
-
-    /// See [`Group::read_here`].
-    async fn read(&self, fresh: bool, what: Query) -> Result<Served<QueryResult>, Status> {
-        let found = self.group.read_here(self.origin(), fresh, what).await;
-        found.map_err(|error| self.status(error))
     }
 
     fn origin(&self) -> Origin<'_> {
         Origin {
             caller: &self.caller,
+            unconfirmed: self.unconfirmed,
+            deadline: self.head.deadline,
             patience: if self.head.needs_leader {
                 Patience::WithLeader
             } else {
@@ -364,6 +361,12 @@ impl Call {
     fn error(&self, error: ApiError) -> RequestError {
         if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
             return errors::NO_LEADER.into();
+        }
+        // Clients log in again only after this error.
+        if error.kind() == ErrorKind::Unauthenticated
+            && !(self.caller.is_anonymous() && self.head.token.is_empty())
+        {
+            return AccessError::BadToken.into();
         }
         error.into()
     }

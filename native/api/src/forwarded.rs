@@ -1,38 +1,31 @@
-//! Serves the connection over which another node forwards requests (`forwarding`). Each is tried once,
-//! at the replica on this node.
+//! Serves the requests that other nodes forward. They take the same path as local requests, except that
+//! they are never forwarded again.
 
 use super::backup::pins::take_step;
 use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
-use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, store_of};
+use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::ranges::{middle, usage};
-use super::{Api, browse, maintenance, members, older_versions, room};
-use crate::limits::{
-    EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
-    LIST_DEFAULT, REQUEST,
-};
-use bytes::Bytes;
+use super::{Api, browse, maintenance, members, older_versions};
+use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
+use crate::service::Lookup;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request, Store};
-use raftwerk_net::background;
-use raftwerk_net::budget::ANSWERS;
+use raftwerk_kv::{Answer, KeyValue, Lease, OperationAnswer, Range, RangeResult, Request};
+use raftwerk_net::budget::response;
 use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
-use raftwerk_node::forward::Outcome;
-use raftwerk_wire::access::Right;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::pin::pin;
-use tokio::time::timeout;
 
 /// Serves the forwarded requests of another node until it or this one stops.
 pub(super) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
@@ -62,22 +55,12 @@ pub(super) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
 
 async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
     let id = request.id;
-    let attempt = match request.group {
-        0 => execute(groups, &groups.main, request).await,
-        number => match groups.with_replica(number) {
-            Some(group) => execute(groups, &group, request).await,
-            None => Err(ApiError::not_leader().into()),
-        },
-    };
-    let error = match attempt {
+    let error = match execute(groups, request).await {
         Ok(reply) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
             return Reply { id, ..reply };
         }
         Ok(_) => too_large(),
-        Err(Failure { outcome, error }) => match outcome {
-            Outcome::NotLeader(_) => ApiError::not_leader(),
-            _ => *error,
-        },
+        Err(error) => error,
     };
     Reply {
         id,
@@ -86,31 +69,68 @@ async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
     }
 }
 
-async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> Attempt<Reply> {
+async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, ApiError> {
+    let group = match request.group {
+        0 => groups.main.clone(),
+        number => groups
+            .with_replica(number)
+            .ok_or_else(ApiError::not_leader)?,
+    };
+    let origin = Origin {
+        forwarded: true,
+        unconfirmed: request.settings,
+        ..Origin::NODE
+    };
     if !request.head.is_empty() {
-        let reply = Box::pin(perform(&groups.main, group, request)).await?;
-        let performed = true;
-        return Ok(Reply { performed, ..reply });
+        let (reply, part) =
+            response::scope(Box::pin(perform(&groups.main, &group, origin, request))).await;
+        let mut reply = Reply {
+            performed: true,
+            ..reply?
+        };
+        if part.is_counted() {
+            reply.answer = part.hold(reply.answer);
+        }
+        return Ok(reply);
     }
-    let limits = TimeLimits::new(FORWARDED_QUEUE_WAIT, REQUEST);
     if request.anonymous {
-        let admitted = group.node.authorize(&Caller::Anonymous, |_| Ok(()));
-        admitted.map_err(ApiError::from)?;
+        group.node.authorize(&Caller::Anonymous, |_| Ok(()))?;
     }
     if request.command.is_empty() {
-        let counted = group.lease_time_here(request.lease, request.renew, limits);
-        let time = Box::pin(counted).await?;
-        return Ok(Reply {
-            seconds: time.seconds,
-            revision: time.revision,
-            has_copies: time.has_copies,
-            ..Reply::default()
-        });
+        return Box::pin(time_to_live(&group, origin, request.lease, request.renew)).await;
     }
     decode(&request.command)?;
     let command = request.command[..].into();
     drop(request);
-    Ok(written(&group.propose(command, limits).await?)?)
+    written(&group.propose(origin, command, Lane::Small).await?)
+}
+
+/// Only d4c2f89d sets `renew`, after checking the permissions itself.
+async fn time_to_live(
+    group: &Group,
+    origin: Origin<'_>,
+    lease: i64,
+    renew: bool,
+) -> Result<Reply, ApiError> {
+    let found = if renew {
+        let found = group
+            .read(origin, Some(ReadPath::Leader), &Query::KeepAlive(lease))
+            .await?;
+        found
+            .typed::<Option<Lease>>()
+            .map(|lease| lease.map_or((None, false), |it| (Some(it.seconds), it.copies.is_some())))
+    } else {
+        Lookup::time_to_live(lease)
+            .at(group, origin)
+            .await?
+            .map(|it| (it.seconds, it.has_copies))
+    };
+    let (seconds, has_copies) = found.result;
+    Ok(Reply {
+        seconds,
+        has_copies,
+        ..found.reply(Vec::new())
+    })
 }
 
 pub(super) fn head_of<O: DeserializeOwned>(
@@ -138,24 +158,35 @@ pub(super) async fn catch_up(main: &Group, theirs: Option<u64>) -> Result<(), Ap
 async fn perform(
     main: &Group,
     group: &Group,
+    origin: Origin<'_>,
     request: ForwardedRequest,
 ) -> Result<Reply, ApiError> {
     let head = head_of(main, &request)?;
     catch_up(main, head.settings).await?;
     let origin = Origin {
         caller: &head.caller,
-        forwarded: true,
         names_range: head.names_range,
-        ..Origin::NODE
+        ..origin
     };
     let check_root = || main.node.authorize(origin.caller, |rights| rights.root());
     match head.operation {
         Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
         Operation::Range { path, range, long } => read(group, origin, path, range, long).await,
-        Operation::KeepAlive(id) => leases(group, origin, Query::KeepAlive(id)).await,
-        Operation::LeaseToChange(id) => leases(group, origin, Query::LeaseToChange(id)).await,
-        Operation::Lease(id) => leases(group, origin, Query::Lease(id)).await,
-        Operation::LeasesAfter(after) => leases(group, origin, Query::LeasesAfter(after)).await,
+        Operation::KeepAlive(id) => {
+            lease(group, origin, Some(ReadPath::Leader), Query::KeepAlive(id)).await
+        }
+        Operation::LeaseToChange(id) => {
+            lease(
+                group,
+                origin,
+                Some(ReadPath::Leader),
+                Query::LeaseToChange(id),
+            )
+            .await
+        }
+        Operation::StaleLease(id) => lease(group, origin, None, Query::LeaseToChange(id)).await,
+        Operation::Lease(id) => lease_with_keys(group, origin, id).await,
+        Operation::LeasesAfter(after) => json(Lookup::leases(after).at(group, origin).await?).await,
         Operation::Browse(asked) => json(browse::page(group, origin, asked).await?).await,
         Operation::Versions(asked) => json(browse::versions_of(group, origin, asked).await?).await,
         Operation::Change(wish) => {
@@ -221,21 +252,13 @@ async fn write(
     paged: bool,
 ) -> Result<Reply, ApiError> {
     let command = decode(request)?.command;
-    let checked = group.check_command::<ApiError>(origin.caller, &command);
-    checked.await?;
-    let mut applied = group.write(origin, request.into()).await?;
-    if !paged {
-        return written(&applied);
+    group.check_command(origin.caller, &command).await?;
+    let mut applied = group.write(origin, request.into(), Lane::Small).await?;
+    if paged {
+        let most = crate::txn::page_bytes(cut(&mut applied.answer, LIST_BYTES)).await;
+        cut(&mut applied.answer, most);
     }
-    // It is too late to refuse the transaction for lack of memory.
-    let part = ANSWERS.wait(cut(&mut applied.answer, LIST_BYTES));
-    let part = timeout(EXECUTED_WAIT, part).await.ok();
-    if part.is_none() {
-        cut(&mut applied.answer, 0);
-    }
-    let reply = written(&applied)?;
-    let answer = part.unwrap_or_default().hold(reply.answer);
-    Ok(Reply { answer, ..reply })
+    written(&applied)
 }
 
 async fn read(
@@ -245,32 +268,13 @@ async fn read(
     range: Range,
     long: bool,
 ) -> Result<Reply, ApiError> {
-    let found = group.read(origin, path, Query::All).await?;
-    let (store, served) = found.try_map(store_of)?.split();
-    // Rights and map are now at least as new as what is read.
-    let node = &group.node;
-    node.authorize(origin.caller, |rights| {
-        rights.keys(Right::Read, &range.keys)
-    })?;
-    group.check_store(origin, &store, &range.keys)?;
-    let found = if is_quick(&store, &range) {
-        store.read(&range)
-    } else {
-        let found = background::run(move || store.read(&range)).await;
-        found.map_err(|_| ApiError::stopping())?
-    };
+    let (found, served) = Lookup::page(path, range).at(group, origin).await?.split();
     let mut answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
     if !long && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
         let why = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
     }
     encoded(served.with(answer), LIST_BYTES).await
-}
-
-/// Whether a read takes less time than handing it to another thread.
-fn is_quick(store: &Store, range: &Range) -> bool {
-    matches!(range.keys, Keys::One(_))
-        || (range.revision == 0 && store.keys_read(&Range::of(range.keys.clone())) <= LIST_DEFAULT)
 }
 
 /// Keys in the form that the store can encode.
@@ -284,41 +288,53 @@ fn answer_of(found: RangeResult, revision: u64) -> Answer {
 
 /// The reply with an answer of the store, cut after so many bytes.
 async fn encoded(mut served: Served<Answer>, most: usize) -> Result<Reply, ApiError> {
-    let part = room(cut(&mut served.result, most)).await?;
-    Ok(Reply::of(&served, part.hold(served.result.encode())))
+    response::reserve(cut(&mut served.result, most)).await?;
+    Ok(served.reply(served.result.encode()))
 }
 
-async fn leases(group: &Group, origin: Origin<'_>, what: Query) -> Result<Reply, ApiError> {
-    let found = group.read_checked(origin, Some(ReadPath::Leader), what);
-    let (result, served) = found.await?.split();
-    match result {
-        QueryResult::Kept(lease) => json(served.with(lease)).await,
-        QueryResult::Leases(list) => json(served.with(list)).await,
-        QueryResult::Lease(None) => Ok(Reply::of(&served, Bytes::new())),
-        QueryResult::Lease(Some(state)) => {
-            let mut items = state.items;
-            // The last one does not fit into the page, and so shows that there are more.
-            items.truncate(fitting(&items, &mut 0, LIST_BYTES) + 1);
-            let found = RangeResult {
-                count: items.len() as u64,
-                more: false,
-                items,
-            };
-            let answer = answer_of(found, served.revision);
-            Ok(Reply {
-                seconds: Some(state.seconds_left),
-                granted_seconds: state.lease.seconds,
-                ..encoded(served.with(answer), usize::MAX).await?
-            })
-        }
-        _ => Err(ApiError::wrong_result()),
-    }
+async fn lease(
+    group: &Group,
+    origin: Origin<'_>,
+    path: Option<ReadPath>,
+    query: Query,
+) -> Result<Reply, ApiError> {
+    json(
+        group
+            .read_checked(origin, path, query)
+            .await?
+            .typed::<Option<Lease>>(),
+    )
+    .await
+}
+
+async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<Reply, ApiError> {
+    let (state, served) = Lookup::lease(id).at(group, origin).await?.split();
+    let Some(state) = state else {
+        return Ok(served.reply(Vec::new()));
+    };
+    let mut items = state.items;
+    // One key beyond the page shows that there are more.
+    items.truncate(fitting(&items, &mut 0, LIST_BYTES) + 1);
+    let answer = answer_of(
+        RangeResult {
+            count: items.len() as u64,
+            more: false,
+            items,
+        },
+        served.revision,
+    );
+    Ok(Reply {
+        seconds: Some(state.seconds_left),
+        granted_seconds: state.lease.seconds,
+        ..encoded(served.with(answer), usize::MAX).await?
+    })
 }
 
 /// The reply with a result in JSON.
 async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
     let text = serde_json::to_vec(&served.result).expect("all keys are texts");
-    Ok(Reply::of(&served, room(text.len()).await?.hold(text)))
+    response::reserve(text.len()).await?;
+    Ok(served.reply(text))
 }
 
 /// Leaves out what a transaction has read after so many bytes. Returns the bytes that it keeps.

@@ -1,284 +1,169 @@
-//! The connection over which a node forwards requests to another.
+//! Sends the requests that the node forwards, and returns the results to the event loop.
 //!
-//! It begins as an HTTP request for `/v1/propose`. After the upgrade, each side sends protobuf messages
-//! behind their lengths, and all that have gathered go with one write.
-//!
-//! A request gets one reply. Unbounded responses use the HTTP/2 proxy instead (`group::proxy`).
+//! A connection starts as an HTTP upgrade of `/v1/propose`. All groups share the connections to a peer,
+//! and requests that arrive together share one write. Each request gets one response. Unbounded
+//! responses use the HTTP/2 proxy instead (`group::proxy`).
 
+mod codec;
+mod connection;
 mod messages;
 
-pub use messages::{ForwardedRequest, Head, Operation, Reply, StreamStep};
+pub(crate) use codec::{encode, messages, write};
+pub(crate) use messages::{Head, Operation};
+pub(crate) use raftwerk_channels::forwarding::{ForwardedRequest, Reply, StreamStep};
 
-use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
-use bytes::{Buf, BytesMut};
-use futures_util::stream::{Stream, StreamExt, unfold};
+use crate::group::{Kind, stale_settings, too_old};
+use bytes::Bytes;
+use connection::{Queued, Recipient, Waiter};
 use prost::Message;
+use raftwerk_channels::call::{Envelope, Lane};
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_core::Refusal;
+use raftwerk_kv::{Answer, LEASE_LOG_VERSION};
 use raftwerk_net::background;
-use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::client::ClientError;
-use raftwerk_net::limits::FORWARDED_REQUESTS;
-use raftwerk_node::forward::Pending;
-use std::iter::from_fn;
-use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::admission::MIN_PEER_LEVEL;
+use raftwerk_node::forward::Outcome;
+use raftwerk_node::node::{Attempt, MAIN};
+use raftwerk_node::{AppliedWrite, Request};
+use raftwerk_peers::Peers;
+use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::yield_now;
-use tokio::time::{sleep, timeout};
 
-const ENDED: &str = "connection closed";
+/// The feature level from which a leader honors [`ForwardedRequest::settings`].
+const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
 
-type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
-type Queued = (ForwardedRequest, Waiter);
-type Queue = mpsc::Sender<Queued>;
-
-/// The connection to a node, behind the term of `main` in which it was opened.
-#[derive(Default)]
+/// The connections to all peers, opened on demand.
 pub struct Forwarder {
-    current: Mutex<Option<(u64, Queue)>>,
-    purpose: Purpose,
-}
-
-/// What a connection carries.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub enum Purpose {
-    #[default]
-    Requests,
-    /// Long answers, which arrive no faster than the handlers find memory for them. Such an answer
-    /// delays all that follow it.
-    LongAnswers,
+    peers: Arc<Peers>,
+    inbox: Arc<Inbox>,
+    /// The term of `main` in which they were opened. An election suggests that some are dead.
+    term: u64,
+    /// The limits on requests in progress bound these queues.
+    connections: BTreeMap<(u64, Lane), mpsc::UnboundedSender<Queued>>,
+    /// For the node's own writes.
+    plain: Arc<Envelope>,
 }
 
 impl Forwarder {
-    pub fn new(purpose: Purpose) -> Forwarder {
+    /// Results go to `inbox`, which must belong to `main`.
+    #[must_use]
+    pub fn new(peers: &Arc<Peers>, inbox: &Arc<Inbox>) -> Forwarder {
         Forwarder {
-            purpose,
-            ..Forwarder::default()
+            peers: Arc::clone(peers),
+            inbox: Arc::clone(inbox),
+            term: 0,
+            connections: BTreeMap::new(),
+            plain: Arc::default(),
         }
     }
 
-    /// Sends a forwarded request, with no time limit. `open` connects if needed, and anew in each term.
-    ///
-    /// # Errors
-    /// See [`ClientError`].
-    pub async fn send<F, S>(
-        &self,
-        term: u64,
-        request: ForwardedRequest,
-        open: impl FnOnce() -> F,
-    ) -> Result<Reply, ClientError>
-    where
-        F: Future<Output = Result<S, ClientError>> + Send + 'static,
-        S: AsyncRead + AsyncWrite + Send + 'static,
-    {
-        // A connection that was replaced ends when nobody can add to its queue, so that is not kept.
-        let reply = enqueue(&self.queue(term, open), request).await?;
-        reply.await
-    }
-
-    fn queue<F, S>(&self, term: u64, open: impl FnOnce() -> F) -> Queue
-    where
-        F: Future<Output = Result<S, ClientError>> + Send + 'static,
-        S: AsyncRead + AsyncWrite + Send + 'static,
-    {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        current.take_if(|(since, queue)| *since != term || queue.is_closed());
-        let (_, queue) = current.get_or_insert_with(|| {
-            let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
-            let connection = connection(open(), queued, self.purpose);
-            tokio::spawn(background::serve(connection));
-            (term, queue)
-        });
-        queue.clone()
-    }
-
-    /// A forwarded request got no reply in time. The connection may be dead, so the next one opens another.
-    pub fn distrust(&self) {
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    }
-}
-
-/// Gives a request its place in the queue, and returns its reply to come. If that is dropped before the
-/// request has left, it is not sent.
-async fn enqueue(
-    queue: &Queue,
-    request: ForwardedRequest,
-) -> Result<impl Future<Output = Result<Reply, ClientError>> + use<>, ClientError> {
-    let (waiter, reply) = oneshot::channel();
-    if let Err(refused) = queue.try_send((request, waiter)) {
-        let queued = Box::pin(queue.send(refused.into_inner())).await;
-        queued.map_err(|_| ClientError::NotSent(ENDED.to_string()))?;
-    }
-    let broken = |_| Err(ClientError::Unknown("connection lost".to_string()));
-    Ok(async move { reply.await.unwrap_or_else(broken) })
-}
-
-async fn connection(
-    open: impl Future<Output = Result<impl AsyncRead + AsyncWrite, ClientError>>,
-    mut queue: mpsc::Receiver<Queued>,
-    purpose: Purpose,
-) {
-    let why = match open.await {
-        Err(why) => why.to_string(),
-        Ok(socket) => {
-            exchange(socket, &mut queue, purpose).await;
-            ENDED.to_string()
+    /// Sends an attempt without blocking. The inbox gets exactly one result. The node's own writes have
+    /// no envelope.
+    pub fn forward(&mut self, attempt: Attempt, envelope: Option<Weak<Envelope>>) {
+        let Attempt {
+            id,
+            group,
+            node,
+            request,
+            ..
+        } = attempt;
+        let waiter = Waiter {
+            kind: Kind::of(&request),
+            envelope: envelope.unwrap_or_else(|| Arc::downgrade(&self.plain)),
+            recipient: Recipient::Node(Arc::clone(&self.inbox), id, node),
+        };
+        let Some(envelope) = waiter.envelope.upgrade() else {
+            return waiter.not_sent("the request was cancelled");
+        };
+        let (mut lane, mut message) = (envelope.lane, envelope.message_for(group));
+        let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
+        if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
+            return waiter.fail(Outcome::Refused, &stale_settings());
         }
-    };
-    queue.close();
-    while let Some((_, waiter)) = queue.recv().await {
-        let _ = waiter.send(Err(ClientError::NotSent(why.clone())));
-    }
-}
-
-async fn exchange(
-    socket: impl AsyncRead + AsyncWrite,
-    queue: &mut mpsc::Receiver<Queued>,
-    purpose: Purpose,
-) {
-    let (reader, mut writer) = tokio::io::split(socket);
-    let waiters = Mutex::new(Pending::<Waiter>::default());
-    let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut batch = Vec::new();
-    let send = async {
-        // An idle connection ends before a firewall can forget it.
-        while timeout(4 * REQUEST, queue.recv_many(&mut batch, FORWARDED_BATCH))
-            .await
-            .ok()?
-            > 0
-        {
-            // The connections of clients first deliver what has arrived, so that it shares this write.
-            yield_now().await;
-            batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
-            let wanted = batch.drain(..).filter(|(_, waiter)| !waiter.is_closed());
-            let bytes = encode(wanted.map(|(request, waiter)| {
-                let id = waiters().sent(waiter);
-                ForwardedRequest { id, ..request }
-            }));
-            write(&mut writer, &bytes).await?;
-        }
-        // Replies may still come.
-        sleep(REQUEST).await;
-        Some(())
-    };
-    let receive = async {
-        let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
-        while let Some(reply) = replies.next().await {
-            if reply.id == 0 {
-                for waiter in waiters().ended() {
-                    let _ = waiter.send(Err(ClientError::NotSent("it is stopping".to_string())));
-                }
-                return;
+        if let Request::Write(command) = request {
+            // An older leader would report an unknown request format as corruption.
+            if !supports(raftwerk_kv::Request::version_of(&command)) {
+                return waiter.fail(Outcome::Unready, &too_old(node));
             }
-            let Some(mut waiter) = waiters().replied(reply.id) else {
-                continue;
+            if command.len() > BUDGET_SMALL {
+                lane = Lane::LargeWrites;
+            }
+            let field = if message.head.is_empty() {
+                &mut message.command
+            } else {
+                &mut message.payload
             };
-            if purpose == Purpose::LongAnswers {
-                tokio::select! {
-                    biased;
-                    () = waiter.closed() => {}
-                    _ = ANSWERS.wait(reply.answer.len()) => {}
-                }
-            }
-            let _ = waiter.send(Ok(reply));
+            *field = Bytes::from_owner(command);
         }
-    };
-    tokio::select! {
-        // What is not sent into a closed connection can be sent to the next leader.
-        biased;
-        () = receive => {}
-        _ = send => {}
+        // The peer would close the connection. The margin is for the ID.
+        if message.encoded_len() + 32 > MAX_FRAME_BYTES {
+            return waiter.fail(Outcome::Refused, &crate::group::error(Refusal::TooLarge));
+        }
+        self.send(node, lane, (message, waiter));
     }
-    for (_, waiter) in batch {
-        let _ = waiter.send(Err(ClientError::NotSent(ENDED.to_string())));
-    }
-}
 
-/// The messages of the other side, until one is broken or longer than `limit`.
-pub fn messages<M: Message + Default>(
-    reader: impl AsyncRead + Unpin,
-    limit: usize,
-) -> impl Stream<Item = M> {
-    unfold(
-        (reader, BytesMut::new()),
-        move |(mut reader, mut input)| async move {
-            loop {
-                if let Some((length, rest)) = input.split_first_chunk() {
-                    let length = u32::from_be_bytes(*length) as usize;
-                    if length > limit {
-                        return None;
-                    }
-                    background::note(length);
-                    if length <= rest.len() {
-                        input.advance(4);
-                        let message = M::decode(input.split_to(length).freeze()).ok()?;
-                        return Some((message, (reader, input)));
-                    }
-                }
-                input.reserve(16 << 10);
-                reader
-                    .read_buf(&mut input)
-                    .await
-                    .ok()
-                    .filter(|read| *read > 0)?;
-            }
-        },
-    )
-}
-
-/// The bytes of these messages.
-pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(1_024);
-    for message in messages {
-        let length = message.encoded_len();
-        background::note(length);
-        bytes.extend((length as u32).to_be_bytes());
-        message.encode(&mut bytes).expect("a vector grows");
-    }
-    bytes
-}
-
-/// Sends bytes. `None`: the connection is broken, or the other side does not read.
-pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
-    let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
-    timeout(REQUEST, sent).await.ok()?.ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn only_a_farewell_proves_that_a_request_was_not_executed() {
-        for ids in [vec![2, 0], vec![2]] {
-            let (near, mut far) = tokio::io::duplex(7);
-            let (queue, mut queued) = mpsc::channel(2);
-            let [first, second] = [(); 2].map(|()| {
-                let (waiter, reply) = oneshot::channel();
-                queue
-                    .try_send((ForwardedRequest::default(), waiter))
-                    .unwrap();
-                reply
-            });
-            tokio::spawn(async move { exchange(near, &mut queued, Purpose::Requests).await });
-            assert_eq!(
-                messages::<ForwardedRequest>(&mut far, 9)
-                    .take(2)
-                    .count()
-                    .await,
-                2
-            );
-            let replies = ids.iter().map(|&id| Reply {
-                id,
-                ..Reply::default()
-            });
-            write(&mut far, &encode(replies)).await.unwrap();
-            drop(far);
-            assert_eq!(second.await.unwrap().unwrap().id, 2);
-            assert_eq!(
-                matches!(first.await, Ok(Err(ClientError::NotSent(_)))),
-                ids.contains(&0)
-            );
+    /// Sends a request that concerns one node instead of a group. It has no retries and no timeout.
+    pub(crate) fn ask(
+        &mut self,
+        node: u64,
+        envelope: Envelope,
+    ) -> impl Future<Output = Result<Bytes, ApiError>> + use<> {
+        let (envelope, (reply, result)) = (Arc::new(envelope), oneshot::channel());
+        let waiter = Waiter {
+            kind: Kind::Read,
+            envelope: Arc::downgrade(&envelope),
+            recipient: Recipient::Task(reply),
+        };
+        self.send(node, envelope.lane, (envelope.message_for(MAIN), waiter));
+        async move {
+            let _wanted = envelope;
+            let result = result.await.map_err(|_| ApiError::stopping())?;
+            Ok(result
+                .map_err(|failure| ApiError::from_problem(failure.1))?
+                .answer)
         }
     }
+
+    /// Uses new connections to a peer that has not responded in time.
+    pub fn reconnect(&mut self, node: u64) {
+        self.connections.retain(|(peer, _), _| *peer != node);
+    }
+
+    fn send(&mut self, node: u64, lane: Lane, mut queued: Queued) {
+        let term = self.inbox.progress().term();
+        if std::mem::replace(&mut self.term, term) != term {
+            self.connections.clear();
+        }
+        if let Some(queue) = self.connections.get(&(node, lane)) {
+            let Err(closed) = queue.send(queued) else {
+                return;
+            };
+            queued = closed.0;
+        }
+        let (queue, receiver) = mpsc::unbounded_channel();
+        let _ = queue.send(queued);
+        let (client, url) = (self.peers.client.clone(), self.peers.address(node));
+        tokio::spawn(background::serve(connection::run(
+            client, url, lane, receiver,
+        )));
+        self.connections.retain(|_, queue| !queue.is_closed());
+        self.connections.insert((node, lane), queue);
+    }
+}
+
+/// Decodes the leader's response to a write.
+///
+/// # Errors
+/// It is malformed, so the outcome is unknown.
+pub fn applied_write(leader: u64, reply: &Reply) -> Result<AppliedWrite, ApiError> {
+    Ok(AppliedWrite {
+        answer: Answer::decode(&reply.answer).map_err(|_| Kind::Write.unreadable())?,
+        term: reply.term,
+        index: reply.index,
+        leader,
+    })
 }

@@ -1,45 +1,33 @@
-//! The handle through which handlers use one Raft group, wherever its leader and its replicas are.
+//! A handle for one Raft group, wherever its leader and replicas are. `service` builds on it.
 //!
-//! A handler says what it wants: [`Group::write`], [`Group::read_checked`] (which also opens watches),
-//! [`Group::store`] or [`Group::status`]. Behind these, the machine `Node` finds the leader and tries again,
-//! for HTTP and etcd alike.
-//!
-//! | file                 | is                                                        |
-//! |----------------------|-----------------------------------------------------------|
-//! | `writes`, `reads`, `leases`, `status`, `settings` | what a handler can ask for   |
-//! | `origin`             | who asks, and who has answered                            |
-//! | `rights`, `keys`, `siblings`, `alarms` | what is checked on the way              |
-//! | `retry`              | a call of the node, and the attempts that it hands back   |
-//! | `rerouting`          | how long a request waits for another map                  |
-//! | `local`, `refusal`   | an attempt at the replica on this node                    |
-//! | `remote`             | an attempt at another node                                |
-//! | `recovery`           | the errors of a range that is lost, or being recovered    |
-//! | `proxy`              | the watches and backups of a group without a replica here |
+//! | file                                        | content                                       |
+//! |---------------------------------------------|-----------------------------------------------|
+//! | `call`                                      | submits a request to the node                 |
+//! | `writes`, `reads`, `settings`, `status`     | the kinds of requests                         |
+//! | `origin`, `results`                         | who is asking, and typed results              |
+//! | `permissions`, `keys`, `siblings`, `alarms` | checks                                        |
+//! | `errors`, `recovery`                        | API errors, and advice for unavailable ranges |
+//! | `proxy`                                     | streams of a group without a local replica    |
 
 mod alarms;
+mod call;
+mod errors;
 mod keys;
-mod leases;
-mod local;
 mod origin;
+mod permissions;
 mod proxy;
 mod reads;
 mod recovery;
-mod refusal;
-mod remote;
-mod rerouting;
-mod retry;
-mod rights;
+mod results;
 mod settings;
 mod siblings;
 mod status;
 mod writes;
 
-pub use local::ordered;
+pub use errors::{Kind, error, stale_settings, too_old};
 pub use origin::{Origin, Served};
-pub use reads::store_of;
-pub use refusal::error;
-pub use rerouting::Rerouting;
-pub use retry::{Attempt, Failure, Kind, TimeLimits};
+pub use reads::Located;
+pub use results::FromResult;
 pub use settings::settings_too_large;
 pub use status::silent;
 
@@ -147,6 +135,11 @@ impl Group {
             _ => return false,
         };
         **from == *range.from.as_bytes() && to == range.to.as_bytes()
+    }
+
+    /// Whether this node believes that it leads the group.
+    pub fn leads(&self) -> bool {
+        self.leader.borrow().leader == Some(self.node.id)
     }
 
     /// Whether it has a replica on this node.

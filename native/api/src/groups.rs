@@ -3,17 +3,13 @@
 //! A node with an old map sends the request to a group that has given the keys away, and answers `old_map`.
 //! The node then catches up with the map, and routes once more.
 
-use super::group::{Group, Origin, Rerouting};
+use super::group::Group;
 use super::local_node::LocalNode;
-use crate::sessions::session_of;
-use crate::{Answer, ApiCall};
+use crate::ApiCall;
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_kv::{
-    Answer as Stored, Command, IMPORT_VERSION, Keys, Operation, Request, SessionTag, Store,
-    StoreError, Transaction, keys_of,
-};
+use raftwerk_kv::{Keys, Operation, Transaction};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::client::{HEADER_SESSION, Problem};
+use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
@@ -51,7 +47,23 @@ pub fn across(one: &str, other: &str) -> ApiError {
     ApiError::new(ErrorKind::AcrossRanges, why)
 }
 
+/// How a request selects its group.
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    /// The group that owns its keys, or `main` if it has none.
+    ByKeys,
+    Named(&'a [u8]),
+    /// An etcd call stays in the group that it started in.
+    Group(&'a Arc<Group>),
+}
+
 impl ApiCall {
+    pub(super) fn scope(&self) -> Scope<'_> {
+        self.headers
+            .get(HEADER_RANGE)
+            .map_or(Scope::ByKeys, |name| Scope::Named(name.as_bytes()))
+    }
+
     /// Whether it names its range.
     pub fn names_range(&self) -> bool {
         self.headers.contains_key(HEADER_RANGE)
@@ -146,14 +158,26 @@ impl Groups {
         })
     }
 
-    /// The group for a request that has to stay in one group.
+    /// The group for an HTTP request that has to stay in one group.
     pub async fn route(
         &self,
         call: &ApiCall,
-        keys: impl FnOnce() -> Vec<Keys>,
+        keys: impl Fn() -> Vec<Keys> + Sync,
     ) -> Result<Arc<Group>, ApiError> {
-        if let Some(name) = call.headers.get(HEADER_RANGE) {
-            return self.named(name.as_bytes(), call.forwarded()).await;
+        self.resolve(call.scope(), call.forwarded(), &keys).await
+    }
+
+    /// The group that a scope selects.
+    pub async fn resolve(
+        &self,
+        scope: Scope<'_>,
+        forwarded: bool,
+        keys: &(dyn Fn() -> Vec<Keys> + Sync),
+    ) -> Result<Arc<Group>, ApiError> {
+        match scope {
+            Scope::Group(group) => return Ok(Arc::clone(group)),
+            Scope::Named(name) => return self.named(name, forwarded).await,
+            Scope::ByKeys => {}
         }
         let settings = self.node.settings();
         let map = &settings.ranges;
@@ -164,121 +188,9 @@ impl Groups {
         };
         match map.route(&keys) {
             Ok(None) => Ok(Arc::clone(&self.main)),
-            _ if call.forwarded() => Err(old_map()),
+            _ if forwarded => Err(old_map()),
             Ok(Some(range)) => Ok(self.of_range(range, false)),
             Err((one, other)) => Err(across(one, other)),
-        }
-    }
-
-    /// The group for a write. Each group numbers its own sessions and leases, so a client that uses one has
-    /// to name the range: the same number from another group would be somebody else's.
-    pub async fn route_write(
-        &self,
-        call: &ApiCall,
-        command: &Command,
-    ) -> Result<Arc<Group>, ApiError> {
-        let group = self.route(call, || keys_of(command)).await?;
-        let is_numbered = || {
-            call.headers.contains_key(HEADER_SESSION)
-                || matches!(command, Command::Transaction(all) if !leases_of(all).is_empty())
-        };
-        let checked = match &group.range {
-            None if call.names_range() => group.check_claims(|| keys_of(command)),
-            Some(range) if !call.names_range() && is_numbered() => Err(wrong_range(&range.name)),
-            _ => Ok(()),
-        };
-        if checked.is_err() {
-            Box::pin(self.void_sequence(&self.main, call)).await?;
-        }
-        checked.map(|()| group)
-    }
-
-    /// Checks the caller's permissions for a write, and that its keys are on this side of any split.
-    pub async fn check_write(
-        &self,
-        group: &Group,
-        call: &ApiCall,
-        command: &Command,
-    ) -> Result<(), ApiError> {
-        group
-            .check_command::<ApiError>(&call.caller, command)
-            .await?;
-        if let Err(error) = group.check_sibling_write(command).await {
-            if error.kind() == ErrorKind::WrongRange {
-                Box::pin(self.void_sequence(group, call)).await?;
-            }
-            return Err(error);
-        }
-        self.check_copies(group, &call.caller, command).await
-    }
-
-    /// After `wrong_range`, a client repeats its write in another group. This ensures that no other attempt
-    /// was executed in the session's `group`, or will be if the keys move there later.
-    async fn void_sequence(&self, group: &Group, call: &ApiCall) -> Result<(), ApiError> {
-        let Some(tag) = session_of(&self.node, call)? else {
-            return Ok(());
-        };
-        if group.range.is_none() && !is_session_of(&group.store(true).await?, tag) {
-            return Ok(());
-        }
-        let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
-        match group.submit(Origin::NODE, entry.into()).await?.answer {
-            Stored::Refused(StoreError::NoSuchHandOver) | Stored::UnknownSession => Ok(()),
-            // No key has ever moved, so the answer belongs to another write.
-            _ if self.node.settings().ranges.hand_overs == 0 => Ok(()),
-            Stored::StaleSequence { last } if last != tag.sequence => Ok(()),
-            _ => {
-                let why = "this write was already processed before its keys migrated. Nothing was \
-                           done by this retry; read the keys to determine the outcome";
-                Err(ApiError::new(ErrorKind::StaleSequence, why))
-            }
-        }
-    }
-
-    /// Answers a request with `handle`, in the group that `route` finds.
-    pub async fn serve<R, H>(
-        &self,
-        call: &ApiCall,
-        route: impl Fn() -> R,
-        handle: impl Fn(Arc<Group>) -> H,
-    ) -> Answer
-    where
-        R: Future<Output = Result<Arc<Group>, ApiError>>,
-        H: Future<Output = Answer>,
-    {
-        let attempt = || async {
-            let group = route().await?;
-            let answer = handle(Arc::clone(&group)).await;
-            group.with_range(answer)
-        };
-        self.with_newest_map(call, attempt).await
-    }
-
-    /// The same for a request without keys: in the group that it names, or else in `main`.
-    pub async fn serve_named<H: Future<Output = Answer>>(
-        &self,
-        call: &ApiCall,
-        handle: impl Fn(Arc<Group>) -> H,
-    ) -> Answer {
-        let route = || self.route(call, Vec::new);
-        self.serve(call, route, handle).await
-    }
-
-    /// Makes an attempt again, with the newest map, if it fails by an old one.
-    pub async fn with_newest_map<F: Future<Output = Answer>>(
-        &self,
-        call: &ApiCall,
-        attempt: impl Fn() -> F,
-    ) -> Answer {
-        let mut rerouting = Rerouting::default();
-        loop {
-            let error = match attempt().await {
-                Err(error) if error.kind() == ErrorKind::OldMap && !call.forwarded() => error,
-                answer => return answer,
-            };
-            if !rerouting.wait(&self.main).await {
-                return Err(self.main.with_advice_on_hand_over(error));
-            }
         }
     }
 
@@ -325,17 +237,6 @@ impl Groups {
         }
         Ok(owners())
     }
-}
-
-/// Whether a write continues a session in `main`, whose keys can migrate.
-///
-/// A client may have forgotten to select the range of its session. If the ID is a log index, it can match
-/// another client's session in `main`, whose sequence must not jump ahead.
-fn is_session_of(main: &Store, tag: SessionTag) -> bool {
-    let is_unique = tag.session > main.applied();
-    let session = main.sessions().find(|it| it.id == tag.session);
-    main.request_version() >= IMPORT_VERSION
-        && session.is_some_and(|it| is_unique || tag.sequence <= it.last_sequence.saturating_add(1))
 }
 
 /// 409: a request has to name this range.

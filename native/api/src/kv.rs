@@ -8,26 +8,26 @@ mod merged;
 
 pub use list::list;
 
-use super::group::{Group, Served};
+use super::group::Served;
 use super::groups::Groups;
 use super::query::{self, Query, bytes};
+use super::service::{Get, Write};
 use super::sessions::session_of;
 use super::txn::refused;
-use super::{Answer, ApiCall, json_in, room, stamped};
+use super::{Answer, ApiCall, json, stamped};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
-use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
     MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
 };
+use raftwerk_net::budget::response;
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_wire::access::Right;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
 };
@@ -38,45 +38,33 @@ use std::sync::Arc;
 pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let key = checked_key(&call)?;
-    let route = || groups.route(&call, || vec![Keys::One(key.clone())]);
-    let handle = |group| read(group, &call, key.clone());
-    groups.serve(&call, route, handle).await
-}
-
-async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
     let query = call.parameters()?;
     let path = path_of(&query)?;
-    let what = match query.number("revision")? {
-        None => inbox::Query::Get(key.clone()),
-        Some(revision) => inbox::Query::Range(Range {
-            revision,
-            ..Range::of(Keys::One(key.clone()))
-        }),
+    let range = Range {
+        revision: query.number("revision")?.unwrap_or(0),
+        ..Range::of(Keys::One(key))
     };
-    let found = group.read_checked(call.origin(), path, what).await?;
+    let (group, found) = groups
+        .submit(call.origin(), call.scope(), &Get { path, range })
+        .await?;
     let age = found.age_ms.filter(|_| path.is_none());
-    let item = match found.result {
-        QueryResult::Item(item) => item,
-        QueryResult::Range(past) => past.map_err(refused)?.items.pop(),
-        _ => return Err(ApiError::wrong_result()),
-    };
-    let Some(item) = item else {
-        group.check_sibling_read(&Keys::One(key)).await?;
+    let Some(item) = found.result.map_err(refused)?.items.pop() else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
-        return Ok(aged(
+        return group.with_range(Ok(aged(
             stamp(found.node, error.at_revision(found.revision), found.term),
             age,
-        ));
+        )));
     };
-    // A value of this node's own store takes no further memory.
-    let is_copy = found.node != group.node.id;
-    let part = room(if is_copy { item.value.len() } else { 0 }).await?;
-    let value = part.hold_answer(item.value.clone());
-    let mut response = Response::new(Body::from(value));
+    let mut response = Response::new(Body::from(axum::body::Bytes::from_owner(
+        item.value.clone(),
+    )));
+    if found.node == group.node.id && item.value.len() > BUDGET_SMALL {
+        response.extensions_mut().insert(response::Exempt);
+    }
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
     let response = stamped(response, found.node, found.term, item.mod_revision);
-    Ok(conditions::tagged(&call.headers, aged(response, age)))
+    group.with_range(Ok(conditions::tagged(&call.headers, aged(response, age))))
 }
 
 /// `/v1/kv/`: a key is missing.
@@ -133,18 +121,6 @@ pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 
 async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> Answer {
     command.validate().map_err(|error| limit(&error))?;
-    let route = || groups.route_write(&call, &command);
-    let handle = |group| write(groups, group, &call, command.clone(), prev);
-    groups.serve(&call, route, handle).await
-}
-
-async fn write(
-    groups: &Groups,
-    group: Arc<Group>,
-    call: &ApiCall,
-    command: Command,
-    prev: bool,
-) -> Answer {
     // Whether a comparison that succeeds removes a key.
     let removed = match &command {
         Command::CompareAndSet {
@@ -154,29 +130,26 @@ async fn write(
         } => Some(!matches!(expect, Expect::Revision(0) | Expect::Absent)),
         _ => None,
     };
-    groups.check_write(&group, call, &command).await?;
-    if prev {
-        let key = checked_key(call)?;
-        group
-            .node
-            .authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
-    }
-    let session = session_of(&group.node, call)?;
+    let session = session_of(&groups.node, &call)?;
     // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
     let detail = match session {
         _ if !prev => Detail::Revisions,
         Some(_) => Detail::Value,
         None => Detail::Unbounded,
     };
-    // Before the write: afterwards it would be too late to refuse for lack of memory.
-    let part = room(if prev { MAX_LONG_VALUE_BYTES } else { 0 }).await?;
-    let request = raftwerk_kv::Request { session, command }.encode_with(detail);
+    let write = Write {
+        request: raftwerk_kv::Request { session, command },
+        detail,
+        paged: false,
+        response_bytes: if prev { MAX_LONG_VALUE_BYTES } else { 0 },
+    };
+    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
     let AppliedWrite {
         answer,
         term,
         leader,
         ..
-    } = group.write(call.origin(), request.into()).await?;
+    } = applied;
     let (revision, previous, deleted) = match leased::plain(answer) {
         Stored::Put { revision, previous } => (revision, previous, None),
         Stored::Deleted { revision, previous } => {
@@ -194,7 +167,7 @@ async fn write(
             current,
         } => {
             let error = not_as_expected(current.as_ref()).at_revision(revision);
-            return Ok(stamp(leader, error, term));
+            return group.with_range(Ok(stamp(leader, error, term)));
         }
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
             let why = "this write was already executed, but its response was evicted from the \
@@ -210,12 +183,12 @@ async fn write(
         previous,
         deleted,
     };
-    Ok(stamped(
-        json_in(part.of_write(true), StatusCode::OK, &written),
+    group.with_range(Ok(stamped(
+        json(StatusCode::OK, &written),
         leader,
         term,
         revision,
-    ))
+    )))
 }
 
 fn not_as_expected(current: Option<&KeyValue>) -> ApiError {

@@ -15,7 +15,7 @@ use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode,
 use axum::middleware::Next;
 use axum::response::IntoResponse;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_net::budget::share;
+use raftwerk_net::budget::{response, share};
 use raftwerk_net::guard::Guard;
 use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
@@ -190,7 +190,13 @@ async fn route(front: &Front, mut request: Request<Body>, next: Next) -> Answer 
     }
     let request = accepted::check(request).await?;
     match chosen::other_node(&front.node, &request)? {
-        None => Ok(next.run(request).await),
+        // The web UI is static, and the etcd gateway charges each message.
+        None if !request.uri().path().starts_with("/v1/") => Ok(next.run(request).await),
+        None => {
+            let is_safe = request.method().is_safe();
+            let (response, part) = response::scope(pin!(next.run(request))).await;
+            response::charge(response, part, is_safe).await
+        }
         Some(url) => Box::pin(chosen::ask(&front.node, url, request)).await,
     }
 }

@@ -8,6 +8,7 @@
 
 use super::group::{Group, Origin};
 use super::groups::{Groups, leases_of, old_map};
+use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::{Payload, ReadPath};
@@ -127,7 +128,7 @@ impl Groups {
         if self.has_copies(group, id).await? {
             return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
-        let (existed, revoked) = outcome(&group.write(origin, revocation(id)).await?)?;
+        let (existed, revoked) = outcome(&group.write(origin, revocation(id), Lane::Small).await?)?;
         Ok(existed.then_some(revoked))
     }
 

@@ -1,7 +1,6 @@
 //! The client protocols: HTTP, the etcd v3 API and DNS.
 //!
-//! Handlers validate and authorize requests, and forward them to the node that the event loop
-//! selects. They never access a replica directly.
+//! Handlers parse a request, submit it to `service`, and encode the reply.
 //!
 //! | route                               | file       |
 //! |-------------------------------------|------------|
@@ -28,8 +27,6 @@
 //! | gRPC, `/v3/`                        | `etcd`     |
 //! | anything outside `/v1/`             | the embedded web UI |
 //!
-//! Handlers find the group of a request in `groups`, and use it through `group`.
-//!
 //! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
 //! whatever needs the leader follows one rule (`group`); pages of other servers are refused
 //! (`raftwerk_net::guard`); a new route under `/v1/` is for root only (`checks`); a parameter, header or
@@ -50,7 +47,7 @@ pub mod dns;
 pub mod etcd;
 mod figures;
 mod forwarded;
-mod forwarding;
+pub mod forwarding;
 mod group;
 mod groups;
 mod health;
@@ -76,6 +73,7 @@ mod ranges;
 mod recent;
 pub mod relay;
 mod restore;
+mod service;
 mod sessions;
 mod sign_in;
 mod status;
@@ -92,7 +90,6 @@ pub use kv::session;
 pub use backup::BackupSchedule;
 pub use groups::old_map;
 pub use options::{ApiOptions, NodeInfo, PageFn};
-pub use ranges::Ranges;
 pub use restore::users_of;
 
 use crate::limits::PEER_READ_BYTES;
@@ -121,8 +118,9 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
+use ranges::Ranges;
 
-use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Head, Messages, Responses};
 use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
@@ -311,12 +309,6 @@ impl Api {
         self.etcd.finish_lock_cleanups().await;
     }
 
-    /// The handle for the map of ranges.
-    #[must_use]
-    pub fn ranges(&self) -> Arc<Ranges> {
-        Arc::clone(&self.ranges)
-    }
-
     fn routes(server: Arc<Api>) -> Router {
         let mut routes = poll::routes();
         for (path, route) in table() {
@@ -364,6 +356,8 @@ impl listener::Protocols for Api {
 #[derive(Clone)]
 struct ApiCall {
     caller: Caller,
+    /// See [`group::Origin::unconfirmed`].
+    unconfirmed: Option<u64>,
     method: Method,
     /// Path and query as they came.
     target: String,
@@ -383,6 +377,7 @@ impl ApiCall {
             .to_string();
         Ok(ApiCall {
             caller: parts.extensions.get().cloned().unwrap_or_default(),
+            unconfirmed: parts.extensions.get::<checks::Unconfirmed>().map(|it| it.0),
             method: parts.method,
             target,
             headers: parts.headers,
@@ -469,41 +464,30 @@ pub async fn wrong_method(request: Request<Body>) -> ApiError {
     ApiError::new(ErrorKind::WrongMethod, detail)
 }
 
-/// Reserves memory for an answer of at most this length.
-async fn room(bytes: usize) -> Result<Part, ApiError> {
-    let part = ANSWERS.take(bytes).await;
-    part.ok_or_else(|| {
-        let why = "too many large responses are in flight. Nothing was done; try again shortly";
-        ApiError::new(ErrorKind::Overloaded, why)
-    })
-}
-
 /// A short JSON answer.
 fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
-    json_in(Part::default(), status, value)
+    encoded_json(status, serde_json::to_vec(value))
 }
 
 /// A JSON response whose size is known only after encoding. The caller must limit its concurrency.
 async fn large_json(value: impl serde::Serialize) -> Answer {
     let text = serde_json::to_vec(&value);
     let bytes = text.as_ref().map_or(0, Vec::len);
-    Ok(encoded_json(room(bytes).await?, StatusCode::OK, text))
+    response::reserve(bytes).await?;
+    Ok(encoded_json(StatusCode::OK, text))
 }
 
-/// A JSON answer that takes memory.
-fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Response<Body> {
-    encoded_json(part, status, serde_json::to_vec(value))
+/// A JSON response of at most `bytes`, which is built only when there is memory for it.
+async fn deferred_json<T: serde::Serialize>(bytes: usize, build: impl FnOnce() -> T) -> Answer {
+    response::reserve(bytes).await?;
+    Ok(json(StatusCode::OK, &build()))
 }
 
-/// The same, if it was encoded outside the task of its connection.
-fn encoded_json(
-    part: Part,
-    status: StatusCode,
-    text: serde_json::Result<Vec<u8>>,
-) -> Response<Body> {
+/// A response with JSON that is already encoded.
+fn encoded_json(status: StatusCode, text: serde_json::Result<Vec<u8>>) -> Response<Body> {
     match text {
         Ok(text) => {
-            let mut response = Response::new(Body::from(part.hold_answer(text)));
+            let mut response = Response::new(Body::from(text));
             *response.status_mut() = status;
             let form = HeaderValue::from_static("application/json");
             response.headers_mut().insert(header::CONTENT_TYPE, form);

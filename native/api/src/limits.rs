@@ -68,12 +68,9 @@ pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
 /// the log until these are on disk and applied. With less, distant nodes would wait for each other too often.
 pub(crate) const WRITES_BYTES: usize = 4 << 20;
 
-/// A forwarded request waits this long for room in the inbox or the log. Then its sender is told that nothing
-/// was done, and sends it again. The rest of [`FORWARD`] is all that it has for being executed.
-pub(crate) const FORWARDED_QUEUE_WAIT: Duration = Duration::from_secs(1);
-
-/// Pause before a write is offered again to a core that has too many uncommitted ones.
-pub(crate) const COMMIT_PAUSE: Duration = Duration::from_millis(10);
+/// See [`forward::FORWARDED_QUEUE_WAIT`].
+pub(crate) const FORWARDED_QUEUE_WAIT: Duration =
+    Duration::from_micros(forward::FORWARDED_QUEUE_WAIT.0);
 
 /// A transaction of the HTTP API that was executed waits this long for the memory of its answer. Then its
 /// reads are left out, since a client that gave up would not learn that it was executed.

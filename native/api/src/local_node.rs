@@ -1,6 +1,6 @@
 //! This node among the others: what all of its groups share.
 
-use super::connection_pool::{ConnectionPool, Connections};
+use super::connection_pool::ConnectionPool;
 use super::{ApiOptions, NodeInfo, Shared};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
@@ -8,6 +8,7 @@ use raftwerk_channels::figures::Activity;
 use raftwerk_channels::memory::memory_limit;
 use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::settings::LocalSettings;
+use raftwerk_net::client::channel::Channel;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
 use raftwerk_node::access::{Caller, Rights};
@@ -121,8 +122,8 @@ impl LocalNode {
         known.collect()
     }
 
-    /// The connections over which requests are forwarded to a node.
-    pub fn connections_to(&self, node: u64) -> Arc<Connections> {
+    /// The channel over which streams are proxied to a node.
+    pub fn channel_to(&self, node: u64) -> Arc<Channel> {
         self.pool.to(node, |other| self.address(other).is_some())
     }
 

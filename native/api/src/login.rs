@@ -73,7 +73,7 @@ impl Credentials {
 pub(crate) struct Logins {
     /// Life of a token.
     pub seconds: u64,
-    /// By the signature of the credentials: their user, and when they are forgotten.
+    /// By signing secret and credentials: their user, and when they are forgotten.
     recent: Mutex<HashMap<String, (Caller, u128)>>,
     /// The signatures of wrong passwords, each with the time since which its user has had the right one.
     wrong: Mutex<HashSet<(String, u64)>>,
@@ -110,7 +110,8 @@ impl Logins {
                 Ok(Caller::User(name, user.since))
             }
             Credentials::Token(token) => {
-                let key = secrets::sign(&access.secret, &format!("bearer {token}"));
+                // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
+                let key = BASE64_STANDARD.encode(access.secret.0) + &token;
                 if let Some(caller) = self.recall(access, &key) {
                     return Ok(caller);
                 }
@@ -125,6 +126,16 @@ impl Logins {
             Credentials::Password(name, text, from) => {
                 Box::pin(self.check_password(access, name, text, from)).await
             }
+        }
+    }
+
+    /// Identifies a caller without hashing a password. `None` proves nothing.
+    pub(crate) async fn recognize(&self, access: &Access, shown: Credentials) -> Option<Caller> {
+        match shown {
+            Credentials::Password(name, text, _) => {
+                self.recall(access, &password_key(access, &name, &text))
+            }
+            shown => self.identify(access, shown).await.ok(),
         }
     }
 
@@ -153,7 +164,7 @@ impl Logins {
         text: String,
         from: Option<IpAddr>,
     ) -> Result<Caller, AccessError> {
-        let key = secrets::sign(&access.secret, &format!("password {name:?} {text}"));
+        let key = password_key(access, &name, &text);
         if let Some(caller) = self.recall(access, &key) {
             return Ok(caller);
         }
@@ -249,4 +260,8 @@ fn now() -> u128 {
         .elapsed()
         .unwrap_or_default()
         .as_millis()
+}
+
+fn password_key(access: &Access, name: &str, text: &str) -> String {
+    secrets::sign(&access.secret, &format!("password {name:?} {text}"))
 }

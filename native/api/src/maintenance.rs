@@ -8,6 +8,7 @@ use crate::{Answer, ApiCall, json, txn};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
+use raftwerk_channels::call::Lane;
 use raftwerk_kv::{Answer as Stored, COMPACTION_STEP, Command, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
@@ -40,7 +41,11 @@ pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) 
 
 async fn compact_to(group: &Group, call: &ApiCall, revision: u64) -> Result<(), ApiError> {
     let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
-    match group.write(call.origin(), command.into()).await?.answer {
+    match group
+        .write(call.origin(), command.into(), Lane::Small)
+        .await?
+        .answer
+    {
         // Automatic compaction may have got there first.
         Stored::Compacted { .. } | Stored::Refused(StoreError::Compacted { .. }) => Ok(()),
         Stored::Refused(error) => Err(txn::refused(error)),

@@ -13,7 +13,7 @@ pub use own::{change_members, transfer_to};
 pub use words::objection;
 
 use super::forwarding::Operation;
-use super::group::{Attempt, Group, Kind, Origin, Served, TimeLimits, ordered};
+use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::ranges::{Ranges, check_removal, successor};
 use super::{Answer, ApiCall, body, json, stamped};
@@ -22,7 +22,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
 use raftwerk_channels::inbox::Urgent;
-use raftwerk_channels::node::NodeInput;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, Outcome};
 use raftwerk_net::problem::ApiError;
@@ -33,7 +32,6 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeView;
 use serde::Serialize;
 use std::sync::Arc;
-use tokio::time::timeout;
 
 /// `GET /v1/cluster/members`: the members as this node knows them.
 pub async fn list(State(main): State<Arc<Group>>) -> Answer {
@@ -125,18 +123,20 @@ pub async fn hand_over(
         check_transfer(group, to).await?;
         to
     };
-    let here = |limits| async move {
-        let what = AdminRequest::Transfer(member);
-        let ended = ordered(group.administer(what, limits).await?)?;
-        let Outcome::HandedOver(to) = ended.outcome else {
-            return Err(words::not_transferred(ended.outcome).into());
-        };
-        let leader = group.node.peers.groups.node_of(group.number(), to);
-        Ok(served(group, ended.term, Transferred { leader }))
+    let describe = |group: &Group, end: AdminEnd| match end.outcome {
+        Outcome::HandedOver(to) => Ok(Transferred {
+            leader: group.node.peers.groups.node_of(group.number(), to),
+        }),
+        outcome => Err(words::not_transferred(outcome)),
     };
-    let operation = Operation::Transfer(to);
-    let there = |leader| group.ask_at(leader, origin, Kind::Change, &operation);
-    group.retry(origin, Kind::Change, here, there).await
+    group
+        .administer(
+            origin,
+            AdminRequest::Transfer(member),
+            &Operation::Transfer(to),
+            describe,
+        )
+        .await
 }
 
 /// Returns the members after the change, with its term.
@@ -147,29 +147,20 @@ pub async fn make_change(
 ) -> Result<Served<MemberList>, ApiError> {
     check(main, &wish.change)?;
     check_removal(&main.node, wish)?;
-    let here = |limits| async move {
-        let ended = try_change(main, wish, limits).await?;
+    let describe = |main: &Group, end: AdminEnd| {
         learn_address(main, &wish.change);
-        match ended.outcome {
-            Outcome::Committed(_) => {
-                Ok(served(main, ended.term, member_list(main, &ended.members)))
-            }
-            outcome => Err(words::not_changed(outcome).into()),
+        match end.outcome {
+            Outcome::Committed(_) => Ok(member_list(main, &end.members)),
+            outcome => Err(words::not_changed(outcome)),
         }
     };
-    let operation = Operation::Change(wish.clone());
-    let there = |leader| main.ask_at(leader, origin, Kind::Change, &operation);
-    main.retry(origin, Kind::Change, here, there).await
-}
-
-fn served<T>(main: &Group, term: u64, result: T) -> Served<T> {
-    Served {
-        result,
-        node: main.node.id,
-        term,
-        revision: 0,
-        age_ms: None,
-    }
+    main.administer(
+        origin,
+        AdminRequest::Change(wish.change.clone()),
+        &Operation::Change(wish.clone()),
+        describe,
+    )
+    .await
 }
 
 /// Notes the address of a node that was added.
@@ -180,16 +171,6 @@ fn learn_address(main: &Group, change: &MemberChange) {
         // The change is done even if there is no room for the address: the new node announces
         // it, too.
         let _ = main.node.peers.learn(*id, &url);
-    }
-}
-
-/// An attempt at this node, which refuses the change if it does not lead.
-async fn try_change(main: &Group, wish: &ChangeRequest, limits: TimeLimits) -> Attempt<AdminEnd> {
-    let change = |reply| NodeInput::ChangeMembers(Box::new(wish.clone()), reply);
-    match timeout(limits.answer, main.node.machine.ask(change)).await {
-        Ok(Some(outcome)) => ordered(outcome),
-        Ok(None) => Err(ApiError::change_unknown("this node stopped").into()),
-        Err(_) => Err(Kind::Change.timed_out()),
     }
 }
 

@@ -103,6 +103,7 @@ impl Get {
             |(name, value): (String, String)| Some((name.parse().ok()?, value.parse().ok()?));
         ApiCall {
             caller,
+            unconfirmed: None,
             method: Method::GET,
             target: self.target,
             headers: self.headers.into_iter().filter_map(header).collect(),

@@ -5,7 +5,7 @@
 
 use super::console::{Console, collect};
 use super::group::Group;
-use super::{Answer, ApiCall, room};
+use super::{Answer, ApiCall};
 use crate::limits::{JSON_BODY_BYTES, PAST_WAIT, PASTS};
 use axum::body::Body;
 use axum::extract::State;
@@ -13,6 +13,7 @@ use axum::http::{HeaderValue, Request, Response, header};
 use futures_util::future::join;
 use raftwerk_channels::past::{End, in_order};
 use raftwerk_net::background;
+use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::FromSupervisor;
 use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
@@ -81,10 +82,11 @@ pub fn encode(cluster: String, end: End, mut items: Vec<PastItem>) -> Vec<u8> {
     serde_json::to_vec(&past).unwrap_or_default()
 }
 
-/// Sends the text when there is memory for it.
+/// Sends the text when there is memory for it. `raftwerk play` uses this outside any account.
 pub async fn answer(text: Vec<u8>) -> Answer {
-    let part = room(text.len()).await?;
+    let part = response::allocate(text.len()).await?;
     let mut response = Response::new(Body::from(part.hold_answer(text)));
+    response.extensions_mut().insert(response::Exempt);
     let form = HeaderValue::from_static("application/json");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
     Ok(response)

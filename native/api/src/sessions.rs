@@ -1,16 +1,16 @@
 //! `/v1/sessions`: open and close sessions for exactly-once writes (thesis 6.3).
 
-use super::group::Group;
 use super::groups::Groups;
 use super::kv::{of_session, session};
 use super::local_node::LocalNode;
 use super::login::secrets::{find_session, hide_session};
+use super::service::Write;
 use super::{Answer, ApiCall, json, no_content, stamped};
 use crate::limits::JSON_BODY_BYTES;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
-use raftwerk_kv::{Answer as Stored, Command, SessionTag};
+use raftwerk_kv::{Answer as Stored, Command, Detail, SessionTag};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::SessionOpened;
 use raftwerk_wire::problem::ErrorKind;
@@ -19,24 +19,18 @@ use std::sync::Arc;
 /// `POST /v1/sessions`.
 pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    groups
-        .serve_named(&call, |group| open_in(group, &call))
-        .await
-}
-
-async fn open_in(group: Arc<Group>, call: &ApiCall) -> Answer {
-    let command = raftwerk_kv::Request::from(Command::OpenSession).encode();
-    let applied = group.write(call.origin(), command.into()).await?;
+    let write = Write::new(Command::OpenSession, Detail::Unbounded);
+    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
     match applied.answer {
         Stored::SessionOpened { session: id } => {
             let session = hide_session(&group.node.settings().access, &call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
-            Ok(stamped(
+            group.with_range(Ok(stamped(
                 response,
                 applied.leader,
                 applied.term,
                 applied.index,
-            ))
+            )))
         }
         other => Err(of_session(&other)),
     }
@@ -45,23 +39,17 @@ async fn open_in(group: Arc<Group>, call: &ApiCall) -> Answer {
 /// `DELETE /v1/sessions/{id}`.
 pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    groups
-        .serve_named(&call, |group| close_in(group, &call))
-        .await
-}
-
-async fn close_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let Some(session) = call.id() else {
         return Err(ApiError::new(
             ErrorKind::BadSession,
             "a session ID must be a number",
         ));
     };
-    let session = find_session(&group.node.settings().access, &call.caller, session);
-    let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
-    let applied = group.write(call.origin(), command.into()).await?;
+    let session = find_session(&groups.node.settings().access, &call.caller, session);
+    let write = Write::new(Command::CloseSession { session }, Detail::Unbounded);
+    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
     match applied.answer {
-        Stored::SessionClosed => Ok(no_content(applied.leader)),
+        Stored::SessionClosed => group.with_range(Ok(no_content(applied.leader))),
         Stored::UnknownSession => {
             let why = "there is no such session; it may already be closed";
             Err(ApiError::new(ErrorKind::NoSuchSession, why))

@@ -8,9 +8,8 @@ use crate::limits::{JSON_BODY_BYTES, READY};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
-use raftwerk_channels::inbox::{Query, Urgent};
+use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::metrics::Scrape;
-use raftwerk_core::ReadPath;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_wire::problem::ErrorKind;
@@ -40,11 +39,7 @@ pub async fn readyz(
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
     }
-    let read = main.read(
-        call.origin(),
-        Some(ReadPath::Follower),
-        Query::Get(Default::default()),
-    );
+    let read = main.barrier(call.origin());
     let why = "this node cannot reach a leader with a quorum, or has not caught up; try another \
                node";
     timeout(READY, read)

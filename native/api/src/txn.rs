@@ -4,12 +4,12 @@
 //! on: after [`LIST_BYTES`], further keys are left out, and `more` is true. The same happens when there
 //! is no memory for the answer, since then it is too late to refuse the transaction.
 
-use super::group::Group;
 use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
+use super::service::Write;
 use super::sessions::session_of;
-use super::{Answer, ApiCall, body, json_in, room, stamped};
+use super::{Answer, ApiCall, body, json, stamped};
 use crate::decoding;
 use crate::etcd::Etcd;
 use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
@@ -20,7 +20,7 @@ use raftwerk_kv::{
     Answer as Stored, Command, Compare, Detail, KeyValue, Keys, Limits, MAX_KEY_BYTES, Operation,
     OperationAnswer, Payload, Put, Range, Relation, StoreError, Target, Transaction,
 };
-use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
@@ -49,9 +49,48 @@ pub async fn txn(
     command
         .validate_within(limits)
         .map_err(|error| limit(&error))?;
-    let route = || groups.route_write(&call, &command);
-    let handle = |group| execute(&groups, group, &call, command.clone());
-    groups.serve(&call, route, handle).await
+    let session = session_of(&groups.node, &call)?;
+    let keys = match &command {
+        Command::Transaction(transaction) => keys_read(transaction),
+        _ => 0,
+    };
+    // More keys than a list has must not be read before there is memory for them.
+    let response_bytes = if keys > LIST_MAX {
+        LIST_BYTES + keys * size_of::<KeyValue>()
+    } else {
+        0
+    };
+    let write = Write {
+        request: raftwerk_kv::Request { session, command },
+        detail: Detail::Value,
+        paged: keys > 0,
+        response_bytes,
+    };
+    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
+    match applied.answer {
+        Stored::Transaction {
+            succeeded,
+            revision,
+            answers,
+        } => {
+            let mut left = page_bytes(bound(&answers).min(LIST_BYTES)).await;
+            let results = results(&answers, &mut left);
+            let result = TxnResult {
+                succeeded,
+                revision,
+                results,
+            };
+            let response = json(StatusCode::OK, &result);
+            group.with_range(Ok(stamped(
+                response,
+                applied.leader,
+                applied.term,
+                revision,
+            )))
+        }
+        Stored::Refused(error) => Err(refused(error)),
+        other => Err(of_session(&other)),
+    }
 }
 
 /// `restore` must be able to write any value that the etcd API accepts, with its key repeated in a condition.
@@ -65,49 +104,11 @@ fn limits(max_request_bytes: usize) -> Limits {
     limits
 }
 
-async fn execute(groups: &Groups, group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {
-    groups.check_write(&group, call, &command).await?;
-    let session = session_of(&group.node, call)?;
-    let keys = match &command {
-        Command::Transaction(transaction) => keys_read(transaction),
-        _ => 0,
-    };
-    // More keys than a list has must not be read before there is memory for them.
-    let early = match keys > LIST_MAX {
-        true => Some(room(LIST_BYTES + keys * size_of::<KeyValue>()).await?),
-        false => None,
-    };
-    let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
-    let applied = if keys > 0 {
-        group.write_paged(call.origin(), request.into()).await?
-    } else {
-        group.write(call.origin(), request.into()).await?
-    };
-    match applied.answer {
-        Stored::Transaction {
-            succeeded,
-            revision,
-            answers,
-        } => {
-            let part = ANSWERS.wait(bound(&answers).min(LIST_BYTES));
-            let part = match early {
-                None => timeout(EXECUTED_WAIT, part).await.ok(),
-                early => early,
-            };
-            let mut left = part.as_ref().map_or(0, |_| LIST_BYTES);
-            let results = results(&answers, &mut left);
-            let result = TxnResult {
-                succeeded,
-                revision,
-                results,
-            };
-            let part = part.unwrap_or_default().of_write(true);
-            let response = json_in(part, StatusCode::OK, &result);
-            Ok(stamped(response, applied.leader, applied.term, revision))
-        }
-        Stored::Refused(error) => Err(refused(error)),
-        other => Err(of_session(&other)),
-    }
+/// The page size for the reads of an executed transaction, or 0 if these bytes cannot be reserved soon.
+pub(super) async fn page_bytes(bytes: usize) -> usize {
+    timeout(EXECUTED_WAIT, response::wait(bytes))
+        .await
+        .map_or(0, |()| LIST_BYTES)
 }
 
 /// The most keys that the reads of a transaction return. Each has a limit, or is of one key.

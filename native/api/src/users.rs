@@ -4,7 +4,7 @@ use super::checks::Users;
 use super::group::Group;
 use super::groups::Groups;
 use super::query::bytes::key_text;
-use super::{Answer, ApiCall, json, json_in, room};
+use super::{Answer, ApiCall, deferred_json, json};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
@@ -15,7 +15,7 @@ use axum::response::IntoResponse;
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
-use raftwerk_node::access::{Change, Permission};
+use raftwerk_node::access::{Access, Change, Permission};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission, Login, Token};
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
@@ -47,7 +47,10 @@ pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Ans
     main.refresh_settings(true).await?;
     let access = &main.node.settings().access;
     access.rights(&call.caller)?.root()?;
-    let part = room(LIST_BYTES).await?;
+    deferred_json(LIST_BYTES, || listing(access)).await
+}
+
+fn listing(access: &Access) -> AccessList {
     let shown = |one: &Permission| KeyPermission {
         right: one.right,
         key: key_text(&one.key).into(),
@@ -56,12 +59,11 @@ pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Ans
     let (users, roles) = (access.users.iter(), access.roles.iter());
     let users = users.map(|(name, user)| (name.clone(), Vec::from_iter(user.roles.clone())));
     let roles = roles.map(|(name, all)| (name.clone(), all.iter().map(shown).collect()));
-    let list = AccessList {
+    AccessList {
         enabled: access.enabled,
         users: users.collect(),
         roles: roles.collect(),
-    };
-    Ok(json_in(part, StatusCode::OK, &list))
+    }
 }
 
 /// `POST /v1/access`.

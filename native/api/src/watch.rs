@@ -13,13 +13,12 @@ use super::kv::{limit, own_path};
 use super::query::Query;
 use super::{Answer, ApiCall, stamped};
 use crate::limits::JSON_BODY_BYTES;
+use crate::service::Lookup;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, header};
 use feed::{Feed, Until};
 use futures_util::StreamExt;
-use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_kv::{Command, Compacted, Keys, Watch};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::watches::WatchRefusal;
@@ -40,7 +39,7 @@ pub async fn answer(groups: &Arc<Groups>, call: &ApiCall) -> Answer {
         own_path(&query, "a watch")?.is_some(),
     );
     let attempt = || routed(groups, call, &keys, fresh);
-    groups.with_newest_map(call, attempt).await
+    groups.rerouted(call.origin(), attempt).await
 }
 
 async fn routed(groups: &Arc<Groups>, call: &ApiCall, keys: &Keys, fresh: bool) -> Answer {
@@ -105,14 +104,8 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
     let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
     watch.keys = group.visible(call, keys);
-    let what = inbox::Query::Watch {
-        watch,
-        from_now: after.is_none(),
-    };
-    let found = group.read_checked(call.origin(), path, what).await?;
-    let QueryResult::Watcher(watcher) = found.result else {
-        return Err(ApiError::wrong_result());
-    };
+    let open = Lookup::watch(path, watch, after.is_none());
+    let (watcher, found) = open.at(&group, call.origin()).await?.split();
     let until = match path {
         _ if !follow => Until::Revision(found.revision),
         Some(_) => Until::LeaderIsLost,

@@ -5,19 +5,20 @@
 
 pub mod answer;
 
+use crate::call::{ForwardResult, Submission};
 use crate::limits::{
     INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUESTIONS, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
     REQUESTS_PER_TURN,
 };
-use crate::node::{CallStep, NodeInput};
+use crate::node::NodeInput;
 use crate::progress::Progress;
-use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
-use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
+use answer::{StatusReply, ViewReply};
+use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Keys;
-use raftwerk_node::node::Call;
-use raftwerk_node::{AdminRequest, Subject};
+use raftwerk_node::Subject;
+use raftwerk_node::node::AttemptId;
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -67,6 +68,8 @@ pub enum Urgent {
     TimeOut,
     /// For the node as a whole, in the inbox of `main`.
     Node(NodeInput),
+    /// In the inbox of `main`: the result of an attempt at this node.
+    Forwarded(AttemptId, u64, ForwardResult),
     /// Another part of the node cannot go on.
     Fail(crate::error::NodeError),
     /// Stop the loop.
@@ -83,69 +86,26 @@ impl Urgent {
                 | Urgent::Status(_)
                 | Urgent::TimeOut
                 | Urgent::Node(
-                    NodeInput::Look(_) | NodeInput::HasCaughtUp(_) | NodeInput::Reports(..)
+                    NodeInput::RefreshView(_) | NodeInput::HasCaughtUp(_) | NodeInput::Reports(..)
                 )
         )
     }
 }
 
-/// A request of a client.
-#[derive(Debug)]
-pub enum Request {
-    /// In the inbox of `main`: the node takes this to a replica of its group, wherever that is.
-    Call {
-        /// What it is, and how it may be repeated.
-        call: Call,
-        /// What a read looks up.
-        what: Option<Query>,
-        /// Where its next step goes.
-        reply: oneshot::Sender<CallStep>,
-    },
-    /// Put this command into the log.
-    Write {
-        /// An encoded `kv` request.
-        command: Payload,
-        /// Where the answer goes.
-        reply: WriteReply,
-    },
-    /// Read.
-    Read {
-        /// How it is proven fresh; `None`: it may be stale.
-        path: Option<ReadPath>,
-        /// What is read.
-        what: Query,
-        /// Where the answer goes.
-        reply: ReadReply,
-    },
-    /// A change of the cluster itself, for the leader.
-    Admin {
-        /// What.
-        what: AdminRequest,
-        /// Where its outcome goes.
-        reply: AdminReply,
-    },
-}
-
 /// What is read.
 #[derive(Clone, Debug)]
 pub enum Query {
-    /// One key.
-    Get(raftwerk_kv::Payload),
-    /// Keys with a prefix, in order.
-    List {
-        /// The prefix.
-        prefix: raftwerk_kv::Payload,
-        /// Only keys after this one.
-        after: Option<raftwerk_kv::Payload>,
-        /// At most this many.
-        limit: usize,
-    },
-    /// Keys at any revision that is not compacted.
+    /// Nothing: the read only waits until the replica is up to date.
+    Barrier,
+    /// Keys at any revision that is not compacted. An interval at a past revision returns a copy of
+    /// the store instead.
     Range(raftwerk_kv::Range),
     /// Whether a lease exists; if so, its time begins again. Only the leader counts it.
     KeepAlive(i64),
     /// A lease that is about to be revoked, or to get a key. Its time goes on.
     LeaseToChange(i64),
+    /// The remaining TTL of a lease.
+    LeaseTime(i64),
     /// A lease, its time and its keys.
     Lease(i64),
     /// A page of leases, after this id.
@@ -169,7 +129,7 @@ impl Query {
     pub fn subject(&self) -> Subject {
         match self {
             Query::KeepAlive(lease) => Subject::Renewal(*lease),
-            Query::Lease(_) | Query::LeasesAfter(_) => Subject::LeaseTimes,
+            Query::Lease(_) | Query::LeaseTime(_) | Query::LeasesAfter(_) => Subject::LeaseTimes,
             _ => Subject::Store,
         }
     }
@@ -178,8 +138,6 @@ impl Query {
     #[must_use]
     pub fn keys(&self) -> Option<Keys> {
         match self {
-            Query::Get(key) => Some(Keys::One(key.clone())),
-            Query::List { prefix, .. } => Some(Keys::prefix(prefix)),
             Query::Range(range) => Some(range.keys.clone()),
             Query::Watch { watch, .. } => Some(watch.keys.clone()),
             _ => None,
@@ -212,7 +170,7 @@ struct Queues {
     messages: usize,
     message_bytes: u64,
     questions: usize,
-    requests: VecDeque<Request>,
+    requests: VecDeque<Submission>,
     request_bytes: u64,
     /// The loop has ended: everything is refused.
     closed: bool,
@@ -224,7 +182,7 @@ pub struct Batch {
     /// All of it.
     pub urgent: VecDeque<Urgent>,
     /// Some of it.
-    pub requests: VecDeque<Request>,
+    pub requests: VecDeque<Submission>,
 }
 
 impl Inbox {
@@ -277,46 +235,44 @@ impl Inbox {
         self.ring();
     }
 
-    /// Adds a request of a client when there is room; a large one after those that have waited longer.
-    ///
-    /// # Errors
-    /// The inbox is closed.
-    pub async fn request_in_turn(&self, request: Request) -> Result<(), Full> {
-        // The first in line may be slow to take its turn, which must not hold up small requests.
+    /// Adds a request if it need not wait, and returns it otherwise.
+    pub fn try_request(&self, request: Submission) -> Option<Box<Submission>> {
+        // A large request at the head of the queue must not hold up small ones.
         let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
         let mut waiting = Some(request);
         if is_small || self.turn.try_lock().is_ok() {
+            let _ = self.offer(&mut waiting);
+        }
+        waiting.map(Box::new)
+    }
+
+    /// Waits for room, behind the requests that have waited longer.
+    ///
+    /// # Errors
+    /// The inbox is closed.
+    pub async fn request_in_turn(&self, request: Submission) -> Result<(), Full> {
+        let (mut waiting, _turn) = (Some(request), self.turn.lock().await);
+        self.offer(&mut waiting)?;
+        while waiting.is_some() {
+            self.drained.notified().await;
             self.offer(&mut waiting)?;
         }
-        if waiting.is_none() {
-            return Ok(());
-        }
-        // Boxed, so that the future of a request that does not wait stays small.
-        Box::pin(async {
-            let _turn = self.turn.lock().await;
-            self.offer(&mut waiting)?;
-            while waiting.is_some() {
-                self.drained.notified().await;
-                self.offer(&mut waiting)?;
-            }
-            Ok(())
-        })
-        .await
+        Ok(())
     }
 
     /// Adds a request of the node itself, which cannot wait.
     ///
     /// # Errors
     /// There is no room.
-    pub fn request(&self, request: Request) -> Result<(), Full> {
+    pub fn request(&self, request: Submission) -> Result<(), Full> {
         let mut waiting = Some(request);
         self.offer(&mut waiting)?;
         waiting.map_or(Ok(()), |_| Err(Full))
     }
 
     /// Takes the request if there is room. An error: there will never be any.
-    fn offer(&self, waiting: &mut Option<Request>) -> Result<(), Full> {
-        let bytes = waiting.as_ref().map_or(0, Request::bytes);
+    fn offer(&self, waiting: &mut Option<Submission>) -> Result<(), Full> {
+        let bytes = waiting.as_ref().map_or(0, Submission::bytes);
         let mut queues = self.lock();
         if queues.closed {
             return Err(Full);
@@ -353,8 +309,8 @@ impl Inbox {
         (queues.messages, queues.message_bytes, queues.questions) = (0, 0, 0);
         let urgent = std::mem::take(&mut queues.urgent);
         let count = queues.requests.len().min(REQUESTS_PER_TURN);
-        let requests: VecDeque<Request> = queues.requests.drain(..count).collect();
-        let bytes: u64 = requests.iter().map(Request::bytes).sum();
+        let requests: VecDeque<Submission> = queues.requests.drain(..count).collect();
+        let bytes: u64 = requests.iter().map(Submission::bytes).sum();
         queues.request_bytes -= bytes;
         self.has_input.store(!queues.requests.is_empty(), SeqCst);
         drop(queues);
@@ -383,23 +339,6 @@ impl Inbox {
     }
 }
 
-impl Request {
-    fn bytes(&self) -> u64 {
-        match self {
-            Request::Write { command, .. } => 64 + command.len() as u64,
-            Request::Call {
-                call:
-                    Call {
-                        request: Some(raftwerk_node::Request::Write(command)),
-                        ..
-                    },
-                ..
-            } => 64 + command.len() as u64,
-            Request::Call { .. } | Request::Read { .. } | Request::Admin { .. } => 64,
-        }
-    }
-}
-
 /// The size of a message, as queues count it.
 #[must_use]
 pub fn message_bytes(message: &Message) -> u64 {
@@ -413,25 +352,16 @@ pub fn message_bytes(message: &Message) -> u64 {
 mod tests {
     use super::*;
 
-    fn read() -> (Request, oneshot::Receiver<answer::ReadOutcome>) {
-        let (reply, answer) = oneshot::channel();
-        (
-            Request::Read {
-                path: None,
-                what: Query::Get((*b"x").into()),
-                reply,
-            },
-            answer,
-        )
+    fn submission(bytes: u64) -> Submission {
+        let write = raftwerk_node::Request::Write(vec![0; bytes as usize].into());
+        let patience = raftwerk_node::forward::Patience::Short;
+        Submission::new(raftwerk_node::node::Call::new(0, write, patience)).0
     }
 
     #[tokio::test]
     async fn requests_wait_for_room_in_turn_until_it_is_closed() {
         let inbox = Inbox::default();
-        let write = |bytes: u64| {
-            let (command, (reply, _)) = (vec![0; bytes as usize].into(), oneshot::channel());
-            inbox.request_in_turn(Request::Write { command, reply })
-        };
+        let write = |bytes| inbox.request_in_turn(submission(bytes));
         let large = INBOX_REQUEST_BYTES / 2;
         assert_eq!(write(large).await, Ok(()));
         let taken = async { inbox.take().requests.len() };
@@ -445,9 +375,9 @@ mod tests {
     fn it_is_bounded_and_urgent_things_come_first() {
         let inbox = Inbox::default();
         for _ in 0..INBOX_REQUESTS {
-            assert_eq!(inbox.request(read().0), Ok(()));
+            assert_eq!(inbox.request(submission(0)), Ok(()));
         }
-        assert_eq!(inbox.request(read().0), Err(Full));
+        assert_eq!(inbox.request(submission(0)), Err(Full));
         for _ in 0..2 * INBOX_QUESTIONS {
             inbox.urgent(Urgent::TimeOut);
         }
@@ -458,15 +388,14 @@ mod tests {
             (batch.urgent.len(), batch.requests.len()),
             (INBOX_QUESTIONS + 1, REQUESTS_PER_TURN)
         );
-        assert_eq!(inbox.request(read().0), Ok(()));
+        assert_eq!(inbox.request(submission(0)), Ok(()));
         let mut left = INBOX_REQUESTS - REQUESTS_PER_TURN + 1;
         while left > 0 {
             left -= inbox.take().requests.len();
         }
         assert_eq!(inbox.lock().request_bytes, 0);
-        let (command, (reply, _)) = (vec![0; 8 << 20].into(), oneshot::channel());
-        assert_eq!(inbox.request(Request::Write { command, reply }), Ok(()));
+        assert_eq!(inbox.request(submission(8 << 20)), Ok(()));
         inbox.close();
-        assert_eq!(inbox.request(read().0), Err(Full));
+        assert_eq!(inbox.request(submission(0)), Err(Full));
     }
 }

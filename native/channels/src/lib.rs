@@ -6,6 +6,7 @@
 //! | module               | is                                                          |
 //! |----------------------|-------------------------------------------------------------|
 //! | `inbox`              | what each replica receives, and how it answers              |
+//! | `call`, `forwarding` | a request in the loop, and on its way to another node       |
 //! | `leadership`         | the leader, as the loop believes                            |
 //! | `progress`           | what it has applied, and its role                           |
 //! | `settings`           | the settings that it has applied                            |
@@ -17,9 +18,11 @@
 //! | `memory`             | the memory that the node may use, and whether it is full    |
 //! | `clock`, `error`     | the time that all parts share, and why a node has to stop   |
 
+pub mod call;
 pub mod clock;
 pub mod error;
 pub mod figures;
+pub mod forwarding;
 pub mod inbox;
 pub mod leadership;
 pub mod limits;

@@ -9,6 +9,7 @@
 //! `spawn_blocking`, whose threads also work for Raft. And they hold the locks that they share with the event
 //! loop only for moments, since a busy core may keep them waiting inside.
 
+use crate::budget::response;
 use crate::limits::{BACKGROUND_BYTES, BACKGROUND_TIME};
 use std::any::Any;
 use std::cell::Cell;
@@ -39,12 +40,26 @@ thread_local! {
 
 type Connection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Does work that takes long without a pause.
+/// Runs blocking work. It keeps the request's response memory reserved, even after cancellation.
 pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Task<T> {
     Task(
         spawn(Box::new(move || -> Erased { Box::new(work()) })),
         PhantomData,
     )
+}
+
+/// Builds a response in the background if memory was reserved for it, and inline otherwise.
+///
+/// # Errors
+/// The work panicked.
+pub async fn run_if_large<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    if response::is_reserved() {
+        run(work).await
+    } else {
+        Ok(work())
+    }
 }
 
 type Erased = Box<dyn Any + Send>;
@@ -64,8 +79,9 @@ impl<T: 'static> Future for Task<T> {
 /// Not generic, so that tokio's task machinery is compiled once instead of once per caller.
 fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
     // These threads have no timers, so the work uses those of the node, and starts its tasks there.
-    let home = Handle::try_current();
+    let (home, memory) = (Handle::try_current(), response::retain());
     THREADS.spawn_blocking(move || {
+        let _memory = memory;
         let _home = home.as_ref().map(Handle::enter);
         work()
     })
@@ -171,6 +187,17 @@ mod tests {
     use std::thread;
     use tokio::sync::{mpsc, oneshot};
     use tokio::task::yield_now;
+
+    #[tokio::test]
+    async fn only_a_small_response_is_built_on_the_thread_of_its_connection() {
+        for (bytes, is_large) in [(256, false), (25_600, true)] {
+            let request = pin!(async {
+                response::reserve(bytes).await.unwrap();
+                run_if_large(is_in_background).await.unwrap()
+            });
+            assert_eq!(response::scope(request).await.0, is_large);
+        }
+    }
 
     fn is_in_background() -> bool {
         thread::current().name() == Some("background")

@@ -14,6 +14,7 @@
 //! group.
 
 pub mod reading;
+pub mod response;
 pub mod share;
 
 use crate::grpc::deadline;

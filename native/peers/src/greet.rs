@@ -6,7 +6,7 @@
 use super::Peers;
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::inbox::Urgent;
-use raftwerk_channels::node::NodeInput;
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_core::NodeId;
 use raftwerk_node::admission::{Refusal, check_greeting};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
@@ -79,7 +79,7 @@ async fn meet(peers: Arc<Peers>, theirs: PeerHello) -> Result<(), Refusal> {
     let (reply, is_known) = oneshot::channel();
     tell_node(
         &peers,
-        NodeInput::Met(kept.map_err(Refusal::Failed)?, reply),
+        NodeInput::Met(kept.map_err(Refusal::Failed)?, Caller::Done(reply)),
     );
     is_known
         .await
@@ -190,7 +190,7 @@ mod tests {
         drop(go_on);
         while !greeting.is_finished() {
             for urgent in rig.inbox.take().urgent {
-                if let Urgent::Node(NodeInput::Met(_, reply)) = urgent {
+                if let Urgent::Node(NodeInput::Met(_, Caller::Done(reply))) = urgent {
                     reply.send(()).expect("the greeting waits");
                 }
             }

@@ -143,6 +143,16 @@ pub struct Parts {
 }
 
 impl Peers {
+    /// The peer URL of any known node, including this one.
+    #[must_use]
+    pub fn address(&self, node: u64) -> Option<PeerUrl> {
+        if node == self.hello.node.0 {
+            PeerUrl::parse(&self.hello.url).ok()
+        } else {
+            self.links.url(node)
+        }
+    }
+
     /// Starts without any connection. All parts log in the span in which this is called.
     #[must_use]
     pub fn new(parts: Parts) -> Peers {

@@ -27,20 +27,21 @@ mod turn;
 pub use group::Parts;
 
 use crate::helper::Work;
-use callers::Caller;
 use group::GroupDriver;
+use raftwerk_api::forwarding::Forwarder;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::inbox::{Batch, Request, Urgent};
+use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::leadership::Leadership;
-use raftwerk_channels::node::NodeHandle;
+use raftwerk_channels::node::{Caller, NodeHandle, NodeInput};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Span, Time};
 use raftwerk_node::Node;
-use raftwerk_node::node::{MAIN, Options};
+use raftwerk_node::node::{AttemptId, MAIN, Options};
 use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
 use raftwerk_wire::record::Replica;
+use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,8 +68,7 @@ pub struct Channels {
     pub settings: Arc<LocalSettings>,
     /// Publishes the leader of `main`.
     pub leader: watch::Sender<Leadership>,
-    /// What has to wait for a disk or a socket. The node asks for one step of a replica at a time, and
-    /// forwards one write for each of its tasks.
+    /// Blocking disk work. The node asks for one replica step at a time.
     pub helper: mpsc::UnboundedSender<Work>,
     /// The replicas that the helper has booted.
     pub booted: mpsc::UnboundedReceiver<Parts>,
@@ -79,6 +79,9 @@ pub struct EventLoop {
     node: Node<Caller>,
     /// One for each replica of the node, `main` first.
     groups: Vec<GroupDriver>,
+    forwarder: Forwarder,
+    /// The node's own writes that are being forwarded.
+    own_attempts: BTreeSet<AttemptId>,
     channels: Channels,
 }
 
@@ -93,7 +96,7 @@ impl EventLoop {
     ) -> EventLoop {
         let mut node = Node::new(options);
         for (group, replica) in ranges {
-            node.restore(group, replica);
+            node.handle(clock::now(), NodeInput::Restore(group, replica));
         }
         let groups = vec![GroupDriver::start(main, &mut node, &channels.peers)];
         if let Some(settings) = node[MAIN].settings() {
@@ -102,6 +105,8 @@ impl EventLoop {
         EventLoop {
             node,
             groups,
+            forwarder: Forwarder::new(&channels.peers, &channels.node.inbox),
+            own_attempts: BTreeSet::new(),
             channels,
         }
     }
@@ -162,7 +167,7 @@ impl EventLoop {
             .filter(|_| self.groups[0].ended.is_none())
         {
             if own.inbox.has_input() || own.due <= since {
-                let batch = own.inbox.take();
+                let batch = own.inbox.take().urgent;
                 self.turn(at, batch);
                 if let Some(end) = self.groups[at].ended.take() {
                     return Some(end);
@@ -181,31 +186,32 @@ impl EventLoop {
 
     /// Takes the inbox of `main`, which is also that of the node as a whole.
     fn serve_main(&mut self, now: Time) {
-        let mut batch = Batch::default();
+        let mut batch = VecDeque::new();
         if self.groups[0].inbox.has_input() {
             let all = self.groups[0].inbox.take();
             for urgent in all.urgent {
                 match urgent {
                     Urgent::Node(input) => self.input(now, input),
-                    urgent => batch.urgent.push_back(urgent),
+                    Urgent::Forwarded(attempt, peer, result) => {
+                        self.forwarded(attempt, peer, result)
+                    }
+                    urgent => batch.push_back(urgent),
                 }
             }
             for request in all.requests {
-                match request {
-                    Request::Call { call, what, reply } => {
-                        self.node.call(call, Caller::Call(what, reply))
-                    }
-                    request => batch.requests.push_back(request),
-                }
+                self.node.handle(
+                    now,
+                    NodeInput::Call(request.call, Caller::Call(request.pending)),
+                );
             }
         }
         self.advance();
-        if !batch.urgent.is_empty() || !batch.requests.is_empty() || self.groups[0].due <= now {
+        if !batch.is_empty() || self.groups[0].due <= now {
             self.turn(0, batch);
         }
     }
 
-    fn turn(&mut self, at: usize, batch: Batch) {
+    fn turn(&mut self, at: usize, batch: VecDeque<Urgent>) {
         let own = &mut self.groups[at];
         let (group, _speaks) = (own.group, own.span.clone().entered());
         let mut turn = Turn {

@@ -17,7 +17,6 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
-use raftwerk_node::Replica;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::past::{Worth, worth};
@@ -142,14 +141,8 @@ impl Publisher {
         self.last_cause = None;
     }
 
-    /// Publishes the events since the last call. Call this after each input and each drain.
-    pub fn events<C>(&mut self, replica: &mut Replica<C>) {
-        while let Some(event) = replica.poll_event() {
-            self.publish(event);
-        }
-    }
-
-    fn publish(&mut self, event: Event) {
+    /// Publishes a trace event.
+    pub fn publish(&mut self, event: Event) {
         let routine = worth(&event.kind) == Worth::Routine;
         if routine && !(self.on && self.sampler.take()) {
             return;
@@ -205,16 +198,14 @@ impl Publisher {
     }
 
     /// A write was passed to the disk.
-    pub fn wrote<C>(&mut self, replica: &mut Replica<C>, seq: WriteSeq) {
-        self.events(replica);
+    pub fn wrote(&mut self, seq: WriteSeq) {
         if self.on && self.sampler.is_open() && self.event > 0 {
             bounded(&mut self.writes, (seq, self.event));
         }
     }
 
     /// Entries were passed to the state machine.
-    pub fn applying<C>(&mut self, replica: &mut Replica<C>, to: Index) {
-        self.events(replica);
+    pub fn applying(&mut self, to: Index) {
         if self.on && self.sampler.is_open() && self.event > 0 {
             bounded(&mut self.applies, (to, self.event));
         }

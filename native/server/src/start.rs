@@ -136,7 +136,7 @@ impl Node {
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let shared = common.shared(&peers, leaderships, phases);
         let api = Arc::new(Api::new(&options.api, options.node_info(&checked), shared));
-        let helper = helper::run(to_do, replicas, api.ranges(), Arc::clone(&common.node));
+        let helper = helper::run(to_do, replicas, Arc::clone(&common.node));
         let helper = tokio::spawn(helper.in_current_span());
         let server = tokio::spawn(serve(api, listeners, dns).in_current_span());
         let inbox = Arc::clone(&common.inbox);

@@ -267,3 +267,64 @@ async fn a_node_that_starts_alone_is_still_guarded() {
         503
     );
 }
+
+/// A put and a get of `a/1`, over both APIs.
+const KEY_REQUESTS: [&str; 4] = [
+    "PUT /v1/kv/a/1",
+    "GET /v1/kv/a/1",
+    r#"POST /v3/kv/put {"key":"YS8x"}"#,
+    r#"POST /v3/kv/range {"key":"YS8x"}"#,
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn authorization_needs_no_extra_read() {
+    const REQUESTS: u64 = 40;
+    let (cluster, [leader, follower, _]) = three().await;
+    enable(&cluster, follower).await;
+    let reads = async || {
+        cluster.metric(leader, "reads_total").await + cluster.metric(follower, "reads_total").await
+    };
+    for node in [leader, follower] {
+        for (request, own_reads) in KEY_REQUESTS.into_iter().zip([0, 1, 0, 1]) {
+            let before = reads().await;
+            for _ in 0..REQUESTS {
+                done(&cluster, node, ADA, request).await;
+            }
+            // Rounds down: the first login and background tasks also read.
+            assert_eq!((reads().await - before) / REQUESTS, own_reads, "{request}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lagging_follower_honors_a_revocation_and_a_grant() {
+    // Node 3 keeps believing in its leader while it is cut off.
+    let mut cluster = Cluster::new(3);
+    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
+        let mut options = cluster.options(id);
+        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        cluster.start_with(options);
+    }
+    let (leader, behind) = (cluster.leader().await, 3);
+    enable(&cluster, leader).await;
+    done(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
+    for (change, status) in [("revoke", 403), ("grant", 200)] {
+        let cut = json!({"fault": "cut", "from": leader, "to": behind});
+        done(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
+        let change = json!({"do": change, "user": "ada", "role": "a"});
+        done(&cluster, leader, ROOT, &format!("POST /v1/access {change}")).await;
+        let answered = Cell::new(0);
+        let statuses = futures_util::future::join_all(KEY_REQUESTS.map(async |request| {
+            let response = ask(&cluster, behind, ADA, request).await;
+            answered.set(answered.get() + 1);
+            response.status.as_u16()
+        }));
+        // Heal only after every request has been checked against the old settings.
+        let heal = async {
+            let all = KEY_REQUESTS.len() as u64;
+            while answered.get() + cluster.metric(behind, "open_requests").await < all {}
+            done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
+        };
+        assert_eq!(tokio::join!(statuses, heal).0, [status; 4], "{change}");
+    }
+}

@@ -16,7 +16,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Gives an input to a replica. A message is dropped unless the node [is open](Admission::is_open).
-    pub fn input(&mut self, now: Time, group: u32, input: Input) {
+    pub(super) fn input(&mut self, now: Time, group: u32, input: Input) {
         if let Input::Message(message) = &input
             && !self.admission.is_open()
         {
@@ -25,17 +25,17 @@ impl<C: Caller> Node<C> {
             }
             return;
         }
-        self[group].input(now, input);
+        self.replica_mut(group).input(now, input);
     }
 
     /// The disks that [`Admission::meet`] has returned are on record.
-    pub fn met(&mut self, disks: Disks) {
+    pub(super) fn met(&mut self, disks: Disks) {
         self.admission.recorded(disks);
         self.outputs.push_back(Output::Admission);
     }
 
     /// A node has answered the greeting of this one.
-    pub fn greeted(&mut self, node: u64) {
+    pub(super) fn greeted(&mut self, node: u64) {
         if self.admission.is_open() {
             return;
         }
@@ -47,7 +47,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// A node, which may lead, says that it has met this one with another disk.
-    pub fn said_forgot(&mut self, now: Time, by: u64, leads: bool) {
+    pub(super) fn said_forgot(&mut self, now: Time, by: u64, leads: bool) {
         if self.admission.note_forgot(now, by, leads) {
             self.outputs.extend([Output::Admission, Output::Forgot]);
             self.stay_in_touch(now);

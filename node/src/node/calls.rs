@@ -1,20 +1,29 @@
-//! Takes each call to a replica that can serve it, by the rule of [`crate::forward`].
+//! Routes each call to a replica that can serve it, and retries it by the rules in [`crate::forward`].
 //!
-//! A call is always in one step: an attempt, or a wait. Each step has an id of its own, so a reply that comes
-//! too late finds nothing.
+//! A call is always in one step, either an attempt or a wait. Each step has its own ID, so late replies
+//! are ignored.
 
+use super::members::Asker;
 use super::rerouting::Refused;
 use super::tasks::TaskId;
 use super::{
-    Attempt, AttemptId, Call, Caller, Environment, Failure, Node, Output, OwnReplica, Recipient,
+    Attempt, AttemptId, AttemptResult, Call, Caller, Environment, Failure, Node, Output,
+    OwnReplica, Recipient,
 };
-use crate::forward::{Effect, End, Executor, GRACE, Leadership, Outcome, REQUEST, Retry, Step};
-use crate::request::{AdminOutcome, Reply, WriteOutcome};
+use crate::forward::{
+    Effect, End, Executor, FORWARDED_QUEUE_WAIT, GRACE, Leadership, Outcome, Retry, Step,
+};
+use crate::request::{AdminOutcome, AdminRequest, Reply, Request, WriteOutcome};
 use raftwerk_core::{Span, Time};
 use raftwerk_kv::{Answer, StoreError};
-use raftwerk_wire::client::Problem;
+use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The delay before a write is offered to a full log again.
+const BACKOFF: Span = Span::millis(10);
+/// The minimum spacing of such retries, so that a large backlog cannot saturate the event loop.
+const BACKOFF_SPACING: Span = Span(50);
 
 /// For whom a call is made.
 #[derive(Clone)]
@@ -42,6 +51,8 @@ pub(super) struct Calls<C> {
     /// Those whose step has ended, and how.
     stepped: VecDeque<(Box<Open<C>>, Stepped)>,
     last_id: u64,
+    /// When the latest backoff ends.
+    last_backoff: Time,
     pub has_new_leaders: bool,
 }
 
@@ -53,6 +64,7 @@ impl<C> Default for Calls<C> {
             timers: BTreeSet::new(),
             stepped: VecDeque::new(),
             last_id: 0,
+            last_backoff: Time(0),
             has_new_leaders: false,
         }
     }
@@ -65,14 +77,18 @@ struct Open<C> {
     retry: Retry<Box<Failure>>,
     state: State,
     due: Time,
+    /// When the last attempt began.
+    attempted: Time,
+    /// After this time, overload is reported to the caller.
+    queue_until: Time,
 }
 
 #[derive(Clone, Copy)]
 enum State {
     /// The replica on this node has its request, or gets it in its next turn.
     Here,
-    /// Its caller is making an attempt on this node.
-    WithCaller,
+    /// It waits for room in the log.
+    Backoff,
     /// It was forwarded to the leader of a term.
     At { node: u64, term: u64 },
     /// The same, and a later leader is known.
@@ -85,8 +101,7 @@ enum State {
 enum Stepped {
     Answered(Box<Reply>),
     Failed(Outcome, Box<Failure>),
-    /// An attempt has only waited for its turn, for so long.
-    Queued(Span),
+    BackoffIsOver,
     WaitIsOver,
 }
 
@@ -98,6 +113,18 @@ impl<C: Caller> Calls<C> {
     /// Whether nobody waits for the reply to an attempt any more.
     pub fn is_abandoned(&self, now: Time, attempt: AttemptId) -> bool {
         self.open.get(&attempt).is_none_or(|open| open.is_gone(now))
+    }
+
+    fn next_id(&mut self) -> AttemptId {
+        self.last_id += 1;
+        AttemptId(self.last_id)
+    }
+
+    fn back_off(&mut self, now: Time, mut open: Box<Open<C>>) {
+        self.last_backoff = (self.last_backoff + BACKOFF_SPACING).max(now + BACKOFF);
+        (open.state, open.due) = (State::Backoff, self.last_backoff.min(open.queue_until));
+        let id = self.next_id();
+        self.insert(id, open);
     }
 
     fn insert(&mut self, id: AttemptId, open: Box<Open<C>>) {
@@ -129,6 +156,13 @@ impl<C: Caller> Open<C> {
         }
     }
 
+    /// A peer that rejects a request without queuing it first has hit some other limit.
+    fn backs_off(&self, now: Time, why: &Failure) -> bool {
+        let was_queued =
+            matches!(self.state, State::Here) || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
+        why.is_overload() && was_queued && now < self.queue_until
+    }
+
     /// What a reply proves; `None`: it is the answer.
     fn judge(&self, reply: &Reply) -> Option<Outcome> {
         match reply {
@@ -157,22 +191,32 @@ pub fn holder(range: &KeyRange, leader: Option<u64>, answers: impl Fn(u64) -> bo
 }
 
 impl<C: Caller> Node<C> {
-    /// Begins a call. Its caller comes back with the answer, from [`poll_reply`](Self::poll_reply) or
-    /// [`replied`](Self::replied), or else in an [`Output::Ended`].
-    pub fn call(&mut self, call: Call, caller: C) {
-        self.begin_call(call, Owner::Caller(caller));
-    }
-
-    /// The caller for whom an attempt is made; `None` if that is the node itself, or the attempt is over.
-    pub fn caller(&mut self, attempt: AttemptId) -> Option<&mut C> {
-        match &mut self.calls.open.get_mut(&attempt)?.owner {
+    /// The caller of an attempt in progress, unless the node made the call itself.
+    #[must_use]
+    pub fn caller(&self, attempt: AttemptId) -> Option<&C> {
+        match &self.calls.open.get(&attempt)?.owner {
             Owner::Caller(caller) => Some(caller),
             _ => None,
         }
     }
 
+    /// Ends a forwarded attempt. Returns the caller if the driver should deliver this result to it.
+    pub fn complete(&mut self, attempt: AttemptId, result: AttemptResult) -> Option<C> {
+        match result {
+            AttemptResult::Replied(reply) => self.replied(attempt, reply),
+            AttemptResult::Succeeded => match self.calls.remove(attempt)?.owner {
+                Owner::Caller(caller) => Some(caller),
+                _ => unreachable!("the node's own calls need a decoded reply"),
+            },
+            AttemptResult::Failed(outcome, why) => {
+                self.fail(attempt, outcome, Failure::Reported(why));
+                None
+            }
+        }
+    }
+
     /// A replica has replied to an attempt. Returns the caller if that is its answer.
-    pub fn replied(&mut self, attempt: AttemptId, reply: &Reply) -> Option<C> {
+    pub(super) fn replied(&mut self, attempt: AttemptId, reply: &Reply) -> Option<C> {
         let open = self.calls.remove(attempt)?;
         let stepped = match open.judge(reply) {
             Some(outcome) => Stepped::Failed(outcome, Box::new(Failure::Replied(reply.clone()))),
@@ -184,21 +228,6 @@ impl<C: Caller> Node<C> {
         self.calls.stepped.push_back((open, stepped));
         self.has_news = true;
         None
-    }
-
-    /// An attempt has ended without a reply.
-    pub fn failed(&mut self, attempt: AttemptId, outcome: Outcome, why: Problem) {
-        self.fail(attempt, outcome, Failure::Reported(why));
-    }
-
-    /// An attempt has only waited for its turn. It is made again, and that time does not count.
-    pub fn waited(&mut self, attempt: AttemptId, took: Span) {
-        self.end_step(attempt, Stepped::Queued(took));
-    }
-
-    /// The caller has made an attempt itself and has its answer, or it has left.
-    pub fn finish(&mut self, attempt: AttemptId) {
-        self.calls.remove(attempt);
     }
 
     pub(super) fn begin_call(&mut self, call: Call, owner: Owner<C>) {
@@ -257,7 +286,7 @@ impl<C: Caller> Node<C> {
     /// Ends the steps whose time is over, and lets all calls without a step take their next one.
     pub(super) fn advance_calls(&mut self, now: Time, world: &impl Environment) {
         while let Some((_, id)) = self.calls.timers.first().copied().filter(|it| it.0 <= now) {
-            self.time_out(now, id);
+            self.time_out(id);
         }
         while let Some((open, stepped)) = self.calls.stepped.pop_front() {
             self.go_on(now, open, stepped, world);
@@ -283,6 +312,8 @@ impl<C: Caller> Node<C> {
             }
             let step = retry.next(paced, self.known(&call, world));
             let open = Open {
+                attempted: now,
+                queue_until: now + call.queue_for,
                 call,
                 owner,
                 retry,
@@ -293,17 +324,10 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    fn time_out(&mut self, now: Time, id: AttemptId) {
+    fn time_out(&mut self, id: AttemptId) {
         let why = match self.calls.open[&id].state {
             State::Waiting { .. } => return self.end_step(id, Stepped::WaitIsOver),
-            // That attempt ends by itself, unless its caller has left before it learned of it.
-            State::WithCaller => {
-                if let Some(mut open) = self.calls.remove(id).filter(|open| !open.is_gone(now)) {
-                    open.due = now + REQUEST;
-                    self.calls.insert(id, open);
-                }
-                return;
-            }
+            State::Backoff => return self.end_step(id, Stepped::BackoffIsOver),
             State::Here => Failure::TimedOut,
             State::Replaced => Failure::Replaced,
             State::At { node, .. } => {
@@ -322,7 +346,10 @@ impl<C: Caller> Node<C> {
         let step = match how {
             Stepped::Answered(reply) => return self.end_call(now, open.owner, Ok(*reply), world),
             Stepped::WaitIsOver => open.retry.next(paced, known),
-            Stepped::Queued(took) => open.retry.waited(paced, known, took),
+            Stepped::BackoffIsOver => open.retry.waited(paced, known, now.since(open.attempted)),
+            Stepped::Failed(_, why) if open.backs_off(now, &why) => {
+                return self.calls.back_off(now, open);
+            }
             // A client decides by itself whether it waits for room. The node has nobody to tell.
             Stepped::Failed(_, why)
                 if matches!(open.owner, Owner::Task(_)) && why.is_overload() =>
@@ -356,39 +383,42 @@ impl<C: Caller> Node<C> {
             }
             Step::Wait { until, term } => (State::Waiting { term }, until),
             Step::At { node, term, until } => (State::At { node, term }, until),
-            Step::Here { until } if open.call.request.is_some() => (State::Here, until),
-            Step::Here { until } => (State::WithCaller, until),
+            Step::Here { until } => (State::Here, until),
         };
-        self.calls.last_id += 1;
-        let (id, until) = (AttemptId(self.calls.last_id), Time(until.0.div_ceil(pace)));
-        let (request, wanted) = (open.call.request.clone(), open.call.replica);
-        (open.state, open.due) = (state, until);
+        let (id, call) = (self.calls.next_id(), open.call.clone());
+        (open.state, open.attempted, open.due) = (state, now, Time(until.0.div_ceil(pace)));
         let is_own = !matches!(open.owner, Owner::Caller(_));
         self.calls.insert(id, open);
-        let node = match (state, &request) {
-            (State::At { node, .. }, _) => Some(node),
-            (State::WithCaller, _) => None,
-            (State::Here, Some(request)) => {
-                let is_other = matches!(wanted, OwnReplica::Only(id) if !self.runs(group, id));
-                if is_other || !self.enqueue(group, request.clone(), Recipient::Attempt(id)) {
-                    self.not_begun(id);
-                }
-                return;
+        match state {
+            State::Here => self.attempt_locally(now, id, call),
+            State::At { node, .. } => self.outputs.push_back(Output::Forward(Attempt {
+                id,
+                group,
+                node,
+                request: call.request,
+                is_own,
+            })),
+            // The next leader may have been elected during the previous attempt.
+            State::Waiting { term } if self.group(group).leader.is_after(term) => {
+                self.end_step(id, Stepped::WaitIsOver)
             }
-            // The leader that it waits for may have come during the attempt before.
-            (State::Waiting { term }, _) if self.group(group).leader.is_after(term) => {
-                return self.end_step(id, Stepped::WaitIsOver);
-            }
-            _ => return,
-        };
-        self.outputs.push_back(Output::Attempt(Attempt {
-            id,
-            group,
-            node,
-            until,
-            request,
-            is_own,
-        }));
+            _ => {}
+        }
+    }
+
+    fn attempt_locally(&mut self, now: Time, id: AttemptId, call: Call) {
+        let Call { group, force, .. } = call;
+        if matches!(call.replica, OwnReplica::Only(replica) if !self.runs(group, replica)) {
+            return self.not_begun(id);
+        }
+        if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
+            return self.fail(id, Outcome::Refused, Failure::StaleSettings);
+        }
+        if let Request::Admin(AdminRequest::Change(change)) = call.request {
+            self.begin_change(now, ChangeRequest { change, force }, Asker::Attempt(id));
+        } else if !self.enqueue(group, call.request, Recipient::Attempt(id)) {
+            self.not_begun(id);
+        }
     }
 
     /// The node to which a call goes. For a read that any replica can serve, it need not lead.

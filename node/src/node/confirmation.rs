@@ -1,5 +1,5 @@
 //! Has `main` confirm the map again and again, since the replicas on this node pause without that
-//! ([`Replica::confirm_map`](crate::Replica::confirm_map)). A cluster that has no use for the map sends
+//! (`Replica::confirm_map`). A cluster that has no use for the map sends
 //! nothing for it.
 
 use super::calls::Owner;

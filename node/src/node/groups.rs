@@ -1,15 +1,14 @@
 //! The groups as a node knows them: its own replica of each, and the node that leads it.
 
+use super::driving::Phase;
 use super::{AttemptId, Caller, MAIN, Node, Output};
 use crate::forward::Leadership;
-use crate::host::Host;
-use crate::replica::{Input, Replica};
-use crate::request::{AdminRequest, Reply, Request};
-use raftwerk_core::trace::Timer;
+use crate::replica::Replica;
+use crate::request::{AdminRequest, Request};
 use raftwerk_core::{NodeId, Term, Time};
 use raftwerk_wire::ranges::{LeaderReport, Step};
 use std::collections::VecDeque;
-use std::ops::{Index, IndexMut};
+use std::ops::Index;
 
 /// Who gets the reply of a replica.
 #[derive(Clone, Debug)]
@@ -37,8 +36,9 @@ pub enum Work<'a> {
 pub(super) struct Group<C> {
     pub replica: Option<Box<Replica<Recipient<C>>>>,
     /// What the replica gets in its next turn.
-    requests: VecDeque<(Request, Recipient<C>)>,
-    campaigns: bool,
+    pub requests: VecDeque<(Request, Recipient<C>)>,
+    pub campaigns: bool,
+    pub phase: Phase,
     /// The node that leads it, and whether calls and driver have yet to learn that.
     pub leader: Leadership,
     has_new_leader: bool,
@@ -52,6 +52,7 @@ impl<C> Default for Group<C> {
             replica: None,
             requests: VecDeque::new(),
             campaigns: false,
+            phase: Phase::Idle,
             leader: Leadership::default(),
             has_new_leader: false,
             next_expiry: Time(0),
@@ -69,24 +70,17 @@ impl<C> Index<u32> for Node<C> {
     }
 }
 
-impl<C> IndexMut<u32> for Node<C> {
-    fn index_mut(&mut self, group: u32) -> &mut Self::Output {
+impl<C: Caller> Node<C> {
+    pub(super) fn replica_mut(&mut self, group: u32) -> &mut Replica<Recipient<C>> {
         let replica = self.groups[group as usize].replica.as_mut();
         replica.expect("it was started")
     }
-}
-
-impl<C: Caller> Node<C> {
-    /// Runs a replica that has just booted.
-    pub fn start(&mut self, group: u32, replica: Replica<Recipient<C>>) {
-        self.group(group).replica = Some(Box::new(replica));
-    }
 
     /// Stops the replica of a range, and returns it, since freeing a large store takes long.
-    pub fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient<C>>>> {
+    pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient<C>>>> {
         let own = self.group(group);
         let (replica, requests) = (own.replica.take(), std::mem::take(&mut own.requests));
-        own.campaigns = false;
+        (own.campaigns, own.phase) = (false, Phase::Idle);
         for (_, recipient) in requests {
             if let Recipient::Attempt(attempt) = recipient {
                 self.not_begun(attempt);
@@ -97,19 +91,7 @@ impl<C: Caller> Node<C> {
         replica
     }
 
-    /// Gives a request to the replica of a group on this node. Whatever its reply, no other is tried.
-    pub fn request(
-        &mut self,
-        now: Time,
-        group: u32,
-        request: Request,
-        caller: C,
-        host: &mut impl Host,
-    ) {
-        self[group].request(now, request, Recipient::Caller(caller), host);
-    }
-
-    /// What [`pass_on`](Self::pass_on) would give to a replica, for a driver that records it.
+    /// What [`Step::Queued`](super::Step::Queued) would give to a replica, for a driver that records it.
     #[must_use]
     pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
         let own = self.groups.get(group as usize)?;
@@ -120,71 +102,8 @@ impl<C: Caller> Node<C> {
         Some(Work::Request(request))
     }
 
-    /// Gives a replica the next work that the node has for it. False if there is none. Take its
-    /// replies before the next one: a read may be permitted at once.
-    pub fn pass_on(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
-        if let Some(Work::Campaign) = self.next_work(group) {
-            self.group(group).campaigns = false;
-            self[group].input(now, Input::Fire(Timer::Election));
-            return true;
-        }
-        let Some((request, recipient)) = self.group(group).requests.pop_front() else {
-            return false;
-        };
-        self[group].request(now, request, recipient, host);
-        true
-    }
-
-    /// [`Replica::advance`], after that replica has dropped the callers that have left.
-    pub fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
-        #[cfg(feature = "sabotage")]
-        if let Some(revocation) = self[group].late_revocation(now) {
-            self.write(super::calls::Owner::Nobody, group, revocation);
-        }
-        let (own, calls) = (&mut self.groups[group as usize], &self.calls);
-        let replica = own.replica.as_mut().expect("it was started");
-        replica.drop_abandoned(|recipient| match recipient {
-            Recipient::Caller(caller) => caller.is_gone(now),
-            Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
-            Recipient::Change(_) | Recipient::Nobody => false,
-        });
-        replica.advance(now, host);
-        self.advance_shared_leases(now, group, host);
-    }
-
-    /// [`Replica::poll`], after the node has done its part.
-    pub fn poll_replica(&mut self, now: Time, group: u32) -> Option<raftwerk_core::Output> {
-        let replica = self.groups[group as usize].replica.as_mut()?;
-        let output = replica.poll()?;
-        if group == MAIN
-            && let Some(is_removed) = self.peer_set.observe(now, replica.raft().view(), &output)
-        {
-            self.note_removed(is_removed);
-        }
-        if let raftwerk_core::Output::Leader { term, id } = output {
-            self.note_leader(group, term, id);
-        }
-        Some(output)
-    }
-
-    /// [`Replica::poll_reply`]. There is no caller if the reply was for the node itself, or if it does not
-    /// end its call.
-    pub fn poll_reply(&mut self, group: u32) -> Option<(Option<C>, Reply)> {
-        let (recipient, reply) = self[group].poll_reply()?;
-        let caller = match recipient {
-            Recipient::Caller(caller) => Some(caller),
-            Recipient::Attempt(attempt) => self.replied(attempt, &reply),
-            Recipient::Change(number) => {
-                self.change_replied(number, &reply);
-                None
-            }
-            Recipient::Nobody => None,
-        };
-        Some((caller, reply))
-    }
-
     /// Another node reports a range that it leads.
-    pub fn hear(&mut self, now: Time, node: u64, report: LeaderReport) {
+    pub(super) fn hear(&mut self, now: Time, node: u64, report: LeaderReport) {
         let (group, term, leader) = (report.group, report.term, Some(node));
         if self.placement.hear(now, node, report) {
             self.believe(group, Leadership { term, leader });
@@ -254,7 +173,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// The core of a group believes in another leader, or in none.
-    fn note_leader(&mut self, group: u32, Term(term): Term, member: Option<NodeId>) {
+    pub(super) fn note_leader(&mut self, group: u32, Term(term): Term, member: Option<NodeId>) {
         let leader = match member {
             Some(NodeId(replica)) if group != MAIN => {
                 let range = self.view().map.group(group);

@@ -1,7 +1,7 @@
 //! The options of a node, what callers ask it for, and what it asks of its driver.
 
 use crate::admission::{Admission, UsedIds};
-use crate::forward::{Effect, End, Executor, Leadership, Patience, Policy};
+use crate::forward::{Effect, End, Executor, Leadership, Outcome, Patience, Policy};
 use crate::placement::{self, ReplicaStep};
 use crate::request::{AdminOutcome, Reply, Request, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
@@ -62,14 +62,21 @@ impl Environment for () {}
 pub struct Call {
     /// The group.
     pub group: u32,
-    /// What a replica is asked for. `None`: only the caller knows, so it makes every [`Attempt`] itself.
-    pub request: Option<Request>,
+    /// The request for the replica.
+    pub request: Request,
     /// Who may execute it, and whether it may be repeated.
     pub policy: Policy,
     /// Which replica on this node it may use.
     pub replica: OwnReplica,
     /// How many times faster its time runs out. Few faults of a storm last as long as a server waits.
     pub pace: u64,
+    /// How long it may wait for room at an overloaded leader, in addition to its timeouts.
+    pub queue_for: Span,
+    /// For a write to `main`: the settings revision that authorized it. Unless the leader can tell that
+    /// this revision is current, the call fails with [`Failure::StaleSettings`].
+    pub settings: Option<u64>,
+    /// For a membership change: proceed even if it risks losing quorum.
+    pub force: bool,
 }
 
 /// Which replica on its own node a call may use.
@@ -98,7 +105,7 @@ impl Call {
         };
         Call {
             group,
-            request: Some(request),
+            request,
             policy: Policy {
                 executor,
                 effect,
@@ -106,6 +113,9 @@ impl Call {
             },
             replica: OwnReplica::Any,
             pace: 1,
+            queue_for: Span(0),
+            settings: None,
+            force: false,
         }
     }
 }
@@ -114,22 +124,30 @@ impl Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AttemptId(pub(super) u64);
 
-/// An attempt that the driver has to make. It reports the end with [`Node::replied`](super::Node::replied),
-/// [`failed`](super::Node::failed), [`waited`](super::Node::waited) or [`finish`](super::Node::finish).
+/// A request to forward. The driver reports the result to [`Node::complete`](super::Node::complete).
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    /// Its name.
+    /// Its ID.
     pub id: AttemptId,
-    /// The group of its call.
+    /// The target group.
     pub group: u32,
-    /// The node to which it is forwarded. `None`: it is made here, and has to end by itself.
-    pub node: Option<u64>,
-    /// When its time is over.
-    pub until: Time,
-    /// That of its call.
-    pub request: Option<Request>,
-    /// The node has made the call itself, so there is no caller.
+    /// The target node.
+    pub node: u64,
+    /// The request to send, copied from the call.
+    pub request: Request,
+    /// The node made the call itself, so there is no caller.
     pub is_own: bool,
+}
+
+/// The result of a forwarded attempt.
+#[derive(Debug)]
+pub enum AttemptResult<'a> {
+    /// The remote replica's reply.
+    Replied(&'a Reply),
+    /// The request succeeded, and its caller will decode the response. Not for the node's own calls.
+    Succeeded,
+    /// The peer reported an error, or the connection failed.
+    Failed(Outcome, Problem),
 }
 
 /// Why an attempt has no answer.
@@ -151,6 +169,8 @@ pub enum Failure {
     Retired,
     /// This node takes no part in its cluster.
     Outside,
+    /// Nothing was done: see [`Call::settings`].
+    StaleSettings,
 }
 
 impl Failure {
@@ -187,9 +207,9 @@ pub enum ChangeError {
 /// What a call for a lock needs next, or how it ends.
 #[derive(Clone, Debug)]
 pub enum LockStep {
-    /// Read this linearizably, then call [`Node::lock_read`](super::Node::lock_read).
+    /// Read this linearizably, then send [`Input::LockRead`](super::Input::LockRead).
     Read(Range),
-    /// Execute this, then call [`Node::lock_wrote`](super::Node::lock_wrote), also if the client has left
+    /// Execute this, then send [`Input::LockWrote`](super::Input::LockWrote), also if the client has left
     /// meanwhile: only then does the node know what to clean up.
     Write(Command),
     /// Nothing: its key is in the queue, and another one is ahead.
@@ -226,8 +246,14 @@ pub struct Copying {
 pub enum Output<C> {
     /// The replica of this group has requests, so it needs a turn.
     Turn(u32),
-    /// Make this attempt.
-    Attempt(Attempt),
+    /// Send this request to another node.
+    Forward(Attempt),
+    /// This caller's input has taken effect.
+    Done(C),
+    /// Whether the replicas have caught up since startup.
+    CaughtUp(C, bool),
+    /// Free this replica, which may take long.
+    Stopped(Box<crate::Replica<super::Recipient<C>>>),
     /// A call has ended without an answer.
     Ended(C, End<Box<Failure>>),
     /// A request is to be routed again, and to bring this back if it is refused again. `None`: it gives up.
@@ -240,8 +266,8 @@ pub enum Output<C> {
     RangesChanged(C, Result<(), ChangeError>),
     /// A change of the members has ended.
     MembersChanged(C, AdminOutcome),
-    /// Create, start or destroy a replica, and then call
-    /// [`Node::replica_step_done`](super::Node::replica_step_done).
+    /// Create, start or destroy a replica, and then send
+    /// [`Input::ReplicaStepDone`](super::Input::ReplicaStepDone).
     Replica(Box<KeyRange>, ReplicaStep),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),

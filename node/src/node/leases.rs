@@ -20,10 +20,10 @@ impl<C: Caller> Node<C> {
             .filter(|_| main.leader.leader.is_some())
         else {
             // Clients cannot renew now, so their leases get a full TTL when `main` is back.
-            return self[group].leases.rewind_lease_log();
+            return self.replica_mut(group).leases.rewind_lease_log();
         };
         if let Some(log) = main.store().lease_log().cloned() {
-            self[group].follow_lease_log(now, &log, host);
+            self.replica_mut(group).follow_lease_log(now, &log, host);
         }
         if now >= self.group(group).next_expiry
             && let Some(expiry) = self[group].leases.shared_expiry(self[group].store())

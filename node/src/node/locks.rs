@@ -70,7 +70,7 @@ impl<C> Default for Locks<C> {
 impl<C: Caller> Node<C> {
     /// Begins a call at the replica with this id of a group. The driver chooses a `number` below 2^63 that it
     /// has not used, carries out each [`Output::Lock`], and ends the call with [`leave_lock`](Self::leave_lock).
-    pub fn wait_for_lock(
+    pub(super) fn wait_for_lock(
         &mut self,
         number: u64,
         (group, replica): (u32, u64),
@@ -88,24 +88,25 @@ impl<C: Caller> Node<C> {
         self.next_lock_step(number, |_| {});
     }
 
-    /// The caller of a call that has not ended.
-    pub fn lock_caller(&mut self, number: u64) -> Option<&mut C> {
-        Some(&mut self.locks.calls.get_mut(&number)?.caller)
+    /// The caller of a lock call in progress.
+    #[must_use]
+    pub fn lock_caller(&self, number: u64) -> Option<&C> {
+        Some(&self.locks.calls.get(&number)?.caller)
     }
 
     /// [`LockStep::Read`] has found these keys, in a store at this revision.
-    pub fn lock_read(&mut self, number: u64, revision: u64, found: &[KeyValue]) {
+    pub(super) fn lock_read(&mut self, number: u64, revision: u64, found: &[KeyValue]) {
         self.next_lock_step(number, |waiter| waiter.read(revision, found));
     }
 
     /// [`LockStep::Write`] has ended: see [`Waiter::wrote`].
-    pub fn lock_wrote(&mut self, number: u64, revision: Option<u64>) {
+    pub(super) fn lock_wrote(&mut self, number: u64, revision: Option<u64>) {
         self.next_lock_step(number, |waiter| waiter.wrote(revision));
     }
 
     /// A call ends, for whatever reason. A write that the driver has begun for it must be reported first.
     /// Its caller is dropped when nothing is left to do.
-    pub fn leave_lock(&mut self, number: u64) {
+    pub(super) fn leave_lock(&mut self, number: u64) {
         self.stop_sleeping(number);
         let Some(call) = self.locks.calls.get_mut(&number) else {
             return;

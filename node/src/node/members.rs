@@ -4,7 +4,7 @@
 //! learner that was just started answers, and every live voter answers a leader within an election timeout.
 
 use super::tasks::TaskId;
-use super::{Caller, Environment, MAIN, Node, Output, Recipient};
+use super::{AttemptId, Caller, Environment, MAIN, Node, Output, Recipient};
 use crate::forward::REQUEST;
 use crate::members::{Objection, outlook};
 use crate::placement::Ending;
@@ -28,6 +28,7 @@ const SILENCE: Span = Span::millis(1_000);
 #[derive(Clone)]
 pub(super) enum Asker<C> {
     Caller(C),
+    Attempt(AttemptId),
     Task(TaskId),
 }
 
@@ -58,7 +59,7 @@ impl<C> Examination<C> {
             (State::Ended(_), _) => Time(0),
             (State::Begun, Asker::Task(_)) => self.asked + REQUEST,
             // The core ends it in any case, and the caller has a time limit of its own.
-            (State::Begun, Asker::Caller(_)) => Time::NEVER,
+            (State::Begun, Asker::Caller(_) | Asker::Attempt(_)) => Time::NEVER,
         }
     }
 
@@ -78,7 +79,7 @@ impl<C> Examination<C> {
 
 impl<C: Caller> Node<C> {
     /// Changes the members of `main`, if this node leads it. Ends with an [`Output::MembersChanged`].
-    pub fn change_members(&mut self, now: Time, wish: ChangeRequest, caller: C) {
+    pub(super) fn change_members(&mut self, now: Time, wish: ChangeRequest, caller: C) {
         self.begin_change(now, wish, Asker::Caller(caller));
     }
 
@@ -109,7 +110,12 @@ impl<C: Caller> Node<C> {
             .extract_if(.., |it| it.due() <= now)
             .collect();
         for mut change in due {
-            if matches!(&change.asker, Asker::Caller(caller) if caller.is_gone(now)) {
+            let is_abandoned = match &change.asker {
+                Asker::Caller(caller) => caller.is_gone(now),
+                Asker::Attempt(attempt) => self.calls.is_abandoned(now, *attempt),
+                Asker::Task(_) => false,
+            };
+            if is_abandoned {
                 continue;
             }
             change.state = match std::mem::replace(&mut change.state, State::Begun) {
@@ -152,6 +158,12 @@ impl<C: Caller> Node<C> {
 
     fn end_change(&mut self, now: Time, asker: Asker<C>, outcome: AdminOutcome) {
         match (asker, outcome) {
+            (Asker::Attempt(attempt), outcome) => {
+                if let Some(caller) = self.replied(attempt, &Reply::Admin(outcome.clone())) {
+                    self.outputs
+                        .push_back(Output::MembersChanged(caller, outcome));
+                }
+            }
             (Asker::Caller(caller), outcome) => {
                 self.outputs
                     .push_back(Output::MembersChanged(caller, outcome));

@@ -51,7 +51,7 @@ pub(super) type Paused<C> = VecDeque<(Time, Box<Refused<C>>)>;
 
 impl<C: Caller> Node<C> {
     /// Lets a request wait for the newest map, or for a hand-over. Ends with an [`Output::Rerouted`].
-    pub fn reroute(&mut self, rerouting: Rerouting, caller: C) {
+    pub(super) fn reroute(&mut self, rerouting: Rerouting, caller: C) {
         let generation = self.settings().ranges.generation;
         let refused = Refused {
             caller,

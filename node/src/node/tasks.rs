@@ -100,7 +100,7 @@ pub(super) fn read_of_main() -> Call {
 
 impl<C: Caller> Node<C> {
     /// An operator asks for a change. It ends with an [`Output::RangesChanged`], as the next two do.
-    pub fn change_ranges(&mut self, now: Time, change: RangeChange, caller: C) {
+    pub(super) fn change_ranges(&mut self, now: Time, change: RangeChange, caller: C) {
         if self.tasks.operators.len() >= MAX_CHANGES {
             let refused = Output::RangesChanged(caller, Err(ChangeError::Overloaded));
             return self.outputs.push_back(refused);
@@ -111,13 +111,13 @@ impl<C: Caller> Node<C> {
     }
 
     /// Begins to leave the cluster. That ends only if it is not possible: else the node is removed.
-    pub fn leave(&mut self, now: Time, caller: C) {
+    pub(super) fn leave(&mut self, now: Time, caller: C) {
         let job = self.placement.leave(now);
         self.tasks.operators.push((job, caller));
     }
 
     /// Makes this the map of the cluster, if it is the next generation.
-    pub fn propose_map(&mut self, now: Time, map: RangeMap, caller: C) {
+    pub(super) fn propose_map(&mut self, now: Time, map: RangeMap, caller: C) {
         let id = self.add_task(Purpose::Caller(caller), proposal(now, map));
         self.begin_call(read_of_main(), Owner::Task(id));
     }

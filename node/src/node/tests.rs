@@ -1,5 +1,6 @@
 //! Three nodes whose disks sync at once, and whose messages take a millisecond.
 
+mod calls;
 mod locks;
 mod migration;
 mod rerouting;
@@ -7,7 +8,7 @@ mod rerouting;
 use super::*;
 use crate::forward::{End, Patience};
 use crate::placement::{ReplicaStep, Timing};
-use crate::{Host, Input, Replica, Reply, Request, WriteOutcome};
+use crate::{Host, Input as ReplicaInput, Replica, Reply, Request, WriteOutcome};
 use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
 use raftwerk_kv::{Answer, Command, Store};
 use raftwerk_wire::ranges::{KeyRange, RangeChange};
@@ -15,15 +16,13 @@ use raftwerk_wire::ranges::{KeyRange, RangeChange};
 #[derive(Clone, Copy, Debug)]
 enum Asker {
     Client,
-    /// A client that has left.
-    Gone,
     /// An attempt of the node at this place.
     Node(usize, AttemptId),
 }
 
 impl Caller for Asker {
     fn is_gone(&self, _: Time) -> bool {
-        matches!(self, Asker::Gone)
+        false
     }
 }
 
@@ -41,6 +40,7 @@ impl Host for PlainHost {
 struct Rig {
     nodes: Vec<Node<Asker>>,
     now: Time,
+    delays_apply: bool,
     /// This node sends and receives nothing.
     silent: Option<usize>,
     /// Each with the place of its sender, and its group.
@@ -93,7 +93,7 @@ impl Rig {
         if group == MAIN {
             replica.keep_settings();
         }
-        self.nodes[at].start(group, replica);
+        self.nodes[at].handle(self.now, Input::Start(group, replica.into()));
     }
 
     fn leader(&self) -> usize {
@@ -131,13 +131,10 @@ impl Rig {
 
     fn carry_out(&mut self, at: usize, output: Output<Asker>) {
         match output {
-            Output::Attempt(attempt) => {
-                let (to, asker) = (
-                    attempt.node.unwrap() as usize - 1,
-                    Asker::Node(at, attempt.id),
-                );
+            Output::Forward(attempt) => {
+                let (to, asker) = (attempt.node as usize - 1, Asker::Node(at, attempt.id));
                 if self.reaches(at, to) {
-                    let request = attempt.request.unwrap();
+                    let request = attempt.request;
                     self.nodes[to].enqueue(attempt.group, request, Recipient::Caller(asker));
                 }
             }
@@ -179,39 +176,49 @@ impl Rig {
         let (now, id) = (self.now, self.nodes[at][group].raft().view().id());
         for (from, _, message) in messages.iter().filter(|it| it.1 == group && it.2.to == id) {
             if self.reaches(*from, at) {
-                self.nodes[at][group].input(now, Input::Message(message.clone()));
+                self.nodes[at].input(now, group, ReplicaInput::Message(message.clone()));
             }
         }
         let node = &mut self.nodes[at];
-        while node.pass_on(now, group, &mut PlainHost) {}
+        while node.step(now, group, Step::Queued, &mut PlainHost) {}
         if now >= node[group].timer() {
-            node[group].input(now, Input::Deadline);
+            node.input(now, group, ReplicaInput::Deadline);
         }
-        node.advance_replica(now, group, &mut PlainHost);
+        node.step(now, group, Step::Flush, &mut PlainHost);
         let mut written = None;
-        while let Some(output) = node.poll_replica(now, group) {
+        while let Some(output) = self.nodes[at].poll_replica(now, group, &mut PlainHost) {
+            let node = &mut self.nodes[at];
             match output {
-                raftwerk_core::Output::Write(write) => written = Some(write.seq),
-                raftwerk_core::Output::Send(message) => self.messages.push((at, group, message)),
+                ReplicaOutput::Raft(raftwerk_core::Output::Write(write)) => {
+                    written = Some(write.seq)
+                }
+                ReplicaOutput::Raft(raftwerk_core::Output::Send(message)) => {
+                    self.messages.push((at, group, message))
+                }
+                ReplicaOutput::Drained
+                    if node[group].applicable() > node[group].applied() && !self.delays_apply =>
+                {
+                    node.step(
+                        now,
+                        group,
+                        Step::Apply(node[group].applicable()),
+                        &mut PlainHost,
+                    );
+                }
+                ReplicaOutput::Reply(mut caller, reply) => {
+                    if let Some(Asker::Node(from, attempt)) = caller {
+                        caller = self
+                            .reaches(at, from)
+                            .then(|| self.nodes[from].replied(attempt, &reply))
+                            .flatten();
+                    }
+                    self.answers.extend(caller.map(|_| Ok(reply)));
+                }
                 _ => {}
             }
         }
-        let (applied, to) = (node[group].applied(), node[group].applicable());
-        if to > applied {
-            node[group].apply(now, to, &mut PlainHost);
-        }
         if let Some(seq) = written {
-            node[group].input(now, Input::Persisted(seq));
-        }
-        node[group].serve(now, &mut PlainHost);
-        while let Some((mut caller, reply)) = self.nodes[at].poll_reply(group) {
-            if let Some(Asker::Node(from, attempt)) = caller {
-                caller = self
-                    .reaches(at, from)
-                    .then(|| self.nodes[from].replied(attempt, &reply))
-                    .flatten();
-            }
-            self.answers.extend(caller.map(|_| Ok(reply)));
+            self.nodes[at].input(now, group, ReplicaInput::Persisted(seq));
         }
     }
 
@@ -222,7 +229,11 @@ impl Rig {
     fn begin_write(&mut self, at: usize, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let call = Call::new(group, Request::Write(entry.into()), Patience::Election);
-        self.nodes[at].call(call, Asker::Client);
+        self.call(at, call);
+    }
+
+    fn call(&mut self, at: usize, call: Call) {
+        self.nodes[at].handle(self.now, Input::Call(call, Asker::Client));
     }
 
     fn answer(&mut self) -> Result<Answer, Failure> {
@@ -271,42 +282,15 @@ fn a_write_to_a_silent_leader_ends_with_an_open_outcome_when_the_next_one_is_kno
 }
 
 #[test]
-fn a_call_whose_caller_never_learns_of_its_attempt_is_forgotten() {
-    let mut rig = Rig::new();
-    let (leader, read) = (rig.leader(), tasks::read_of_main());
-    let (node, call) = (
-        &mut rig.nodes[leader],
-        Call {
-            request: None,
-            ..read
-        },
-    );
-    node.call(call, Asker::Gone);
-    node.advance(rig.now, &());
-    assert!(matches!(
-        node.poll(),
-        Some(Output::Attempt(Attempt {
-            node: None,
-            is_own: false,
-            ..
-        }))
-    ));
-    let due = node.deadline();
-    assert_ne!(due, Time::NEVER);
-    node.advance(due, &());
-    assert_eq!(node.deadline(), Time::NEVER);
-}
-
-#[test]
 fn a_read_for_one_replica_is_not_served_by_another_that_has_replaced_it() {
     let mut rig = Rig::new();
     let replica = OwnReplica::Only(9);
-    rig.nodes[0].call(
+    rig.call(
+        0,
         Call {
             replica,
             ..tasks::read_of_main()
         },
-        Asker::Client,
     );
     assert!(matches!(rig.answer(), Err(Failure::Stopped(false))));
 }

@@ -6,7 +6,7 @@ use crate::request::{AppliedWrite, WriteOutcome};
 use crate::settings::{Conflict, Settings};
 use crate::waiting::RequestState;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
-use raftwerk_kv::{Answer, DecodedEntry, Store};
+use raftwerk_kv::{Answer, Command, DecodedEntry, Store};
 use raftwerk_wire::entries::damaged;
 use std::sync::Arc;
 
@@ -28,29 +28,37 @@ impl<C> Replica<C> {
     ///
     /// # Panics
     /// If `to` is not [`applicable`](Self::applicable), or a snapshot has to be installed first.
-    pub fn apply(&mut self, now: Time, mut to: Index, host: &mut impl Host) {
+    pub(crate) fn apply(&mut self, now: Time, mut to: Index, host: &mut impl Host) {
         assert!(to <= self.applicable && !self.is_installing());
         if self.halted.is_some() {
             return;
         }
         for entry in self.raft.entries(self.applied.next(), to) {
-            // The host may stop after a few entries. Verifying the whole backlog on each call would
-            // make replay quadratic.
-            if let Some(id) = damaged([entry]) {
+            // Decoding verifies the checksum, so only an entry that fails to decode is checked again.
+            let decoded = match &entry.body {
+                EntryBody::Command(command) => Some((command, DecodedEntry::new(command))),
+                _ => None,
+            };
+            if decoded
+                .as_ref()
+                .is_some_and(|(_, it)| it.command().is_none())
+                && let Some(id) = damaged([entry])
+            {
                 self.halted = Some(Halt::Damaged(id));
                 return;
             }
             self.leases.enter_term(entry.id.term.0, &self.store, now);
-            let EntryBody::Command(command) = &entry.body else {
+            let Some((command, decoded)) = decoded else {
                 self.snapshots.logged += entry.size();
                 continue;
             };
             let LogId { term, index } = entry.id;
-            let outcome = if self.admits(command) {
+            let outcome = if decoded.command().is_none_or(|it| self.admits(it)) {
                 #[cfg(not(feature = "sabotage"))]
                 let executed = command;
                 #[cfg(feature = "sabotage")]
                 let executed = &self.without_session(command);
+                #[cfg(feature = "sabotage")]
                 let decoded = DecodedEntry::new(executed);
                 if !host.can_execute(&self.store, index.0, executed, &decoded) {
                     to = index.prev();
@@ -94,9 +102,9 @@ impl<C> Replica<C> {
     }
 
     /// [`Settings::admit`], in the replica that keeps the settings.
-    fn admits(&self, entry: &[u8]) -> bool {
+    fn admits(&self, command: &Command) -> bool {
         let settings = self.settings.as_ref();
-        match settings.and_then(|now| now.conflict(entry, &self.store)) {
+        match settings.and_then(|now| now.conflict(command, &self.store)) {
             None => true,
             Some(Conflict::KeysOfRange) => broken!(self.options.fault, WritesByOldMap),
             Some(Conflict::RangeOverKeys) => broken!(self.options.fault, RangeHidesKeys),
@@ -104,7 +112,7 @@ impl<C> Replica<C> {
     }
 
     /// Lets the readers of watches see the store, and wakes those that its changes concern.
-    pub fn publish(&self, host: &mut impl Host) {
+    pub(crate) fn publish(&self, host: &mut impl Host) {
         // The store of a halted replica may hold more than its applied index says.
         let watches = host.watches().filter(|_| self.halted.is_none());
         // The watches are given back before their readers wake, and before old stores are freed.

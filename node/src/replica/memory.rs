@@ -44,7 +44,7 @@ impl MemoryUsage {
 impl<C> Replica<C> {
     /// Adjusts the limits of the history and the log, which never exceed the configured ones. Returns
     /// whether the replica needs a turn.
-    pub fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
+    pub(crate) fn fit_memory(&mut self, now: Time, usage: MemoryUsage) -> bool {
         let history = self.store.history_bytes();
         self.history_limit = usage.history_limit(history);
         let bytes = usage.snapshot_bytes(self.store.present_bytes() + history);

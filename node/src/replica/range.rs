@@ -13,7 +13,7 @@ use std::sync::Arc;
 impl<C> Replica<C> {
     /// A linearizable read of `main` has confirmed the node's map, which counts `until` this time.
     /// `settings` returns those that the node has applied by now.
-    pub fn confirm_map(&mut self, until: Time, settings: impl FnOnce() -> Arc<Settings>) {
+    pub(crate) fn confirm_map(&mut self, until: Time, settings: impl FnOnce() -> Arc<Settings>) {
         if until <= self.confirmed_until {
             return;
         }

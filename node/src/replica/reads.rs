@@ -15,7 +15,7 @@ impl<C> Replica<C> {
 
     /// Drops the renewals that wait for callers who are gone. The core has ended these requests, so
     /// its limits do not bound their number.
-    pub fn drop_abandoned(&mut self, is_gone: impl Fn(&C) -> bool) {
+    pub(crate) fn drop_abandoned(&mut self, is_gone: impl Fn(&C) -> bool) {
         self.late_renewals.retain(|(caller, ..)| !is_gone(caller));
     }
 

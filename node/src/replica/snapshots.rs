@@ -28,7 +28,7 @@ pub(super) struct SnapshotWork {
 impl<C> Replica<C> {
     /// Begins a snapshot, if one is due and none is being written. The driver writes
     /// [`store`](Self::store) as it is now, and reports the end as an [`Input`](crate::Input).
-    pub fn begin_snapshot(&mut self, now: Time) -> Option<SnapshotMeta> {
+    pub(crate) fn begin_snapshot(&mut self, now: Time) -> Option<SnapshotMeta> {
         let work = &mut self.snapshots;
         let schedule = work.schedule.as_mut();
         work.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
@@ -60,7 +60,7 @@ impl<C> Replica<C> {
     ///
     /// # Panics
     /// If there was no such output.
-    pub fn install(&mut self, now: Time, store: Store, host: &mut impl Host) -> Store {
+    pub(crate) fn install(&mut self, now: Time, store: Store, host: &mut impl Host) -> Store {
         let last = self.snapshots.installing.take();
         let last = last.expect("the core has handed out a snapshot");
         self.applied = last.index;

@@ -12,6 +12,21 @@ use raftwerk_core::{Outcome, Payload, Refusal, Ticket, Time};
 use raftwerk_kv::Request;
 
 impl<C> Replica<C> {
+    /// The settings revision, if this replica leads and has applied everything that is committed.
+    ///
+    /// This is ReadIndex (thesis 6.4) without the heartbeat round. It is enough to authorize a write:
+    /// if a later leader has already committed newer settings, the write can never commit.
+    pub(crate) fn current_settings(&self) -> Option<u64> {
+        let view = self.raft.view();
+        let is_current = view.role() == Role::Leader
+            && self.applied == view.commit()
+            && view.term_at(self.applied) == Some(view.term());
+        self.settings
+            .as_ref()
+            .filter(|_| is_current)
+            .map(|settings| settings.revision)
+    }
+
     pub(super) fn write(&mut self, now: Time, command: Payload, caller: C, host: &mut impl Host) {
         match self.propose(now, command, host) {
             Ok(ticket) => self.waiting.push(ticket, caller, RequestState::Proposed),

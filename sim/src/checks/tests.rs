@@ -176,11 +176,16 @@ fn a_state_machine_that_differs_is_seen() {
     let node = leader % 3 + 1;
     world.act(&Intervention::Crash(node)).unwrap();
     world.act(&Intervention::Restart(node)).unwrap();
-    let replica = world.nodes[node as usize - 1].replica_mut().unwrap();
+    let replica = world.nodes[node as usize - 1].replica().unwrap();
     let mut store = replica.store().clone();
     store.apply(1, 0, b"junk");
     let options = raftwerk_node::Options::default();
-    *replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
+    let replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
+    let (now, start) = (
+        world.now(),
+        raftwerk_node::node::Input::Start(0, replica.into()),
+    );
+    world.nodes[node as usize - 1].tell(now, start);
     let found = failing_checks(&mut world, 1_000_000);
     assert!(found.contains(name(Check::SameState)), "{found:?}");
 }

@@ -7,6 +7,7 @@ use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
 use raftwerk_node::Host;
+use raftwerk_node::node::Step;
 
 impl Node {
     /// The last entry applied in this life.
@@ -64,14 +65,14 @@ impl Node {
         let Some((process, mut host)) = self.hosted(checks) else {
             return;
         };
-        let replica = &mut process[host.group];
+        let replica = &process[host.group];
         if let Some(turns) = host.turns() {
             turns.begin();
         }
         let Some(snapshot) = loading else {
             // Otherwise the snapshot to install is missing, which a check has reported.
             if !replica.is_installing() {
-                replica.apply(now, to, &mut host);
+                process.step(now, host.group, Step::Apply(to), &mut host);
                 // What the host has put off belongs to the next batch.
                 if host.is_executing() {
                     self.applying = self.applied();
@@ -92,6 +93,6 @@ impl Node {
         if let Some(turns) = host.turns() {
             turns.forget();
         }
-        replica.install(now, store, &mut host);
+        process.step(now, host.group, Step::Install(store.into()), &mut host);
     }
 }

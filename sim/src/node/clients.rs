@@ -6,7 +6,7 @@ use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::node::{self, AttemptId, Recipient};
+use raftwerk_node::node::{self, AttemptId, Recipient, ReplicaOutput, Step};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
 use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
@@ -203,58 +203,81 @@ impl Node {
             attempt,
             key,
         };
-        process.request(now, host.group, request, Caller::Client(caller), &mut host);
+        process.step(
+            now,
+            host.group,
+            Step::Request(request, Caller::Client(caller)),
+            &mut host,
+        );
         self.next_reply(now, checks)
     }
 
-    /// The next reply of the replica for a client.
+    /// The replica's next output, if it runs.
+    pub fn poll(&mut self, now: Time, checks: &mut Checks) -> Option<ReplicaOutput<Caller>> {
+        let (process, mut host) = self.hosted(checks)?;
+        process.poll_replica(now, host.group, &mut host)
+    }
+
+    /// Between two drains: the next immediate reply for a client.
     pub fn next_reply(&mut self, now: Time, checks: &mut Checks) -> Option<Reply> {
-        loop {
-            let group = self.group;
-            let (caller, reply) = self.process_mut()?.poll_reply(group)?;
-            let caller = match caller {
-                Some(Caller::Client(attempt)) => attempt,
-                Some(Caller::Laboratory { number, .. }) => {
-                    let replied = || NodeEvent::Replied(number, reply);
-                    checks.node_events.add(self.id, self.store()?, replied);
-                    continue;
-                }
-                Some(caller @ Caller::Forwarded { .. }) => {
-                    self.replies.push((caller, reply));
-                    continue;
-                }
-                Some(_) => continue,
-                None => {
-                    self.has_read |= matches!(reply, machine::Reply::Read(Ok(_)));
-                    continue;
-                }
-            };
-            let replica = self.replica()?;
-            let result = match reply {
-                machine::Reply::Write(outcome) => written(outcome),
-                machine::Reply::Read(Ok(permit)) => {
-                    checks.on_served(self.id, now, permit.lease);
-                    let key = caller.key.as_deref().unwrap_or_default();
-                    ReplyBody::Read {
-                        item: replica.store().get(key),
-                        point: permit.index.0,
-                        applied: replica.applied().0,
-                        age: permit.age.map(|age| age.0),
-                    }
-                }
-                machine::Reply::Read(Err(ReadRefusal::Refused(why))) => ReplyBody::Refused(why),
-                machine::Reply::Read(Err(ReadRefusal::Starting)) => {
-                    ReplyBody::Refused(Refusal::NotReady)
-                }
-                machine::Reply::Admin(_) => continue,
-            };
-            return Some(Reply {
-                client: caller.client,
-                attempt: caller.attempt,
-                node: self.id,
-                result,
-            });
+        while let Some(ReplicaOutput::Reply(caller, reply)) = self.poll(now, checks) {
+            if let Some(reply) = self.route_reply(now, caller, reply, checks) {
+                return Some(reply);
+            }
         }
+        None
+    }
+
+    /// Returns the message for a simulated client, or records the reply for any other caller.
+    pub fn route_reply(
+        &mut self,
+        now: Time,
+        caller: Option<Caller>,
+        reply: machine::Reply,
+        checks: &mut Checks,
+    ) -> Option<Reply> {
+        let caller = match caller {
+            Some(Caller::Client(attempt)) => attempt,
+            Some(Caller::Laboratory { number, .. }) => {
+                let replied = || NodeEvent::Replied(number, reply);
+                checks.node_events.add(self.id, self.store()?, replied);
+                return None;
+            }
+            Some(caller @ Caller::Forwarded { .. }) => {
+                self.replies.push((caller, reply));
+                return None;
+            }
+            Some(_) => return None,
+            None => {
+                self.has_read |= matches!(reply, machine::Reply::Read(Ok(_)));
+                return None;
+            }
+        };
+        let replica = self.replica()?;
+        let result = match reply {
+            machine::Reply::Write(outcome) => written(outcome),
+            machine::Reply::Read(Ok(permit)) => {
+                checks.on_served(self.id, now, permit.lease);
+                let key = caller.key.as_deref().unwrap_or_default();
+                ReplyBody::Read {
+                    item: replica.store().get(key),
+                    point: permit.index.0,
+                    applied: replica.applied().0,
+                    age: permit.age.map(|age| age.0),
+                }
+            }
+            machine::Reply::Read(Err(ReadRefusal::Refused(why))) => ReplyBody::Refused(why),
+            machine::Reply::Read(Err(ReadRefusal::Starting)) => {
+                ReplyBody::Refused(Refusal::NotReady)
+            }
+            machine::Reply::Admin(_) => return None,
+        };
+        Some(Reply {
+            client: caller.client,
+            attempt: caller.attempt,
+            node: self.id,
+            result,
+        })
     }
 
     /// Hashes the clients that wait. Links hold hashes of runs, so this form must not change.

@@ -172,13 +172,9 @@ impl Incoming {
 impl Node {
     // ------------------------------------------------------------------ taking
 
-    /// Starts to write the store to disk, if the replica begins a snapshot.
-    pub fn begin_snapshot(&mut self, now: u64, model: &SnapshotModel) {
-        let time = self.time(now);
-        let meta = self
-            .replica_mut()
-            .and_then(|replica| replica.begin_snapshot(time));
-        if let (Some(meta), Some(store)) = (meta, self.store()) {
+    /// Starts to write the store to disk.
+    pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
+        if let Some(store) = self.store() {
             let snapshot = Arc::new(self.written_down(store, meta));
             let takes = self.snapshots.pace.within(model.take_min, model.take_max);
             self.snapshots.taking = Some((snapshot, now + takes));

@@ -4,7 +4,7 @@ use super::Cluster;
 use super::driver::has_ids_for;
 use crate::node::Caller;
 use raftwerk_core::Time;
-use raftwerk_node::node::{ChangeError, MAIN};
+use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ranges::LeaderReport;
 
@@ -30,12 +30,18 @@ impl Cluster {
         if let Some(id) = joining.filter(|_| !machine.is_adding) {
             let (url, force) = (String::new(), false);
             let change = MemberChange::Add { id, url };
-            process.change_members(now, ChangeRequest { change, force }, Caller::Nobody);
+            process.handle(
+                now,
+                Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Nobody),
+            );
             machine.is_adding = true;
         }
         if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
             self.asked += 1;
-            process.change_ranges(now, change.clone(), Caller::Operator(self.asked));
+            process.handle(
+                now,
+                Input::ChangeRanges(change.clone().into(), Caller::Operator(self.asked)),
+            );
             machine.request = Some(self.asked);
         }
     }

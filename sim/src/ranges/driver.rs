@@ -10,7 +10,7 @@ use crate::{CallNews, MAX_NODES};
 use raftwerk_core::{NodeId, Time};
 use raftwerk_node::Request;
 use raftwerk_node::forward::Outcome;
-use raftwerk_node::node::{Attempt, ChangeError, Environment, MAIN, Output, Work};
+use raftwerk_node::node::{Attempt, ChangeError, Environment, Input, MAIN, Output, Work};
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_wire::ranges::{LeaderReport, RangeMap};
 use raftwerk_wire::record::Replica;
@@ -81,7 +81,7 @@ impl Cluster {
         };
         if std::mem::take(&mut machine.has_forgotten_log) {
             for (group, replica) in machine.log.clone() {
-                self.process(at).expect("it runs").restore(group, replica);
+                self.tell(at, Input::Restore(group, replica));
             }
         }
         let mut reports = Vec::new();
@@ -103,17 +103,16 @@ impl Cluster {
         match output {
             Output::Turn(group) => self.give_turn(at, group),
             Output::Replica(range, step) => self.step_replica(at, range.group, step),
-            Output::Attempt(Attempt {
+            Output::Forward(Attempt {
                 id,
                 group,
-                node: Some(to),
-                request: Some(request),
+                node: to,
+                request,
                 is_own: true,
-                ..
             }) => {
                 self.forward(at, to, id, Content::Request(group, request));
             }
-            Output::Attempt(attempt) => self.forward_for_laboratory(at, attempt),
+            Output::Forward(attempt) => self.forward_for_laboratory(at, attempt),
             Output::Ended(Caller::Laboratory { group, number, .. }, end) => {
                 self.tell_laboratory(at, group, CallNews::Ended(number, end));
             }
@@ -178,15 +177,15 @@ impl Cluster {
                 .log
                 .push((group, Replica { id, destroyed }));
         }
-        self.process(at).expect("it runs").replica_step_done();
+        self.tell(at, Input::ReplicaStepDone);
     }
 
     /// A laboratory carries its calls itself, within one world, whose nodes are replicas.
     fn forward_for_laboratory(&mut self, at: usize, mut attempt: Attempt) {
         let (group, leader) = (attempt.group, attempt.node);
-        match leader.and_then(|node| self.replica_on(node, group)) {
+        match self.replica_on(leader, group) {
             Some((_, replica)) => {
-                attempt.node = Some(replica);
+                attempt.node = replica;
                 self.tell_laboratory(at, group, CallNews::Forwards(attempt));
             }
             None => self.fail(at, attempt.id, Outcome::NotExecuted),

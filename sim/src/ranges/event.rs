@@ -4,6 +4,7 @@ use super::{Cluster, Machine};
 use crate::MAX_NODES;
 use crate::node::Caller;
 use raftwerk_core::Time;
+use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 
@@ -82,7 +83,9 @@ impl Cluster {
                 let machine = self.running(node)?;
                 if !std::mem::replace(&mut machine.is_stopping, true) {
                     let process = self.process(node as usize - 1);
-                    process.expect("it runs").leave(now, Caller::Leaver);
+                    process
+                        .expect("it runs")
+                        .handle(now, Input::Leave(Caller::Leaver));
                 }
             }
             Event::Crash(node) => {

@@ -10,7 +10,9 @@
 use super::Cluster;
 use super::group::{Group, Stage};
 use crate::Intervention;
-use crate::node::Process;
+use crate::node::{Caller, Process};
+use raftwerk_core::Time;
+use raftwerk_node::node::Input;
 use raftwerk_wire::view::NodeCondition::Crashed;
 
 impl Cluster {
@@ -29,6 +31,12 @@ impl Cluster {
     /// The process of a machine, unless that has crashed.
     pub(super) fn process(&mut self, at: usize) -> Option<&mut Process> {
         self.groups[0].world.nodes[at].process_mut()
+    }
+
+    /// Passes an input to a running machine.
+    pub(super) fn tell(&mut self, at: usize, input: Input<Caller>) {
+        let now = Time(self.now);
+        self.process(at).expect("it runs").handle(now, input);
     }
 
     /// Leaves only the pointers of `main`.

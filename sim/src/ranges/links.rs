@@ -7,9 +7,8 @@
 use super::Cluster;
 use super::machine::LATELY;
 use crate::node::Caller;
-use raftwerk_core::Time;
 use raftwerk_node::forward::{End, Executor, Outcome, Patience};
-use raftwerk_node::node::{AttemptId, Call, Failure};
+use raftwerk_node::node::{AttemptId, AttemptResult, Call, Failure, Input};
 use raftwerk_node::{Reply, Request};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
@@ -65,10 +64,7 @@ impl Cluster {
                 continue;
             }
             self.machines[to].contacts[from] = now + LATELY;
-            let process = self.process(to).expect("it was reached");
-            for report in reports {
-                process.hear(Time(now), from as u64 + 1, report.clone());
-            }
+            self.tell(to, Input::Reports(from as u64 + 1, reports.to_vec()));
         }
     }
 
@@ -159,16 +155,21 @@ impl Cluster {
             Content::Request(group, request) => {
                 let mut call = Call::new(group, request, Patience::Short);
                 call.policy.executor = Executor::LeaderHere;
-                process.call(
-                    call,
-                    Caller::Forwarded {
-                        from,
-                        life,
-                        attempt,
-                    },
+                self.tell(
+                    at,
+                    Input::Call(
+                        call,
+                        Caller::Forwarded {
+                            from,
+                            life,
+                            attempt,
+                        },
+                    ),
                 );
             }
-            Content::Reply(reply) if is_awaited => drop(process.replied(attempt, &reply)),
+            Content::Reply(reply) if is_awaited => {
+                drop(process.complete(attempt, AttemptResult::Replied(&reply)))
+            }
             Content::NoReply(outcome) if is_awaited => self.fail(at, attempt, outcome),
             Content::Reply(_) | Content::NoReply(_) => {}
         }
@@ -180,6 +181,9 @@ impl Cluster {
             _ => ErrorKind::NoLeader,
         };
         let process = self.process(at).expect("it runs");
-        process.failed(attempt, outcome, Problem::new(kind, "no reply"));
+        process.complete(
+            attempt,
+            AttemptResult::Failed(outcome, Problem::new(kind, "no reply")),
+        );
     }
 }

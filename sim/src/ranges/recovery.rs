@@ -12,6 +12,7 @@ use crate::node::Caller;
 use crate::{Ending, Intervention, Op, Setup, World};
 use raftwerk_core::{Durable, HardState, Time};
 use raftwerk_kv::Answer;
+use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
 /// The client that goes on writing to a lost group.
@@ -23,7 +24,7 @@ impl Cluster {
         let now = Time(self.now);
         self.gather();
         if let Some(process) = self.process(node as usize - 1) {
-            process.propose_map(now, map, Caller::Nobody);
+            process.handle(now, Input::ProposeMap(map.into(), Caller::Nobody));
         }
         self.share();
     }

@@ -179,7 +179,7 @@ impl World {
 
     pub(super) fn crash(&mut self, node: u64) {
         let at = node as usize - 1;
-        self.nodes[at].crash(&self.setup.disk);
+        self.nodes[at].crash(self.now, &self.setup.disk);
         self.checks.on_crash(node);
         self.arrange_node(at);
     }

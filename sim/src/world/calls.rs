@@ -15,7 +15,8 @@ use raftwerk_node::forward::{End, Outcome};
 use raftwerk_node::locks::Waiter;
 use raftwerk_node::members::target;
 use raftwerk_node::node::{
-    Attempt, AttemptId, Call, Failure, LockStep, MAIN, Output, OwnReplica, Work,
+    Attempt, AttemptId, AttemptResult, Call, Failure, Input, LockStep, MAIN, Output, OwnReplica,
+    Step, Work,
 };
 use raftwerk_node::{AdminRequest, Reply, Request};
 use raftwerk_wire::client::Problem;
@@ -98,25 +99,30 @@ impl World {
             number,
             until,
         };
-        let process = node.process_mut().filter(|_| is_up);
-        process.map(|process| process.call(call, caller)).is_some()
+        let runs = is_up && node.process.is_some();
+        if runs {
+            node.tell(self.now, Input::Call(call, caller));
+        }
+        runs
     }
 
     /// Passes an input for a call for a lock to a node, if that runs.
     pub fn tell_lock(&mut self, node: u64, number: u64, input: LockInput) {
         let host = &mut self.nodes[node as usize - 1];
-        let (group, Some(process)) = (host.group, host.process_mut()) else {
-            return;
-        };
+        let group = host.group;
         let number = u64::from(group) << LOCK_NUMBER_BITS | number;
-        match input {
-            LockInput::Begin(waiter) => {
-                process.wait_for_lock(number, (group, node), waiter, Caller::Nobody)
-            }
-            LockInput::Read(revision, found) => process.lock_read(number, revision, &found),
-            LockInput::Wrote(revision) => process.lock_wrote(number, revision),
-            LockInput::Leave => process.leave_lock(number),
-        }
+        let input = match input {
+            LockInput::Begin(waiter) => Input::WaitForLock {
+                number,
+                replica: (group, node),
+                waiter: waiter.into(),
+                caller: Caller::Nobody,
+            },
+            LockInput::Read(revision, found) => Input::LockRead(number, revision, found),
+            LockInput::Wrote(revision) => Input::LockWrote(number, revision),
+            LockInput::Leave => Input::LeaveLock(number),
+        };
+        host.tell(self.now, input);
     }
 
     /// Lets the calls of a node go on. It is an event if its replica gets a request.
@@ -135,7 +141,7 @@ impl World {
         while let Some(output) = process.poll() {
             match output {
                 Output::Turn(_) => needs_turn = true,
-                Output::Attempt(attempt) => news.push(CallNews::Forwards(attempt)),
+                Output::Forward(attempt) => news.push(CallNews::Forwards(attempt)),
                 Output::Ended(Caller::Laboratory { number, .. }, end) => {
                     news.push(CallNews::Ended(number, end));
                 }
@@ -162,7 +168,7 @@ impl World {
     ) -> Option<u64> {
         match self.nodes[node as usize - 1]
             .process_mut()?
-            .replied(attempt, reply)?
+            .complete(attempt, AttemptResult::Replied(reply))?
         {
             Caller::Laboratory { number, .. } => Some(number),
             _ => unreachable!("a laboratory carries only its own calls"),
@@ -178,7 +184,7 @@ impl World {
         why: Problem,
     ) {
         if let Some(process) = self.nodes[node as usize - 1].process_mut() {
-            process.failed(attempt, outcome, why);
+            process.complete(attempt, AttemptResult::Failed(outcome, why));
         }
     }
 
@@ -187,7 +193,7 @@ impl World {
         let at = node as usize - 1;
         let now = self.nodes[at].time(self.now);
         if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            process.request(now, host.group, request, caller, &mut host);
+            process.step(now, host.group, Step::Request(request, caller), &mut host);
             self.input_given(at, 0);
             self.drain(at, 0);
         }
@@ -242,7 +248,9 @@ impl World {
     fn pass_on(&mut self, at: usize) -> bool {
         let now = self.nodes[at].time(self.now);
         let hosted = self.nodes[at].hosted(&mut self.checks);
-        if !hosted.is_some_and(|(process, mut host)| process.pass_on(now, host.group, &mut host)) {
+        if !hosted.is_some_and(|(process, mut host)| {
+            process.step(now, host.group, Step::Queued, &mut host)
+        }) {
             return false;
         }
         self.input_given(at, 0);

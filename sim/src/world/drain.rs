@@ -6,6 +6,7 @@ use crate::network::{Content, Place, Reply};
 use crate::node_events::NodeEvent;
 use raftwerk_core::{Fence, Output, Raft, Time};
 use raftwerk_node::Input;
+use raftwerk_node::node::{ReplicaOutput, Step};
 use raftwerk_wire::view::EventView;
 
 impl World {
@@ -38,32 +39,40 @@ impl World {
         let writes = self.nodes[at].disk.waiting();
         let (group, now) = (self.nodes[at].group, self.nodes[at].time(self.now));
 
-        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            let last_ticket = process[group].last_ticket();
-            process.advance_replica(now, group, &mut host);
-            if process[group].last_ticket() > last_ticket {
-                self.input_given(at, cause);
-            }
+        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks)
+            && process.step(now, group, Step::Flush, &mut host)
+        {
+            self.input_given(at, cause);
         }
+        let (id, mut reached) = (self.nodes[at].id, 0);
         loop {
-            while self.drain_once(at) && self.nodes[at].begin_apply(self.now, &self.host) {
-                self.apply(at, cause);
+            let given = self.nodes[at].given();
+            match self.nodes[at].poll(now, &mut self.checks) {
+                None => break,
+                Some(ReplicaOutput::Raft(output)) => {
+                    self.check_polled(at);
+                    self.checks.on_output(id, now, given, &mut reached, &output);
+                    self.take(at, output);
+                }
+                Some(ReplicaOutput::Drained) => {
+                    reached = 0;
+                    if self.check_polled(at) && self.nodes[at].begin_apply(self.now, &self.host) {
+                        self.apply(at, cause);
+                    }
+                }
+                Some(ReplicaOutput::Reply(caller, reply)) => {
+                    if let Some(reply) =
+                        self.nodes[at].route_reply(now, caller, reply, &mut self.checks)
+                    {
+                        self.reply(reply);
+                    }
+                }
+                Some(ReplicaOutput::Snapshot(meta)) => {
+                    self.nodes[at].begin_snapshot(self.now, *meta, &self.setup.snapshots)
+                }
             }
-            let hosted = self.nodes[at].hosted(&mut self.checks);
-            let again =
-                hosted.is_some_and(|(process, mut host)| process[group].serve(now, &mut host));
-            while let Some(reply) = self.nodes[at].next_reply(now, &mut self.checks) {
-                self.reply(reply);
-            }
-            if !again {
-                break;
-            }
-        }
-        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            process[group].publish(&mut host);
         }
         self.nodes[at].end_old_streams();
-        self.nodes[at].begin_snapshot(self.now, &self.setup.snapshots);
         self.name_causes(at, cause, writes);
         self.arrange_node(at);
         self.nodes[at].summary = self.checks.on_drained(&self.nodes, at);
@@ -79,31 +88,22 @@ impl World {
         }
     }
 
-    /// One drain of the replica; false if it does not run.
-    fn drain_once(&mut self, at: usize) -> bool {
-        let (id, now) = (self.nodes[at].id, self.nodes[at].time(self.now));
-        let (group, mut reached) = (self.nodes[at].group, 0);
-        while let Some(process) = self.nodes[at].process_mut() {
-            let given = process[group].applicable().0;
-            let (output, replica) = (process.poll_replica(now, group), &process[group]);
-            if replica.halted().is_some() {
-                // No memory rots in this world, and all nodes run one version.
-                let detail = format!("S{id} has halted at an entry that it cannot read");
-                self.checks.fail(Check::Node, detail);
-                break;
-            }
-            if replica.raft().view().commit().0 > self.nodes[at].summary.commit {
-                // A membership change has committed more entries: the checks must know before any
-                // client is answered.
-                self.nodes[at].summary = self.checks.on_input(&self.nodes, at);
-            }
-            let Some(output) = output else {
-                return true;
-            };
-            self.checks.on_output(id, now, given, &mut reached, &output);
-            self.take(at, output);
+    /// Checks a replica whose core was just polled. Returns false if it has halted.
+    fn check_polled(&mut self, at: usize) -> bool {
+        let node = &self.nodes[at];
+        let replica = node.replica().expect("it was just polled");
+        if replica.halted().is_some() {
+            // No memory rots in this world, and all nodes run one version.
+            let detail = format!("S{} has halted at an entry that it cannot read", node.id);
+            self.checks.fail(Check::Node, detail);
+            return false;
         }
-        false
+        if replica.raft().view().commit().0 > node.summary.commit {
+            // A membership change has committed more entries: the checks must know before any
+            // client is answered.
+            self.nodes[at].summary = self.checks.on_input(&self.nodes, at);
+        }
+        true
     }
 
     fn take(&mut self, at: usize, output: Output) {
@@ -189,7 +189,8 @@ impl World {
             return;
         }
         let node = &mut self.nodes[at];
-        while let Some(mut event) = node.replica_mut().and_then(|one| one.poll_event()) {
+        let group = node.group;
+        while let Some(mut event) = node.process_mut().and_then(|it| it.poll_event(group)) {
             // A trace of many nodes uses their common time, the world's.
             event.at = Time(self.now);
             self.traced += 1;

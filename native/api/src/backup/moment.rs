@@ -1,10 +1,10 @@
 //! A backup of all groups at one moment. [`Rounds`] decides how that is found; this file asks the leaders
 //! of the groups (`pins`), and fetches their copies.
 
-use super::pins::{HOLD, SILENCE, Size, Step, take_step};
+use super::pins::{HOLD, SILENCE, Size, Step, pin, take_step};
 use super::{PATIENCE, head_of, least_revision};
-use crate::forwarding::Operation;
-use crate::group::{Attempt, Failure, Group, Kind, Origin};
+use crate::forwarding::{Forwarder, Operation};
+use crate::group::{Group, Origin};
 use crate::groups::{Groups, old_map};
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
@@ -22,7 +22,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Mutex, oneshot};
 use tokio::time::{sleep, timeout};
 
 /// The copies of all groups, which their leaders keep as long as this exists.
@@ -49,6 +49,8 @@ struct Pin {
 struct Backup {
     id: u64,
     main: Arc<Group>,
+    /// Its own connections, so that a backup delays no client request.
+    forwarder: Arc<Mutex<Forwarder>>,
 }
 
 impl Moment {
@@ -59,6 +61,10 @@ impl Moment {
         let backup = Backup {
             id: new_id().map_err(|why| ApiError::new(ErrorKind::Internal, why))?,
             main: Arc::clone(&groups.main),
+            forwarder: Arc::new(Mutex::new(Forwarder::new(
+                &groups.node.peers,
+                &groups.node.machine.inbox,
+            ))),
         };
         let (_keeping, dropped) = oneshot::channel();
         tokio::spawn(backup.clone().keep_until(dropped));
@@ -147,16 +153,12 @@ impl Backup {
     }
 
     async fn pin(&self, group: &Group, hold: bool) -> Result<Pin, ApiError> {
-        let at = |node| async move {
-            let revision = read(&self.attempt(group, node, Step::Pin { hold }).await?)?;
-            Ok::<_, Failure>(Pin {
-                group: group.number(),
-                node,
-                revision,
-            })
-        };
-        let here = |_| at(group.node.id);
-        group.retry(Origin::NODE, Kind::LeaderRead, here, at).await
+        let pinned = pin(group, Origin::NODE, self.id, hold).await?;
+        Ok(Pin {
+            group: group.number(),
+            node: pinned.node,
+            revision: pinned.result,
+        })
     }
 
     async fn measure(
@@ -192,24 +194,19 @@ impl Backup {
 
     /// A step that concerns a node, whether or not that still has its replica.
     async fn ask(&self, node: u64, step: Step) -> Result<Bytes, ApiError> {
-        let answer = timeout(PATIENCE, self.attempt(&self.main, node, step)).await;
-        let answer = answer.map_err(|_| ApiError::read_timeout())?;
-        answer.map_err(|failure| *failure.error)
-    }
-
-    async fn attempt(&self, group: &Group, node: u64, step: Step) -> Attempt<Bytes> {
-        if node == group.node.id && group.has_store() {
-            // As at another node, so that the copy cannot end up elsewhere.
-            let origin = Origin {
-                forwarded: true,
-                ..Origin::NODE
-            };
-            let answer = take_step(group, origin, self.id, step).await;
-            return answer.map_err(|error| Failure::reported(error.problem().clone()));
-        }
-        let (operation, kind) = (Operation::Backup(self.id, step), Kind::LeaderRead);
-        let reply = group.perform_at(node, Origin::NODE, kind, &operation, Bytes::new());
-        Ok(reply.await?.answer)
+        let response = async {
+            if node == self.main.node.id {
+                return take_step(&self.main, Origin::NODE, self.id, step).await;
+            }
+            let envelope = self
+                .main
+                .envelope(Origin::NODE, &Operation::Backup(self.id, step));
+            let response = self.forwarder.lock().await.ask(node, envelope);
+            response.await
+        };
+        timeout(PATIENCE, response)
+            .await
+            .map_err(|_| ApiError::read_timeout())?
     }
 }
 

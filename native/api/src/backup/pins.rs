@@ -5,11 +5,11 @@
 //! [`SILENCE`].
 
 use super::{copy_with, stream, with_own_keys};
-use crate::group::{Group, Origin, store_of};
+use crate::forwarding::Operation;
+use crate::group::{Group, Located, Origin, Served};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::Store;
@@ -166,6 +166,33 @@ impl Pins {
     }
 }
 
+/// Performs [`Step::Pin`] at the group's leader. Returns the revision of its copy.
+pub async fn pin(
+    group: &Group,
+    origin: Origin<'_>,
+    id: u64,
+    hold: bool,
+) -> Result<Served<u64>, ApiError> {
+    let pins = &group.node.pins;
+    if hold && group.leads() && pins.held_until().is_none() {
+        pins.open(id)?;
+        pins.hold.send_replace(Some((id, Instant::now() + HOLD)));
+    }
+    let operation = Operation::Backup(id, Step::Pin { hold });
+    match group
+        .locate(origin, Some(ReadPath::Leader), &operation)
+        .await?
+    {
+        Located::Remote(pinned) => Ok(pinned),
+        Located::Local(found) => {
+            let (store, served) = found.split();
+            pins.open(id)?;
+            pins.put(id, group.number(), Pinned::Store(store))?;
+            Ok(served.with(served.revision))
+        }
+    }
+}
+
 /// Takes a step of the backup with this id.
 pub async fn take_step(
     group: &Group,
@@ -175,17 +202,7 @@ pub async fn take_step(
 ) -> Result<Bytes, ApiError> {
     let pins = &group.node.pins;
     match step {
-        Step::Pin { hold } => {
-            pins.open(id)?;
-            if hold && pins.held_until().is_none() {
-                pins.hold.send_replace(Some((id, Instant::now() + HOLD)));
-            }
-            let found = group.read(origin, Some(ReadPath::Leader), Query::All);
-            let store = store_of(found.await?.result)?;
-            let answer = json(&store.revision());
-            pins.put(id, group.number(), Pinned::Store(store.into()))?;
-            return Ok(answer);
-        }
+        Step::Pin { hold } => return Ok(json(&pin(group, origin, id, hold).await?.result)),
         Step::Measure {
             group,
             head,

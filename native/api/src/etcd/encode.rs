@@ -1,14 +1,15 @@
 //! Encodes responses. Those that carry keys and values are [`Shared`]: their bytes are made while they are
 //! sent, and a long value goes out of the store's own memory, however many clients read or watch it.
 
-use super::memory::{KEY_BYTES, apart};
+use super::memory::KEY_BYTES;
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb;
 use crate::pieces::gather;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::background;
+use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Code, Outgoing, Pieces, Status};
 use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
 use std::iter::once;
@@ -19,33 +20,29 @@ pub trait Encode: Send + 'static {
     /// The memory that it takes while it is sent.
     fn memory(&self) -> usize;
 
-    /// The memory that it got before it was made.
-    fn take_part(&mut self) -> Part {
-        Part::default()
-    }
-
     fn into_outgoing(self) -> Outgoing;
 }
 
-/// Waits for the memory of a response that has none yet, without a limit: a write has been executed by now.
-pub async fn encode(mut response: impl Encode) -> Result<Outgoing, Status> {
-    let (memory, mut part) = (response.memory(), response.take_part());
-    if !part.is_counted() {
-        part = ANSWERS.wait(memory).await.of_write(part.is_of_write());
+/// Encodes and charges a message. Every method's responses pass through here.
+pub async fn encode(message: impl Encode) -> Result<Outgoing, Status> {
+    let memory = message.memory();
+    // Without a timeout, because a write has been executed by now.
+    if !response::is_reserved() {
+        response::wait(memory).await;
     }
-    // To free the keys of one that is too long takes time, too.
+    // Freeing the keys of an oversized message takes time, too.
     let make =
-        move || Some(response.into_outgoing()).filter(|it| i32::try_from(it.length()).is_ok());
-    let (outgoing, mut part) = if memory <= BUDGET_MEDIUM {
-        (make(), part)
+        move || Some(message.into_outgoing()).filter(|it| i32::try_from(it.length()).is_ok());
+    let outgoing = if memory <= BUDGET_MEDIUM {
+        make()
     } else {
-        apart(part, make).await?
+        background::run(make).await?
     };
     let too_long = Code::ResourceExhausted.says("the response exceeds 2 GiB; set a limit");
     let mut outgoing = outgoing.ok_or(too_long)?;
     // Its values are copies if they have come from the leader.
-    part.shrink(memory + outgoing.length());
-    outgoing.part = part;
+    response::shrink(memory + outgoing.length());
+    outgoing.part = response::take();
     Ok(outgoing)
 }
 
@@ -56,23 +53,6 @@ impl<M: Message + 'static> Encode for M {
 
     fn into_outgoing(self) -> Outgoing {
         whole(&self).into()
-    }
-}
-
-/// A response that could be long, with the memory for which it has waited before it was made.
-pub struct Counted<E>(pub E, pub Part);
-
-impl<E: Encode> Encode for Counted<E> {
-    fn memory(&self) -> usize {
-        self.0.memory()
-    }
-
-    fn take_part(&mut self) -> Part {
-        take(&mut self.1)
-    }
-
-    fn into_outgoing(self) -> Outgoing {
-        self.0.into_outgoing()
     }
 }
 

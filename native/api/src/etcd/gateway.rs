@@ -6,7 +6,6 @@ mod json;
 mod socket;
 
 use super::Call;
-use super::memory::apart;
 use super::methods::{self, METHODS};
 use crate::decoding;
 use crate::etcd::Etcd;
@@ -209,12 +208,10 @@ fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_jso
     // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
     // switch for both. A comparison whose `result` is ignored would test something else.
     let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
-        Err(error) if error.to_string().starts_with("unrecognized field") => {
-            serde_json::from_slice(&object).and_then(|mut json| {
-                drop_unknown_fields(&mut json, &input);
-                DynamicMessage::deserialize(input, json)
-            })
-        }
+        Err(error) if error.is_data() => serde_json::from_slice(&object).and_then(|mut json| {
+            drop_unknown_fields(&mut json, &input);
+            DynamicMessage::deserialize(input, json)
+        }),
         message => message,
     };
     Some(message.map(|message| {
@@ -336,7 +333,7 @@ async fn line(
         return Ok(reading::whole(text, is_of_write));
     }
     let (pieces, part): (Vec<Bytes>, _) = match part.is_counted() {
-        true => apart(part, move || message.collect()).await?,
+        true => background::run(move || (message.collect(), part)).await?,
         false => (message.collect(), part),
     };
     let source = Source::Message(method.clone(), pieces.clone());
@@ -354,7 +351,8 @@ async fn translate(
         return Ok(text(message, method).into());
     }
     let method = method.clone();
-    let (text, part) = apart(part, move || text(message, &method).into_boxed_slice()).await?;
+    let (text, part) =
+        background::run(move || (text(message, &method).into_boxed_slice(), part)).await?;
     Ok(part.hold(text))
 }
 

@@ -1,8 +1,7 @@
 //! The service `KV`, except for `Range` (`list`).
 
-use super::encode::{Counted, Shared};
+use super::encode::Shared;
 use super::errors::{COMPACTED, RequestError, WRONG_ANSWER, refused};
-use super::memory::apart_if_counted;
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
 use crate::maintenance::steps_before;
@@ -12,10 +11,7 @@ use raftwerk_net::grpc::Status;
 use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 
-pub async fn put(
-    call: Call,
-    request: pb::PutRequest,
-) -> Result<Counted<Shared<pb::PutResponse>>, Status> {
+pub async fn put(call: Call, request: pb::PutRequest) -> Result<Shared<pb::PutResponse>, Status> {
     let command = match requests::put(&request)? {
         // The usual put has a shorter entry.
         Operation::Put(Put {
@@ -26,15 +22,15 @@ pub async fn put(
         }) => Command::Put { key, value },
         operation => alone(operation),
     };
-    let written = call.write_counted(command).await;
+    let written = call.write(command).await;
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
         && matches!(written, Err(RequestError::Refused(StoreError::NoSuchKey)))
-        && lease::seconds(&call, request.lease).await?.1.is_none()
+        && lease::seconds(&call, request.lease).await?.is_none()
     {
         return Err(refused(StoreError::NoSuchLease));
     }
-    let (answer, part) = written?;
+    let answer = written?;
     let (header, prev_kv) = match answer {
         Answer::Put { revision, .. } => (call.header(revision), None),
         answer => match only(&call, answer)? {
@@ -42,27 +38,24 @@ pub async fn put(
             _ => return Err(WRONG_ANSWER),
         },
     };
-    Ok(Counted(Shared(pb::PutResponse { header, prev_kv }), part))
+    Ok(Shared(pb::PutResponse { header, prev_kv }))
 }
 
 pub async fn delete(
     call: Call,
     request: pb::DeleteRangeRequest,
-) -> Result<Counted<Shared<pb::DeleteRangeResponse>>, Status> {
+) -> Result<Shared<pb::DeleteRangeResponse>, Status> {
     let command = alone(requests::delete(&request)?);
-    let (answer, part) = call.write_counted(command).await?;
-    let (response, part) = apart_if_counted(part, move || only(&call, answer)).await?;
+    let answer = call.write(command).await?;
+    let response = background::run_if_large(move || only(&call, answer)).await?;
     let (header, Response::ResponseDeleteRange(deleted)) = response? else {
         return Err(WRONG_ANSWER);
     };
     let response = pb::DeleteRangeResponse { header, ..deleted };
-    Ok(Counted(Shared(response), part))
+    Ok(Shared(response))
 }
 
-pub async fn txn(
-    call: Call,
-    request: pb::TxnRequest,
-) -> Result<Counted<Shared<pb::TxnResponse>>, Status> {
+pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<Shared<pb::TxnResponse>, Status> {
     let transaction = requests::transaction(&request)?;
     let operations = request.success.iter().chain(&request.failure);
     let may_be_stale = operations.map(|operation| {
@@ -70,9 +63,9 @@ pub async fn txn(
     });
     // Comparisons alone have not asked for a stale answer.
     let fresh = may_be_stale.min() != Some(true);
-    let (answer, part) = call.transact(transaction, fresh).await?;
-    let (response, part) = apart_if_counted(part, move || txn_response(&call, answer)).await?;
-    Ok(Counted(Shared(response?), part))
+    let answer = call.transact(transaction, fresh).await?;
+    let response = background::run_if_large(move || txn_response(&call, answer)).await?;
+    Ok(Shared(response?))
 }
 
 pub async fn compact(

@@ -1,23 +1,19 @@
 //! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
-use super::encode::Counted;
 use super::errors::{NO_LEADER, RequestError, WRONG_ANSWER};
-use super::memory::{self, KEY_BYTES};
+use super::memory::KEY_BYTES;
 use super::methods::Requests;
 use super::{Call, pb};
 use crate::etcd::errors::refused;
-use crate::group::Rerouting;
 use crate::leases::random_id;
+use crate::service::{Lookup, RenewLease, RevokeLease};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
 use raftwerk_net::background;
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::response;
 use raftwerk_net::grpc::Status;
-use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
-use raftwerk_wire::problem::ErrorKind;
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
@@ -57,14 +53,7 @@ pub async fn revoke(
     call: Call,
     request: pb::LeaseRevokeRequest,
 ) -> Result<pb::LeaseRevokeResponse, Status> {
-    let (groups, id) = (&call.etcd.groups, request.id);
-    let command = Command::RevokeLeases { leases: vec![id] };
-    call.group
-        .check_command::<RequestError>(&call.caller, &command)
-        .await?;
-    let group = groups.serving_lease(&call.group, id).await;
-    let revoked = rerouted(&call, || groups.revoke_lease(&group, call.origin(), id)).await;
-    let revoked = revoked.map_err(|error| call.error(error))?;
+    let revoked = call.submit(&RevokeLease(request.id)).await?;
     let revoked = revoked.ok_or_else(|| refused(StoreError::NoSuchLease))?;
     Ok(pb::LeaseRevokeResponse {
         header: call.header(revoked.revision),
@@ -84,64 +73,23 @@ async fn renew(
     request: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let id = request?.id;
-    let may = |rights: Rights, store: &Store| rights.lease(Right::Write, id, store);
-    call.group
-        .check_with_store::<Status>(&call.caller, may)
-        .await?;
-    let groups = &call.etcd.groups;
-    let attempt = || async {
-        let group = groups.serving_lease(&call.group, id).await;
-        // Only a replica can check the permissions for a lease that is not shared.
-        if group.number() == call.group.number() && !group.has_store() {
-            return Err(ApiError::no_leader());
-        }
-        let mut time = group.renew_lease(call.origin(), id).await?;
-        if time.has_copies && !Box::pin(groups.renew_copies(&group, &call.caller, id)).await? {
-            time.seconds = None;
-        }
-        Ok(time)
-    };
-    let time = past_hand_over(&call, attempt).await?;
-    if time.seconds.is_none() {
-        // The store was read for this answer.
-        call.check_again()?;
-    }
-    let header = call.header(time.revision);
-    let ttl = time.seconds.unwrap_or(0).cast_signed();
-    Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
-}
-
-/// Makes an attempt again while a hand-over is in its way.
-pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, RequestError>
-where
-    F: Future<Output = Result<T, ApiError>>,
-{
-    rerouted(call, attempt)
+    let renewed = call
+        .submit(&RenewLease(id))
         .await
-        .map_err(|error| failed(call, error))
-}
-
-async fn rerouted<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, ApiError>
-where
-    F: Future<Output = Result<T, ApiError>>,
-{
-    let mut rerouting = Rerouting::until(call.head.deadline);
-    loop {
-        match attempt().await {
-            Err(why)
-                if why.kind() == ErrorKind::OldMap
-                    && Box::pin(rerouting.wait(&call.group)).await => {}
-            done => return done,
-        }
-    }
+        .map_err(|error| failed(&call, error))?;
+    let header = call.header(renewed.revision);
+    let ttl = renewed
+        .result
+        .map_or(0, |lease| lease.seconds.cast_signed());
+    Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
 }
 
 pub async fn time_to_live(
     call: Call,
     request: pb::LeaseTimeToLiveRequest,
-) -> Result<Counted<pb::LeaseTimeToLiveResponse>, Status> {
+) -> Result<pb::LeaseTimeToLiveResponse, Status> {
     let id = request.id;
-    let (_, left) = seconds(&call, id).await?;
+    let left = seconds(&call, id).await?;
     let store = call.store(true).await?;
     if request.keys {
         call.group
@@ -149,9 +97,9 @@ pub async fn time_to_live(
             .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
     }
     let lease = store.lease(id).zip(left);
-    let (keys, part) = match request.keys {
+    let keys = match request.keys {
         true => keys_of(store.clone(), id).await?,
-        false => (Vec::new(), Part::default()),
+        false => Vec::new(),
     };
     let response = pb::LeaseTimeToLiveResponse {
         header: call.header(store.revision()),
@@ -160,11 +108,11 @@ pub async fn time_to_live(
         granted_ttl: lease.map_or(0, |(lease, _)| lease.seconds.cast_signed()),
         keys,
     };
-    Ok(Counted(response, part))
+    Ok(response)
 }
 
-/// The keys of a lease, with their memory. There may be too many for the thread of the event loop.
-async fn keys_of(store: Store, id: i64) -> Result<(Vec<Bytes>, Part), Status> {
+/// The keys of a lease. There may be too many for the thread of the event loop.
+async fn keys_of(store: Store, id: i64) -> Result<Vec<Bytes>, Status> {
     let counted = store.clone();
     let bytes = move || {
         counted
@@ -172,7 +120,7 @@ async fn keys_of(store: Store, id: i64) -> Result<(Vec<Bytes>, Part), Status> {
             .map(|key| KEY_BYTES + key.len())
             .sum()
     };
-    let part = memory::for_bytes(background::run(bytes).await?).await?;
+    response::reserve(background::run(bytes).await?).await?;
     let keys = move || {
         store
             .keys_of_lease(id)
@@ -180,35 +128,34 @@ async fn keys_of(store: Store, id: i64) -> Result<(Vec<Bytes>, Part), Status> {
             .map(Bytes::from_owner)
             .collect()
     };
-    memory::apart_if_counted(part, keys).await
+    Ok(background::run_if_large(keys).await?)
 }
 
 pub async fn list(
     call: Call,
     _: pb::LeaseLeasesRequest,
-) -> Result<Counted<pb::LeaseLeasesResponse>, Status> {
+) -> Result<pb::LeaseLeasesResponse, Status> {
     let store = call.store(true).await?;
     let bytes = LEASE_BYTES * store.leases().count();
-    let part = memory::for_bytes(bytes).await?;
+    response::reserve(bytes).await?;
     let leases = store.leases().map(|lease| pb::LeaseStatus { id: lease.id });
     let response = pb::LeaseLeasesResponse {
         header: call.header(store.revision()),
         leases: leases.collect(),
     };
-    Ok(Counted(response, part))
+    Ok(response)
 }
 
-/// The revision of the leader, and the time that it still gives a lease.
-pub async fn seconds(call: &Call, id: i64) -> Result<(u64, Option<u64>), Status> {
-    let time = past_hand_over(call, || call.group.lease_time(call.origin(), id)).await?;
-    Ok((time.revision, time.seconds))
+/// The remaining TTL of a lease, if it exists.
+pub async fn seconds(call: &Call, id: i64) -> Result<Option<u64>, Status> {
+    let found = call.submit(&Lookup::time_to_live(id)).await;
+    Ok(found.map_err(|error| failed(call, error))?.result.seconds)
 }
 
-/// The error of a question to the leader.
-fn failed(call: &Call, error: ApiError) -> RequestError {
-    if call.has_leader() {
-        error.into()
-    } else {
-        NO_LEADER.into()
+/// etcd reports a missing leader instead of a timeout for these requests.
+fn failed(call: &Call, error: RequestError) -> Status {
+    match error {
+        RequestError::Node(why) if why.kind().status() >= 500 && !call.has_leader() => NO_LEADER,
+        error => error.into(),
     }
 }

@@ -1,9 +1,9 @@
 //! The method `Range`. A long list is read from a copy of the store while it is sent, a page at a time, so
 //! its memory does not grow with its length.
 
-use super::encode::{Counted, Encode, Shared, range_with};
+use super::encode::{Encode, Shared, range_with};
 use super::errors::{LEARNER, refused};
-use super::memory::{self, KEY_BYTES, apart};
+use super::memory::KEY_BYTES;
 use super::{Call, pb, requests, responses};
 use crate::limits::LIST_MAX;
 use crate::pieces::gather;
@@ -11,7 +11,7 @@ use prost::Message;
 use prost::encoding::message::encoded_len;
 use raftwerk_kv::{KeyValue, Keys, Range, RangeResult, Store};
 use raftwerk_net::background;
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Outgoing, Status};
 use std::iter::from_fn;
 
@@ -40,40 +40,52 @@ impl Encode for List {
     }
 }
 
-pub async fn range(call: Call, request: pb::RangeRequest) -> Result<Counted<List>, Status> {
+pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status> {
     if !request.serializable && call.at_learner() {
         return Err(LEARNER);
     }
     let range = requests::range(&request)?;
-    let store = call.store_for(&range.keys, !request.serializable).await?;
+    let fresh = !request.serializable;
+    if !matches!(range.keys, Keys::One(_)) {
+        return Box::pin(scan(&call, range, fresh)).await;
+    }
+    let (revision, found) = call.range(range, fresh).await?;
+    Ok(List::Read(Shared(responses::range(
+        call.header(revision),
+        found,
+    ))))
+}
+
+async fn scan(call: &Call, range: Range, fresh: bool) -> Result<List, Status> {
+    let store = call.scan(vec![range.keys.clone()], fresh).await?;
     let header = call.header(store.revision());
     if let Some(count) = count_if_paged(&store, &range) {
         let outgoing = background::run(move || paged(store, range, header, count));
-        return Ok(Counted(List::Paged(outgoing.await?), Part::default()));
+        return Ok(List::Paged(outgoing.await?));
     }
-    let (found, part) = read(store, range).await?;
-    let (response, part) = if found.items.len() > LIST_MAX {
-        apart(part, move || responses::range(header, found)).await?
+    let found = read(store, range).await?;
+    let response = if found.items.len() > LIST_MAX {
+        background::run(move || responses::range(header, found)).await?
     } else {
-        (responses::range(header, found), part)
+        responses::range(header, found)
     };
-    Ok(Counted(List::Read(Shared(response)), part))
+    Ok(List::Read(Shared(response)))
 }
 
 /// Reads keys when there is memory for them. The event loop runs on this thread, too, so many are read on
 /// another.
-pub async fn read(store: Store, range: Range) -> Result<(RangeResult, Part), Status> {
-    let part = memory::for_bytes(KEY_BYTES * store.keys_read(&range)).await?;
-    let (found, mut part) = if matches!(range.keys, Keys::One(_))
+pub async fn read(store: Store, range: Range) -> Result<RangeResult, Status> {
+    response::reserve(KEY_BYTES * store.keys_read(&range)).await?;
+    let found = if matches!(range.keys, Keys::One(_))
         || (range.revision == 0 && count(&store, &range.keys) <= LIST_MAX as u64)
     {
-        (store.read(&range), part)
+        store.read(&range)
     } else {
-        apart(part, move || store.read(&range)).await?
+        background::run(move || store.read(&range)).await?
     };
     let found = found.map_err(refused)?;
-    part.shrink(KEY_BYTES * found.items.len());
-    Ok((found, part))
+    response::shrink(KEY_BYTES * found.items.len());
+    Ok(found)
 }
 
 /// How many of these keys exist now.

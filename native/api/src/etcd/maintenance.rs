@@ -181,7 +181,15 @@ pub fn snapshot(
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let begin = move |permit: SemaphorePermit<'static>| async move {
         let fresh = call.has_leader();
-        let found = call.read(fresh, backup::Source::query(fresh)).await?;
+        let (path, query) = (
+            call.group.local_path(fresh).await,
+            backup::Source::query(fresh),
+        );
+        let found = call
+            .group
+            .read(call.origin(), path, &query)
+            .await
+            .map_err(|error| call.status(error))?;
         let source = backup::Source::of(found.result)?;
         call.check_again()?;
         if call.head.range.is_empty() {

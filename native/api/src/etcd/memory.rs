@@ -1,12 +1,10 @@
-//! Waits for the memory of a response before its keys are read, by how many there can be.
+//! Estimates the size of a transaction's response before its keys are read.
 
-use super::errors::{BUSY, RequestError};
+use super::errors::RequestError;
 use super::{Call, write_size};
-use crate::group::store_of;
-use raftwerk_channels::inbox::Query;
 use raftwerk_kv::{Keys, MAX_OPERATIONS, Operation, Range, Store, Transaction};
 use raftwerk_net::background;
-use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::ANSWERS_BYTES;
 
@@ -24,72 +22,59 @@ const REPEATS: Status = Code::ResourceExhausted.says(
      reads",
 );
 
-/// For a response with at most this many bytes.
-pub async fn for_bytes(bytes: usize) -> Result<Part, Status> {
-    ANSWERS.take(bytes).await.ok_or(BUSY)
+/// Reserves memory for a read-only transaction on this store.
+pub async fn reserve_for_reads(transaction: &Transaction, store: &Store) -> Result<(), Status> {
+    Ok(response::reserve(bytes_of(&reads(transaction), store, false)?).await?)
 }
 
-/// For a transaction at this store. If `is_copy`, its values will come from another node.
-pub async fn for_transaction(
-    transaction: &Transaction,
-    store: &Store,
-    is_copy: bool,
-) -> Result<Part, Status> {
-    for_bytes(bytes_of(&reads(transaction), store, is_copy)?).await
-}
-
-/// For a transaction that goes into the log. Afterwards it would be too late to wait.
-pub async fn for_write(call: &Call, transaction: &Transaction) -> Result<Part, RequestError> {
-    let is_copy = call.group.leader.borrow().leader != Some(call.group.node.id);
+/// The response size of a write transaction, which is rejected if it would be too expensive.
+pub async fn of_write(call: &Call, transaction: &Transaction) -> Result<usize, RequestError> {
+    let is_copy = !call.group.leads();
     let may_be_long = |range: &Range| is_copy || !matches!(range.keys, Keys::One(_));
     let reads = reads(transaction);
     if reads.len() > MAX_OPERATIONS
         || reads.iter().any(may_be_long)
         || write_size::compares_intervals(transaction)
     {
-        return Box::pin(for_long_write(call, transaction, &reads, is_copy)).await;
+        return Box::pin(of_large_write(call, transaction, &reads, is_copy)).await;
     }
-    Ok(Part::default())
+    Ok(0)
 }
 
-async fn for_long_write(
+async fn of_large_write(
     call: &Call,
     transaction: &Transaction,
     reads: &[Range],
     is_copy: bool,
-) -> Result<Part, RequestError> {
-    let found = call.group.read(call.origin(), None, Query::All).await;
-    let store = store_of(found.map_err(|error| call.error(error))?.result)?;
+) -> Result<usize, RequestError> {
+    let found = call.group.copy(call.origin(), None).await;
+    let store = found.map_err(|error| call.error(error))?.result;
+    // Measuring can be expensive, and its errors reveal how many keys there are.
+    let authorize = || {
+        call.group.node.authorize(&call.caller, |rights| {
+            rights.transaction(transaction, &store)
+        })
+    };
+    if authorize().is_err() {
+        call.group
+            .confirm(call.origin())
+            .await
+            .map_err(|error| call.error(error))?;
+        authorize()?;
+    }
     write_size::check_work(transaction, &store)?;
-    let part = for_bytes(bytes_of(reads, &store, is_copy)?).await?;
-    let most = write_size::longest_response(is_copy);
-    if !write_size::may_exceed(transaction, &store, most) {
-        return Ok(part);
+    let (bytes, most) = (
+        bytes_of(reads, &store, is_copy)?,
+        write_size::longest_response(is_copy),
+    );
+    if write_size::may_exceed(transaction, &store, most) {
+        response::reserve(bytes).await?;
+        let transaction = transaction.clone();
+        background::run(move || write_size::check_response(&transaction, &store, most))
+            .await
+            .map_err(Status::from)??;
     }
-    let transaction = transaction.clone();
-    let check = move || write_size::check_response(&transaction, &store, most);
-    let (checked, part) = apart(part, check).await?;
-    checked?;
-    Ok(part)
-}
-
-/// Runs work on another thread, which keeps its memory even if the call is cancelled.
-pub async fn apart<T: Send + 'static>(
-    part: Part,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<(T, Part), Status> {
-    Ok(background::run(move || (work(), part)).await?)
-}
-
-/// The same if the part is counted. Otherwise the work is short, and is done at once.
-pub async fn apart_if_counted<T: Send + 'static>(
-    part: Part,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<(T, Part), Status> {
-    match part.is_counted() {
-        true => apart(part, work).await,
-        false => Ok((work(), part)),
-    }
+    Ok(bytes)
 }
 
 /// What a transaction may return, in either branch.
@@ -151,15 +136,5 @@ mod tests {
         }
         assert!(bytes_of(&vec![all.clone(); 1_000], &store, true).is_ok());
         assert_eq!(bytes_of(&vec![all; 1_100], &store, false), Err(REPEATS));
-    }
-
-    #[tokio::test]
-    async fn only_a_short_response_is_made_on_the_thread_of_its_connection() {
-        let thread = || std::thread::current().id();
-        for (keys, is_here) in [(1, true), (100, false)] {
-            let part = for_bytes(keys * KEY_BYTES).await.unwrap();
-            let (there, _) = apart_if_counted(part, thread).await.unwrap();
-            assert_eq!(there == thread(), is_here);
-        }
     }
 }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
+use raftwerk_net::budget::response::Account;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
 use std::sync::Arc;
 use std::task::{Poll, ready};
@@ -198,11 +199,12 @@ fn dispatch(call: Call, requests: Messages) -> Responses {
         began,
         _permit: permit.ok(),
     });
+    let mut account = Account::default();
     let counted = stream::poll_fn(move |context| {
         let Some(call) = &mut running else {
             return Poll::Ready(None);
         };
-        let response = ready!(responses.poll_next_unpin(context));
+        let response = ready!(account.enter(|| responses.poll_next_unpin(context)));
         call.code = match &response {
             Some(Ok(_)) => return Poll::Ready(response),
             Some(Err(status)) => Some(status.code),

@@ -26,7 +26,7 @@ pub(super) async fn forward(
 ) -> Result<Responses, Status> {
     call.group.holder(call.head.forwarded)?;
     let headers = metadata(&call);
-    let opened = call.group.proxy_call(call.origin(), path, &headers).await;
+    let opened = call.group.proxy_call(path, &headers).await;
     let (upstream, responses) = opened.map_err(|error| call.status(error))?;
     let may_write = WRITES.iter().any(|name| path.ends_with(name));
     let sending = send(requests, upstream, call.etcd.limits.value_bytes);

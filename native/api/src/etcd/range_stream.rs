@@ -4,19 +4,19 @@
 //! All keys are read at one revision, a page at a time. So a slow client makes the node hold only one
 //! page, and as in etcd, the call fails if a compaction overtakes it.
 
-use super::encode::{Counted, Shared};
+use super::encode::Shared;
 use super::errors::LEARNER;
 use super::{Call, list, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
 use futures_util::{Stream, TryStreamExt, stream};
 use raftwerk_kv::{KeyValue, Order, Range};
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::{Part, response};
 use raftwerk_net::grpc::{Code, Status};
 
 const SORTED: Status =
     Code::Unimplemented.says("RangeStream returns keys only in ascending order; use Range");
 
-type Response = Counted<Shared<pb::RangeStreamResponse>>;
+type Response = Shared<pb::RangeStreamResponse>;
 
 pub fn range_stream(
     call: Call,
@@ -40,10 +40,8 @@ async fn next(reader: Option<Reader>) -> Result<Option<(Response, Option<Reader>
         (response.more, response.count) = (reader.more, reader.count.cast_signed());
     }
     let range_response = Some(response);
-    let response = Counted(
-        Shared(pb::RangeStreamResponse { range_response }),
-        reader.part.clone(),
-    );
+    response::share(&reader.part);
+    let response = Shared(pb::RangeStreamResponse { range_response });
     Ok(Some((response, (!ends).then_some(reader))))
 }
 
@@ -93,9 +91,9 @@ impl Reader {
         range.limit = wanted.min(RANGE_STREAM_KEYS);
         // It must not wait for a budget of which it holds a part.
         (self.page, self.part) = Default::default();
-        let store = self.call.store_for(&range.keys, fresh).await?;
+        let store = self.call.scan(vec![range.keys.clone()], fresh).await?;
         let revision = store.revision();
-        let (found, part) = list::read(store, range.clone()).await?;
+        let found = list::read(store, range.clone()).await?;
         let left = wanted - found.items.len() as u64;
         let last = found.items.last().filter(|_| found.more && left > 0);
         self.rest = last.map(|last| Range {
@@ -108,7 +106,7 @@ impl Reader {
             limit: left,
             ..range
         });
-        (self.page, self.more, self.part) = (found.items.into_iter(), found.more, part);
+        (self.page, self.more, self.part) = (found.items.into_iter(), found.more, response::take());
         Ok((revision, found.count))
     }
 

@@ -4,7 +4,7 @@
 //! have events take turns. A response has few events, unless a revision has many: then it waits for their
 //! memory before it reads them.
 
-use super::encode::{Counted, Shared};
+use super::encode::Shared;
 use super::errors::{COMPACTED, STOPPED};
 use super::memory::KEY_BYTES;
 use super::methods::Requests;
@@ -19,7 +19,7 @@ use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Watch};
-use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
 use std::collections::{BTreeMap, VecDeque};
@@ -50,8 +50,6 @@ struct WatchStream {
     sleeping: FuturesUnordered<BoxFuture<'static, i64>>,
     /// What has to follow the last response at once.
     follows: Option<WatchResponse>,
-    /// The memory of the response that was just made.
-    part: Part,
     /// This watch is in the middle of a revision; clients expect nothing between its fragments.
     unfinished: Option<i64>,
     /// Progress below this revision would make the client go back.
@@ -83,7 +81,7 @@ struct OpenWatch {
 pub fn watch(
     call: Call,
     requests: Requests<WatchRequest>,
-) -> impl Stream<Item = Result<Counted<Shared<WatchResponse>>, Status>> {
+) -> impl Stream<Item = Result<Shared<WatchResponse>, Status>> {
     let group = Arc::clone(&call.group);
     let interval = group
         .node
@@ -102,7 +100,6 @@ pub fn watch(
         due: VecDeque::new(),
         sleeping: FuturesUnordered::new(),
         follows: None,
-        part: Part::default(),
         unfinished: None,
         newest: 0,
         progress_rounds: 0,
@@ -110,12 +107,7 @@ pub fn watch(
         closed: async move { group.closed().await }.boxed().fuse(),
     });
     stream::unfold(watches, async |mut watches| {
-        let response = watches.next().await;
-        let part = std::mem::take(&mut watches.part);
-        Some((
-            response.map(|response| Counted(Shared(response), part)),
-            watches,
-        ))
+        Some((watches.next().await.map(Shared), watches))
     })
 }
 
@@ -308,15 +300,15 @@ impl WatchStream {
         let (mut events, mut bytes, mut fragment) = (Vec::new(), 0, false);
         // How many events belong to revisions that are complete.
         let mut whole = 0;
-        let (mut part, mut is_full) = (Part::default(), false);
+        let mut is_full = false;
         while !is_full {
-            if fragment && !part.is_counted() {
+            if fragment && !response::is_reserved() {
                 let mut rest = watch.watcher.rest_of_revision();
                 if watch.fragments {
                     rest = rest.min(ETCD_WATCH_BYTES / EVENT_BYTES);
                 }
                 // An event may have its key twice, as it is and as it was.
-                part = ANSWERS.wait(2 * KEY_BYTES * (events.len() + rest)).await;
+                response::wait(2 * KEY_BYTES * (events.len() + rest)).await;
             } else if fragment {
                 // The event loop runs on this thread, too.
                 tokio::task::consume_budget().await;
@@ -333,7 +325,7 @@ impl WatchStream {
                         false => {
                             bytes >= ETCD_WATCH_BYTES
                                 || events.len() >= ETCD_WATCH_EVENTS
-                                || part.is_counted()
+                                || response::is_reserved()
                         }
                     };
                 }
@@ -384,7 +376,6 @@ impl WatchStream {
         } else if is_full {
             self.make_due(id);
         }
-        self.part = part;
         Some(WatchResponse {
             fragment,
             ..self.with_events(id, events)

@@ -1,10 +1,17 @@
 //! Where a request comes from, and where its answer comes from, whatever the protocol.
 
+use super::Kind;
 use crate::ApiCall;
+use crate::forwarding::Reply;
+use crate::limits::FORWARDED_QUEUE_WAIT;
+use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::forward::Patience;
 use raftwerk_wire::client::HEADER_SESSION;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// What a group has to know about the sender of a request.
 #[derive(Clone, Copy)]
@@ -16,8 +23,10 @@ pub struct Origin<'a> {
     pub names_range: bool,
     /// A write has a session and a sequence number.
     pub has_session: bool,
-    /// The answer to a write may have so many keys and values that its memory is counted.
-    pub has_long_answer: bool,
+    /// The settings revision that identified the caller, if nothing has yet shown it to be current.
+    pub unconfirmed: Option<u64>,
+    /// When the client stops waiting, if it has said so.
+    pub deadline: Option<Instant>,
     pub patience: Patience,
 }
 
@@ -28,9 +37,21 @@ impl Origin<'static> {
         forwarded: false,
         names_range: true,
         has_session: false,
-        has_long_answer: false,
+        unconfirmed: None,
+        deadline: None,
         patience: Patience::Short,
     };
+}
+
+impl Origin<'_> {
+    /// How long the request may wait in a queue. If it has a deadline, the deadline ends it first.
+    pub(super) fn queue_timeout(self) -> Duration {
+        match self.deadline {
+            _ if self.forwarded => FORWARDED_QUEUE_WAIT,
+            Some(deadline) => deadline - Instant::now() + QUEUE_WAIT,
+            None => QUEUE_WAIT,
+        }
+    }
 }
 
 impl ApiCall {
@@ -41,7 +62,8 @@ impl ApiCall {
             names_range: self.names_range() && !self.is_routed_to_range(),
             // Routes without sessions refuse the header, and the others need the sequence number too.
             has_session: self.headers.contains_key(HEADER_SESSION),
-            has_long_answer: false,
+            unconfirmed: self.unconfirmed,
+            deadline: None,
             patience: Patience::Short,
         }
     }
@@ -58,6 +80,36 @@ pub struct Served<T> {
 }
 
 impl<T> Served<T> {
+    /// A result from another node's response.
+    pub fn remote(node: u64, reply: &Reply, result: T) -> Served<T> {
+        Served {
+            result,
+            node,
+            term: reply.term,
+            revision: reply.revision,
+            age_ms: reply.age_ms,
+        }
+    }
+
+    pub fn from_json(kind: Kind, node: u64, reply: &Reply) -> Result<Served<T>, ApiError>
+    where
+        T: DeserializeOwned,
+    {
+        let result = serde_json::from_slice(&reply.answer).map_err(|_| kind.unreadable())?;
+        Ok(Served::remote(node, reply, result))
+    }
+
+    /// The response that carries this encoded result to another node.
+    pub fn reply(&self, answer: Vec<u8>) -> Reply {
+        Reply {
+            answer: answer.into(),
+            term: self.term,
+            revision: self.revision,
+            age_ms: self.age_ms,
+            ..Reply::default()
+        }
+    }
+
     /// The result, and the rest.
     pub fn split(self) -> (T, Served<()>) {
         let rest = self.with(());
@@ -78,13 +130,5 @@ impl<T> Served<T> {
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Served<U> {
         let (result, rest) = self.split();
         rest.with(change(result))
-    }
-
-    pub fn try_map<U>(
-        self,
-        change: impl FnOnce(T) -> Result<U, ApiError>,
-    ) -> Result<Served<U>, ApiError> {
-        let (result, rest) = self.split();
-        Ok(rest.with(change(result)?))
     }
 }

@@ -1,9 +1,9 @@
 //! Proxies watches, backups and etcd calls to a node that hosts a replica. They share one HTTP/2
 //! connection per node, whose flow control keeps a slow client from delaying the others.
 
-use super::{Failure, Group, Kind, Origin};
+use super::Group;
 use crate::groups::{HEADER_ROUTED, address};
-use crate::limits::CONNECT;
+use crate::limits::{CONNECT, FORWARD, RETRY_DELAY};
 use crate::login::Logins;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue, Request, header};
@@ -16,8 +16,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::watch::HEADER_LAST_EVENT;
-use std::future::pending;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Largest error response that is read from a replica.
 const PROBLEM_BYTES: usize = 256 << 10;
@@ -37,34 +36,46 @@ impl Group {
     pub async fn proxy_get(&self, call: &ApiCall) -> Answer {
         self.holder(call.forwarded())?;
         check_size(&call.target, &self.proxy_headers(call))?;
-        let attempt = |node| async move {
-            self.get_at(node, call)
-                .await
-                .ok_or_else(Failure::unreachable)
-        };
-        Box::pin(self.retry(Origin::NODE, Kind::Read, |_| pending(), attempt)).await?
+        self.connect(|node| self.get_at(node, call)).await?
     }
 
     /// Opens a gRPC call at a replica. Retrying is safe, because no message has been sent yet.
     pub async fn proxy_call(
         &self,
-        origin: Origin<'_>,
         path: &str,
         headers: &HeaderMap,
     ) -> Result<(Requests, Responses), ApiError> {
         check_size(path, headers)?;
-        let attempt = |node| async move {
-            self.call_at(node, path, headers)
-                .await
-                .ok_or_else(Failure::unreachable)
-        };
-        Box::pin(self.retry(origin, Kind::Read, |_| pending(), attempt)).await
+        self.connect(|node| self.call_at(node, path, headers)).await
     }
 
     /// A fresh token for `caller`. The request's own token may have expired when a watch reconnects.
     pub fn proxy_token(&self, caller: &Caller) -> Option<HeaderValue> {
         let token = Logins::proxy_token(&self.node.settings().access, caller);
         token.ok()?.try_into().ok()
+    }
+
+    /// Opens a stream at the best replica, retrying while none is reachable.
+    async fn connect<T, F: Future<Output = Option<T>>>(
+        &self,
+        open: impl Fn(u64) -> F,
+    ) -> Result<T, ApiError> {
+        self.node.takes_part(false)?;
+        let attempts = async {
+            loop {
+                if let Ok(node) = self.holder(false)
+                    && let Some(stream) = open(node).await
+                {
+                    return Ok(stream);
+                }
+                if self.node.settings().ranges.is_retired(self.number()) {
+                    return Err(crate::old_map());
+                }
+                sleep(RETRY_DELAY / 4).await;
+            }
+        };
+        let opened = Box::pin(timeout(FORWARD, attempts)).await;
+        opened.unwrap_or_else(|_| Err(self.with_advice(ApiError::no_leader())))
     }
 
     async fn call_at(
@@ -74,16 +85,16 @@ impl Group {
         headers: &HeaderMap,
     ) -> Option<(Requests, Responses)> {
         let (url, request) = self.proxy_request(node, path, headers.clone())?;
-        let connections = self.node.connections_to(node);
-        let opened = timeout(CONNECT, connections.proxy.call(&url, request)).await;
+        let channel = self.node.channel_to(node);
+        let opened = timeout(CONNECT, channel.call(&url, request)).await;
         opened.ok()?.ok()
     }
 
     /// Returns `None` if the node is unreachable or stopping.
     async fn get_at(&self, node: u64, call: &ApiCall) -> Option<Answer> {
         let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
-        let connections = self.node.connections_to(node);
-        let response = connections.proxy.get(&url, request).await.ok()?;
+        let channel = self.node.channel_to(node);
+        let response = channel.get(&url, request).await.ok()?;
         if response.status().is_success() {
             return Some(Ok(response));
         }

@@ -1,129 +1,189 @@
-//! Reads, and which node serves them.
+//! Reads of one group, without permission checks.
 //!
-//! The leader serves `read=leader` and `read=lease`. This node serves all other
-//! reads from its own store, and forwards them only if it has no replica of the group.
+//! The leader serves `read=leader` and `read=lease`. All other reads use the local replica, and are
+//! forwarded only if there is none.
 
-use super::retry::{Attempt, Called, Kind, TimeLimits};
-use super::{Group, Origin, Served};
-use crate::forwarding::{Operation, Reply};
-use crate::limits::LEADERLESS;
-use bytes::Bytes;
+use super::{Group, Kind, Origin, Served, results};
+use crate::forwarding::Operation;
+use crate::groups::old_map;
+use crate::limits::{HEALTH, LEADERLESS};
+use raftwerk_channels::call::Completion;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{LeaseState, QueryResult};
+use raftwerk_channels::inbox::answer::{QueryResult, ReadResult, TimeToLive};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Keys, Lease, OperationAnswer, Range, RangeResult, Store, StoreError};
+use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::Request;
+use raftwerk_node::forward::Executor;
+use raftwerk_node::{Request, Subject};
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
-use std::future::pending;
 use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::timeout;
+
+/// Where an operation on the whole store runs.
+pub enum Located<T> {
+    /// On this node, on this copy of the store.
+    Local(Served<Box<Store>>),
+    /// Another node has run it, with this result.
+    Remote(Served<T>),
+}
 
 impl Group {
-    /// Reads; `path` says how the result is proven fresh. Another node returns keys as
-    /// [`QueryResult::Range`], and no more of them than fill a page. A watch and a copy of the store
-    /// cannot come from there.
-    ///
-    /// # Errors
-    /// What happened instead.
+    /// Runs a query. Without a `path`, the result may be stale. Another node returns at most a page of keys.
     pub async fn read(
         &self,
         origin: Origin<'_>,
-        path: Option<ReadPath>,
-        what: Query,
+        mut path: Option<ReadPath>,
+        query: &Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        match self.read_by(origin, path, &what).await {
-            // Splits and moves begin replicas on nodes that keep running, which no client should notice.
-            Err(error)
-                if error.kind() == ErrorKind::Starting
-                    && path.is_none()
-                    && self.range.is_some() =>
-            {
-                let fresh = Box::pin(self.read_by(origin, Some(ReadPath::Follower), &what));
-                fresh.await.map_err(|_| error)
+        let (mut long, mut starting) = (false, None);
+        loop {
+            let result = {
+                let call = self.prepare(
+                    origin,
+                    Request::Read {
+                        path,
+                        subject: query.subject(),
+                    },
+                );
+                let envelope = match call.policy.executor {
+                    Executor::Here | Executor::LeaderHere => None,
+                    Executor::Leader | Executor::Any => {
+                        Some(self.query_envelope(origin, path, query, long)?)
+                    }
+                };
+                self.call(origin, call, query.clone(), envelope, Vec::new())
+            };
+            let error = match result.await {
+                Ok(Completion::Read(found)) => {
+                    return self.served(origin, query.keys().as_ref(), found);
+                }
+                Ok(Completion::Forwarded(node, reply)) => {
+                    return results::decode(query, node, &reply);
+                }
+                Ok(_) => unreachable!("a reply matches its request"),
+                Err(error) => error,
+            };
+            match error.kind() {
+                // Only the other node knows which connection the response needs.
+                ErrorKind::AnswerTooLarge if !long => long = true,
+                // Splits and moves start replicas on running nodes, which clients should not notice.
+                ErrorKind::Starting if path.is_none() && self.range.is_some() => {
+                    (path, starting) = (Some(ReadPath::Follower), Some(error))
+                }
+                _ => return Err(starting.unwrap_or(error)),
             }
-            found => found,
         }
     }
 
-    /// Makes the attempts of a read.
-    async fn read_by(
-        &self,
-        origin: Origin<'_>,
-        path: Option<ReadPath>,
-        what: &Query,
-    ) -> Result<Served<QueryResult>, ApiError> {
-        // Even one page of an interval at a past revision may take a walk over much of the history.
-        let past = match what {
-            Query::Range(range) if range.revision > 0 && !matches!(range.keys, Keys::One(_)) => {
-                Some(range)
-            }
-            _ => None,
-        };
-        let asked = past.map_or_else(|| what.clone(), |_| Query::All);
-        let (kind, keys, subject) = (Kind::of_read(path), asked.keys(), asked.subject());
-        let request = (Some(Request::Read { path, subject }), Some(asked));
-        let there = |node| Box::pin(self.read_at(node, origin, path, what.clone()));
-        let found = match self
-            .call(origin, kind, request, |_| pending(), there)
-            .await?
-        {
-            Called::Read(found) => self.served(origin, keys.as_ref(), found),
-            Called::Answered(found) => return Ok(found),
-            Called::Ended(end) => return Err(self.explain(kind, end)),
-            Called::Written(_) => Err(ApiError::wrong_result()),
-        };
-        match (past, found.map_err(|error| self.with_advice(error))?) {
-            (Some(range), found) => Box::pin(self.read_past(origin, found, range.clone())).await,
-            (None, found) => Ok(found),
-        }
-    }
-
-    /// Reads the store of this node. If `fresh`, it has every write that ended before this call, and
-    /// otherwise those that this node has acknowledged.
-    pub async fn read_here(
-        &self,
-        origin: Origin<'_>,
-        fresh: bool,
-        what: Query,
-    ) -> Result<Served<QueryResult>, ApiError> {
+    /// The path for a read of the local replica. A read that is not `fresh` still sees the writes that this
+    /// node has acknowledged.
+    pub async fn local_path(&self, fresh: bool) -> Option<ReadPath> {
         if !fresh {
             self.catch_up().await;
         }
-        self.read(origin, fresh.then_some(ReadPath::Follower), what)
-            .await
+        fresh.then_some(ReadPath::Follower)
     }
 
-    /// A copy of the store, as [`Group::read_here`] reads it.
+    /// A copy of the local store, read by [`Group::local_path`].
     pub async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
-        let found = self.read_here(Origin::NODE, fresh, Query::All).await?;
-        store_of(found.result)
+        Ok(self
+            .copy(Origin::NODE, self.local_path(fresh).await)
+            .await?
+            .result)
     }
 
-    /// Waits a while for this node to apply the writes that it has acknowledged on the leader's word.
+    /// A copy of the local store. It shares the store's data, so it is cheap.
+    pub async fn copy(
+        &self,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+    ) -> Result<Served<Store>, ApiError> {
+        let found = Box::pin(self.read(origin, path, &Query::All)).await?;
+        Ok(found.typed::<Box<Store>>().map(|store| *store))
+    }
+
+    /// A copy of the local store as it is, without waiting for a leader.
+    pub async fn store_now(&self) -> Option<Store> {
+        Some(
+            timeout(HEALTH, self.copy(Origin::NODE, None))
+                .await
+                .ok()?
+                .ok()?
+                .result,
+        )
+    }
+
+    /// Waits until the local replica has applied every write that ended before this call.
+    pub async fn barrier(&self, origin: Origin<'_>) -> Result<(), ApiError> {
+        Box::pin(self.read(origin, Some(ReadPath::Follower), &Query::Barrier))
+            .await
+            .map(drop)
+    }
+
+    /// Waits briefly for the local replica to apply the forwarded writes that this node has acknowledged.
     pub async fn catch_up(&self) {
         let applied = self
             .replica
             .as_ref()
             .map(|own| own.inbox.progress().applied());
         if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
-            let (path, limits) = (
-                Some(ReadPath::Follower),
-                TimeLimits::new(LEADERLESS, LEADERLESS),
-            );
-            let _ = self.read_once(Origin::NODE, path, Query::All, limits).await;
+            let _ = Box::pin(timeout(LEADERLESS, self.barrier(Origin::NODE))).await;
         }
     }
 
-    /// Lets a node that has a replica execute a read whose result is JSON.
+    /// Asks the leader for the remaining TTL of a lease.
+    pub async fn lease_time(&self, origin: Origin<'_>, lease: i64) -> Result<TimeToLive, ApiError> {
+        Ok(
+            Box::pin(self.read(origin, Some(ReadPath::Leader), &Query::LeaseTime(lease)))
+                .await?
+                .typed()
+                .result,
+        )
+    }
+
+    /// Returns the store if this node serves the read. Otherwise the node that does runs `operation`.
+    pub async fn locate<T: DeserializeOwned>(
+        &self,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+        operation: &Operation,
+    ) -> Result<Located<T>, ApiError> {
+        let call = self.prepare(
+            origin,
+            Request::Read {
+                path,
+                subject: Subject::Store,
+            },
+        );
+        let envelope = Some(self.envelope(origin, operation));
+        Ok(
+            match self
+                .call(origin, call, Query::All, envelope, Vec::new())
+                .await?
+            {
+                Completion::Read(found) => {
+                    Located::Local(self.served(origin, None, found)?.typed())
+                }
+                Completion::Forwarded(node, reply) => {
+                    Located::Remote(Served::from_json(Kind::Read, node, &reply)?)
+                }
+                _ => unreachable!("a reply matches its request"),
+            },
+        )
+    }
+
+    /// Runs an operation at another node, for a group without a local replica.
     pub async fn ask_elsewhere<T: DeserializeOwned>(
         &self,
         origin: Origin<'_>,
         operation: &Operation,
     ) -> Result<Served<T>, ApiError> {
-        let there = |node| self.ask_at(node, origin, Kind::Read, operation);
-        self.retry(origin, Kind::Read, |_| pending(), there).await
+        match self.locate(origin, None, operation).await? {
+            Located::Remote(found) => Ok(found),
+            Located::Local(_) => unreachable!("there is no local replica"),
+        }
     }
 
     /// Runs a function on an up-to-date copy of the store, off the event loop. A node without a replica
@@ -134,124 +194,40 @@ impl Group {
         operation: &Operation,
         function: impl FnOnce(&Store) -> T + Send + 'static,
     ) -> Result<Served<T>, ApiError> {
-        if !self.has_store() {
-            return self.ask_elsewhere(origin, operation).await;
-        }
-        let found = self.read(origin, Some(ReadPath::Follower), Query::All);
-        let found = found.await?.try_map(store_of)?;
-        let done = background::run(move || found.map(|store| function(&store)));
-        done.await.map_err(|_| ApiError::stopping())
-    }
-
-    /// Reads an interval in a copy of the store, beside the event loop.
-    async fn read_past(
-        &self,
-        origin: Origin<'_>,
-        found: Served<QueryResult>,
-        range: Range,
-    ) -> Result<Served<QueryResult>, ApiError> {
-        let (store, served) = found.try_map(store_of)?.split();
-        self.check_store(origin, &store, &range.keys)?;
-        let found = background::run(move || store.read(&range)).await;
-        let found = found.map_err(|_| ApiError::stopping())?;
-        Ok(served.with(QueryResult::Range(found)))
-    }
-
-    /// An attempt of a read at another node.
-    async fn read_at(
-        &self,
-        node: u64,
-        origin: Origin<'_>,
-        path: Option<ReadPath>,
-        what: Query,
-    ) -> Attempt<Served<QueryResult>> {
-        let kind = Kind::of_read(path);
-        let range = match what {
-            Query::Get(key) => Range::of(Keys::One(key)),
-            Query::List {
-                prefix,
-                after,
-                limit,
-            } => Range {
-                limit: limit as u64,
-                ..Range::of(Keys::prefix(&prefix).after(after.as_deref()))
-            },
-            Query::Range(range) => range,
-            Query::KeepAlive(id) | Query::LeaseToChange(id) => {
-                let operation = match what {
-                    Query::KeepAlive(_) => Operation::KeepAlive(id),
-                    _ => Operation::LeaseToChange(id),
-                };
-                let kept = self.ask_at(node, origin, kind, &operation).await?;
-                return Ok(kept.map(QueryResult::Kept));
-            }
-            Query::Lease(id) => {
-                let operation = Operation::Lease(id);
-                let reply = self.perform_at(node, origin, kind, &operation, Bytes::new());
-                let reply = reply.await?;
-                return Ok(reply.served(node, QueryResult::Lease(lease_in(&reply, id)?)));
-            }
-            Query::LeasesAfter(after) => {
-                let operation = Operation::LeasesAfter(after);
-                let list = self.ask_at(node, origin, kind, &operation).await?;
-                return Ok(list.map(QueryResult::Leases));
-            }
-            // The replica that was to serve it has left this node.
-            _ => return Err(ApiError::stopping().into()),
-        };
-        let ask = async |long| {
-            let range = range.clone();
-            let operation = Operation::Range { path, range, long };
-            self.perform_at(node, origin, kind, &operation, Bytes::new())
+        match self
+            .locate(origin, Some(ReadPath::Follower), operation)
+            .await?
+        {
+            Located::Remote(found) => Ok(found),
+            Located::Local(found) => background::run(move || found.map(|store| function(&store)))
                 .await
-        };
-        // Only the other node knows which connection the answer needs.
-        let reply = match ask(false).await {
-            Err(failure) if failure.error.kind() == ErrorKind::AnswerTooLarge => ask(true).await?,
-            reply => reply?,
-        };
-        Ok(reply.served(node, QueryResult::Range(keys_in(&reply)?)))
-    }
-}
-
-impl Kind {
-    pub(super) fn of_read(path: Option<ReadPath>) -> Kind {
-        match path {
-            Some(ReadPath::Leader | ReadPath::Lease) => Kind::LeaderRead,
-            _ => Kind::Read,
+                .map_err(|_| ApiError::stopping()),
         }
     }
-}
 
-/// The result of [`Query::All`].
-pub fn store_of(result: QueryResult) -> Result<Store, ApiError> {
-    match result {
-        QueryResult::All(store) => Ok(*store),
-        _ => Err(ApiError::wrong_result()),
-    }
-}
-
-/// The lease in the reply to [`Operation::Lease`], if it exists.
-fn lease_in(reply: &Reply, id: i64) -> Result<Option<LeaseState>, ApiError> {
-    let Some(seconds_left) = reply.seconds else {
-        return Ok(None);
-    };
-    let seconds = reply.granted_seconds;
-    Ok(Some(LeaseState {
-        lease: Lease::new(id, seconds),
-        seconds_left,
-        items: keys_in(reply)?.map_err(|_| ApiError::wrong_result())?.items,
-    }))
-}
-
-/// The keys that another node has read.
-fn keys_in(reply: &Reply) -> Result<Result<RangeResult, StoreError>, ApiError> {
-    match Answer::decode(&reply.answer).map_err(|_| ApiError::wrong_result())? {
-        Answer::Refused(error) => Ok(Err(error)),
-        Answer::Transaction { mut answers, .. } => match answers.pop() {
-            Some(OperationAnswer::Range { found, .. }) => Ok(Ok(found)),
-            _ => Err(ApiError::wrong_result()),
-        },
-        _ => Err(ApiError::wrong_result()),
+    /// Rejects a local result that a migration, restore or snapshot makes unreliable.
+    fn served(
+        &self,
+        origin: Origin<'_>,
+        keys: Option<&Keys>,
+        found: ReadResult,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        keys.map_or(Ok(()), |keys| origin.check_read(found.missing, keys))?;
+        match found.result {
+            QueryResult::AllWithLog(None) => {
+                let why = "this node is installing a snapshot; try again shortly";
+                Err(ApiError::new(ErrorKind::Starting, why))
+            }
+            _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
+            QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
+            QueryResult::Undecided(why) => Err(crate::txn::refused(why)),
+            result => Ok(Served {
+                result,
+                node: self.node.id,
+                term: found.term,
+                revision: found.revision,
+                age_ms: found.age_ms,
+            }),
+        }
     }
 }

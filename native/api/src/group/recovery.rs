@@ -22,7 +22,8 @@ impl Group {
 
     /// Adds the cause and the remedy to the error of a request, if its range cannot work.
     pub fn with_advice(&self, error: ApiError) -> ApiError {
-        if self.range.is_none() || error.kind().status() < 500 {
+        if self.range.is_none() || error.kind().status() < 500 || error.kind() == ErrorKind::OldMap
+        {
             return error;
         }
         with(error, self.advice())
@@ -52,8 +53,7 @@ impl Group {
 fn with(error: ApiError, advice: Option<String>) -> ApiError {
     let mut problem = error.problem().clone();
     match advice {
-        // Another node may have added it.
-        Some(advice) if !problem.detail.contains(&advice) => {
+        Some(advice) => {
             problem.detail = format!("{}. The {advice}", problem.detail);
             ApiError::from_problem(problem)
         }

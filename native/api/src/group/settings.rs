@@ -1,6 +1,6 @@
 //! The settings of the cluster, which the group `main` holds.
 
-use super::Group;
+use super::{Group, Origin};
 use crate::limits::REQUEST;
 use raftwerk_kv::{Answer, Command};
 use raftwerk_net::problem::ApiError;
@@ -12,13 +12,19 @@ impl Group {
     /// Makes sure that the settings are current: `always`, or if they are known not to be.
     pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
         if always || self.node.local_settings.is_behind() {
-            // After a 504, a client would not know that its write was never begun.
-            self.store(true).await.map_err(|error| match error.kind() {
-                ErrorKind::Timeout => ApiError::no_leader(),
-                _ => error,
-            })?;
+            self.sync_settings(Origin::NODE).await?;
         }
         Ok(())
+    }
+
+    pub(super) async fn sync_settings(&self, origin: Origin<'_>) -> Result<(), ApiError> {
+        // After a 504, a client would not know that its write was never begun.
+        self.barrier(origin)
+            .await
+            .map_err(|error| match error.kind() {
+                ErrorKind::Timeout => ApiError::no_leader(),
+                _ => error,
+            })
     }
 
     /// Changes the newest settings, and starts again if another change came between. Nothing is
@@ -32,7 +38,7 @@ impl Group {
     ) -> Result<T, E> {
         let until = Instant::now() + REQUEST;
         while Instant::now() < until {
-            self.store(true).await?;
+            self.barrier(Origin::NODE).await?;
             let before = self.node.settings();
             let mut after = Settings::clone(&before);
             let result = change(&mut after)?;

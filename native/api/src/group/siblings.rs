@@ -5,9 +5,8 @@
 use super::{Group, Origin};
 use crate::groups::wrong_range;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Keys, Operation, Range, Transaction, keys_of};
+use raftwerk_kv::{Command, Keys, Operation, Range, RangeResult, StoreError, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
 
 impl Group {
@@ -58,14 +57,11 @@ impl Group {
             count_only: true,
             ..Range::of(keys)
         });
-        match self
-            .read(Origin::NODE, Some(ReadPath::Leader), count)
-            .await?
-            .result
-        {
-            QueryResult::Range(Ok(found)) => Ok(found.count),
-            _ => Err(ApiError::wrong_result()),
-        }
+        let found = self
+            .read(Origin::NODE, Some(ReadPath::Leader), &count)
+            .await?;
+        let found: Result<RangeResult, StoreError> = found.typed().result;
+        Ok(found.map_err(crate::txn::refused)?.count)
     }
 
     fn sibling_parts(&self, keys: &Keys) -> Vec<Keys> {

@@ -1,12 +1,23 @@
 //! The status of a group, as its replica on this node knows it.
 
 use super::Group;
+use crate::limits::HEALTH;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::problem::ErrorKind;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 impl Group {
+    /// Asks the event loop a question that does not wait behind the requests of clients. `None`: it does not
+    /// answer in time.
+    pub async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Urgent) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.replica.as_ref()?.inbox.urgent(question(reply));
+        timeout(HEALTH, answer).await.ok()?.ok()
+    }
+
     /// The status of this node, as its event loop knows it, with the connections to the members.
     ///
     /// # Errors

@@ -1,44 +1,38 @@
-//! Writes: at this node's replica if it leads, else at the leader.
+//! Proposes encoded entries to a group. The service has already authorized them.
 
-use super::retry::{Attempt, Called, Kind};
-use super::{Group, Origin};
-use crate::forwarding::Operation;
-use bytes::Bytes;
+use super::{Group, Origin, error};
+use crate::forwarding::{Operation, applied_write};
+use raftwerk_channels::call::{Completion, Envelope, Lane};
+use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::{Answer, Command, Request, StoreError};
 use raftwerk_net::budget::Part;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::End;
-use raftwerk_node::node::Failure;
-use raftwerk_node::{AppliedWrite, WriteOutcome};
+use raftwerk_node::AppliedWrite;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::timeout;
 
 impl Group {
-    /// Puts an encoded request into the log, unless an alarm forbids it, and waits for its answer.
-    ///
-    /// # Errors
-    /// What happened instead, and whether the write may still happen.
+    /// Writes an entry unless an alarm forbids it. On [`Lane::PagedWrites`], a remote leader returns only
+    /// the first page of the keys that it reads.
     pub async fn write(
         &self,
         origin: Origin<'_>,
-        request: Payload,
+        entry: Payload,
+        lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
-        self.check_alarms(&request).await?;
-        self.submit(origin, request).await
+        self.check_alarms(&entry).await?;
+        unless_moved(origin, self.propose(origin, entry, lane).await?)
     }
 
-    /// The same for a transaction of whose reads the client gets only a page. Another node leaves out
-    /// the rest.
-    pub async fn write_paged(
+    /// Writes an entry regardless of alarms.
+    pub async fn submit(
         &self,
         origin: Origin<'_>,
-        request: Payload,
+        entry: Payload,
     ) -> Result<AppliedWrite, ApiError> {
-        self.check_alarms(&request).await?;
-        let _part = self.begin(origin, &request).await?;
-
-        let there = |leader| self.write_at(leader, origin, request.clone(), true);
-        self.attempt_write(origin, &request, there).await
+        unless_moved(origin, self.propose(origin, entry, Lane::Small).await?)
     }
 
     /// Executes a valid command of this node, and waits until this node has applied it, too.
@@ -52,80 +46,77 @@ impl Group {
         Ok(applied.answer)
     }
 
-    /// Puts an encoded request into the log.
-    pub async fn submit(
+    /// Appends an entry to the log, and returns the store's response even if the keys have migrated.
+    pub async fn propose(
         &self,
         origin: Origin<'_>,
-        request: Payload,
+        entry: Payload,
+        lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
-        let request = &request;
-        let _part = self.begin(origin, request).await?;
-
-        let there = |leader| async move {
-            if self.has_checked(origin) {
-                self.propose_at(leader, origin, request.clone()).await
-            } else {
-                Box::pin(self.write_at(leader, origin, request.clone(), false)).await
-            }
-        };
-        self.attempt_write(origin, request, there).await
-    }
-
-    /// Makes the attempts of a write. A long one has to wait until the log has room for it, and so does
-    /// a short one that finds it full. Any write waits at its leader while a backup holds writes back.
-    async fn attempt_write<R: Future<Output = Attempt<AppliedWrite>>>(
-        &self,
-        origin: Origin<'_>,
-        command: &Payload,
-        there: impl Fn(u64) -> R,
-    ) -> Result<AppliedWrite, ApiError> {
-        let here = |limits| Box::pin(self.propose(command.clone(), limits));
-        let is_plain = command.len() <= BUDGET_SMALL && self.node.pins.held_until().is_none();
-        let mut request = is_plain.then(|| raftwerk_node::Request::Write(command.clone()));
-
-        let applied = loop {
-            match self
-                .call(origin, Kind::Write, (request.take(), None), here, &there)
-                .await?
-            {
-                Called::Written(applied) => {
-                    let written = self.written(WriteOutcome::Applied(applied));
-                    break written.map_err(|failure| self.with_advice(*failure.error))?;
+        let mut memory = Vec::new();
+        if entry.len() > BUDGET_SMALL || self.node.pins.held_until().is_some() {
+            let admitted = Box::pin(timeout(
+                origin.queue_timeout(),
+                self.admit(origin, entry.len()),
+            ));
+            memory = admitted.await.map_err(|_| error(Refusal::Overloaded))?;
+        }
+        let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
+        let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
+        match self
+            .call(origin, call, Query::Barrier, envelope, memory)
+            .await?
+        {
+            Completion::Written(applied) => match applied.answer {
+                Answer::Deleted { revision: 1, .. } | Answer::LeasesRevoked { revision: 1, .. }
+                    if self.was_recovered() =>
+                {
+                    Err(self.awaiting_keys())
                 }
-                Called::Answered(applied) => break applied,
-                Called::Ended(End::Failed(why))
-                    if matches!(*why, Failure::Replied(_)) && why.is_overload() => {}
-                Called::Ended(end) => return Err(self.explain(Kind::Write, end)),
-                Called::Read(_) => return Err(ApiError::wrong_result()),
+                _ => Ok(applied),
+            },
+            Completion::Forwarded(leader, reply) => {
+                self.acknowledged.fetch_max(reply.index, Relaxed);
+                applied_write(leader, &reply)
             }
-        };
-        unless_moved(origin, applied)
+            _ => unreachable!("a reply matches its request"),
+        }
     }
 
-    /// Waits for the turn of a write. One that was forwarded has had it at the other node.
-    async fn begin(&self, origin: Origin<'_>, request: &Payload) -> Result<Part, ApiError> {
-        let bytes = if origin.forwarded { 0 } else { request.len() };
-        let part = self.begun.take(bytes).await;
-        part.ok_or_else(|| super::error(Refusal::Overloaded))
+    /// Limits the large writes ahead of a small one in the log, and pauses writes for a backup.
+    async fn admit(&self, origin: Origin<'_>, bytes: usize) -> Vec<Part> {
+        let mut memory = Vec::new();
+        if !origin.forwarded {
+            memory.push(self.begun.wait(bytes).await);
+        }
+        if self.leads() {
+            memory.push(self.uncommitted.wait(bytes).await);
+            self.node.pins.admit_write().await;
+        }
+        memory
+    }
+
+    fn write_envelope(&self, origin: Origin, lane: Lane) -> Envelope {
+        let paged = lane == Lane::PagedWrites;
+        if paged || !self.has_checked(origin) {
+            return Envelope {
+                lane,
+                ..self.envelope(origin, &Operation::Write { paged })
+            };
+        }
+        let mut envelope = Envelope {
+            lane,
+            ..Envelope::default()
+        };
+        envelope.message.anonymous = origin.caller.is_anonymous();
+        envelope.message.settings = origin.unconfirmed;
+        envelope
     }
 
     /// Without the store, this node can check neither the quota nor the rights for the keys of a lease.
     fn has_checked(&self, origin: Origin) -> bool {
         let is_root = || self.node.authorize(origin.caller, |rights| rights.root());
         self.has_store() || (self.node.quota_bytes.is_none() && is_root().is_ok())
-    }
-
-    /// An attempt at another node, which checks the write itself.
-    async fn write_at(
-        &self,
-        leader: u64,
-        origin: Origin<'_>,
-        request: Payload,
-        paged: bool,
-    ) -> Attempt<AppliedWrite> {
-        let (operation, request) = (Operation::Write { paged }, Bytes::from_owner(request));
-        let reply = self.perform_at(leader, origin, Kind::Write, &operation, request);
-        self.applied_at(leader, reply.await?)
     }
 }
 

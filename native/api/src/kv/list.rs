@@ -5,13 +5,12 @@ use crate::group::{Group, Served};
 use crate::groups::{Groups, across};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::query::{Query, bytes};
+use crate::service::Lookup;
 use crate::txn::refused;
-use crate::{Answer, ApiCall, json_in, room};
+use crate::{Answer, ApiCall, deferred_json};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, StatusCode};
-use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::answer::QueryResult;
+use axum::http::Request;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Page, Payload, Range};
 use raftwerk_net::limits::BUDGET_MEDIUM;
@@ -53,7 +52,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
         limit,
     };
     let attempt = || routed(&groups, &call, &listing);
-    groups.with_newest_map(&call, attempt).await
+    groups.rerouted(call.origin(), attempt).await
 }
 
 async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
@@ -68,7 +67,7 @@ async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
             page
         }
         _ => {
-            let group = groups.route(call, || vec![keys]).await?;
+            let group = groups.route(call, || vec![keys.clone()]).await?;
             group.with_range(page(&group, call, listing).await)
         }
     }
@@ -80,38 +79,20 @@ pub async fn read(
     call: &ApiCall,
     listing: &Listing,
 ) -> Result<Served<Page>, ApiError> {
-    let Listing {
-        path,
-        prefix,
-        after,
-        past,
-        limit,
-    } = listing.clone();
-    let what = match past {
-        None if group.range.is_none() => inbox::Query::List {
-            prefix,
-            after,
-            limit,
-        },
-        _ => inbox::Query::Range(Range {
-            revision: past.unwrap_or(0),
-            limit: limit as u64,
-            ..Range::of(group.visible(call, listing.keys()))
-        }),
+    let range = Range {
+        revision: listing.past.unwrap_or(0),
+        limit: listing.limit as u64,
+        ..Range::of(group.visible(call, listing.keys()))
     };
-    let found = group.read_checked(call.origin(), path, what).await?;
-    let (result, mut served) = found.split();
-    let page = match result {
-        QueryResult::Page(page) => page,
-        QueryResult::Range(read) => {
-            let read = read.map_err(refused)?;
-            Page {
-                items: read.items,
-                more: read.more,
-                revision: past.unwrap_or(served.revision),
-            }
-        }
-        _ => return Err(ApiError::wrong_result()),
+    let (found, mut served) = Lookup::page(listing.path, range)
+        .at(group, call.origin())
+        .await?
+        .split();
+    let found = found.map_err(refused)?;
+    let page = Page {
+        items: found.items,
+        more: found.more,
+        revision: listing.past.unwrap_or(served.revision),
     };
     served.revision = page.revision;
     Ok(served.with(page))
@@ -121,7 +102,7 @@ async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
     let (page, served) = read(group, call, listing).await?.split();
     let bytes = json_bound(&page.items);
     let response = if bytes <= BUDGET_MEDIUM {
-        json_in(room(bytes).await?, StatusCode::OK, &shown(&page))
+        deferred_json(bytes, || shown(&page)).await?
     } else {
         long_page::respond(page, served.node != group.node.id).await?
     };

@@ -4,16 +4,16 @@
 
 use super::list::without_items;
 use super::{fits, item, json_length};
+use crate::Answer;
 use crate::limits::LIST_BYTES;
 use crate::pieces::{self, gather};
-use crate::{Answer, room};
 use axum::http::{HeaderValue, header};
 use axum::response::IntoResponse;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use raftwerk_kv::{KeyValue, Page, Payload};
 use raftwerk_net::background;
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::{Part, response};
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::problem::ApiError;
 use serde::Serialize;
@@ -25,12 +25,9 @@ const STEP: usize = 6 << 10;
 /// The response. If the page `is_copy` from another node, its values take memory until it is sent.
 pub async fn respond(page: Page, is_copy: bool) -> Answer {
     let copied = page.items.iter().filter(|_| is_copy);
-    let part = room(copied.map(|kv| kv.key.len() + kv.value.len()).sum()).await?;
+    response::reserve(copied.map(|kv| kv.key.len() + kv.value.len()).sum()).await?;
     let measured = background::run(move || encode(page)).await;
     let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
-    let parts = parts.inspect(move |_| {
-        let _held = &part;
-    });
     let headers = [
         (
             header::CONTENT_TYPE,

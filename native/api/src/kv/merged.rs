@@ -6,8 +6,7 @@ use super::list::{self, Listing};
 use crate::groups::Groups;
 use crate::limits::LIST_BYTES;
 use crate::query::bytes;
-use crate::{Answer, ApiCall, json_in, room};
-use axum::http::StatusCode;
+use crate::{Answer, ApiCall, deferred_json};
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
 use tokio::sync::{OnceCell, Semaphore};
@@ -91,5 +90,5 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
         revision: 0,
         revisions,
     };
-    Ok(json_in(room(merger.bytes).await?, StatusCode::OK, &page))
+    deferred_json(merger.bytes, || page).await
 }

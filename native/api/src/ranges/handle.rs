@@ -1,14 +1,12 @@
-//! The handle through which the routes reach the placement of ranges, and the node reaches other leaders.
+//! The handle through which routes reach range placement.
 
-use crate::group::{Group, Kind, Origin, silent};
+use crate::group::{Group, Kind, silent};
 use crate::groups::{Groups, old_map};
 use crate::limits::{HEALTH, REQUEST};
 use crate::local_node::LocalNode;
-use raftwerk_channels::node::{ChangeReply, NodeInput};
-use raftwerk_core::Payload;
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::Outcome;
-use raftwerk_node::node::{AttemptId, ChangeError};
+use raftwerk_node::node::ChangeError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use std::sync::Arc;
@@ -38,8 +36,16 @@ impl Ranges {
     /// The cluster as this node sees it now.
     pub(crate) async fn view(&self) -> Result<RangesView, ApiError> {
         self.main.status_with_members().await?;
-        let view = timeout(HEALTH, self.node.machine.ask(NodeInput::Look)).await;
-        view.ok().flatten().ok_or_else(silent)
+        let refresh = self
+            .node
+            .machine
+            .ask(|reply| NodeInput::RefreshView(Caller::Done(reply)));
+        timeout(HEALTH, refresh)
+            .await
+            .ok()
+            .flatten()
+            .ok_or_else(silent)?;
+        Ok(RangesView::clone(&self.node.machine.view()))
     }
 
     /// Makes a change that an operator has asked for.
@@ -63,32 +69,22 @@ impl Ranges {
 
     /// Whether the replicas of this node have caught up since its start.
     pub(crate) async fn replicas_have_caught_up(&self) -> bool {
-        let answer = timeout(HEALTH, self.node.machine.ask(NodeInput::HasCaughtUp)).await;
+        let answer = timeout(
+            HEALTH,
+            self.node
+                .machine
+                .ask(|reply| NodeInput::HasCaughtUp(Caller::CaughtUp(reply))),
+        )
+        .await;
         answer == Ok(Some(true))
     }
 
-    /// Forwards a write of the node itself to the leader of a group, and tells the node how that ends.
-    pub async fn forward(&self, attempt: AttemptId, group: u32, leader: u64, command: Payload) {
-        let handle = self.groups.numbered(&self.node.settings().ranges, group);
-        let written = match handle.number() == group {
-            true => timeout(REQUEST, handle.propose_at(leader, Origin::NODE, command)).await,
-            false => Ok(Err(crate::group::Failure::new(Outcome::Refused, old_map()))),
-        };
-        self.node.machine.send(match written {
-            Ok(Ok(applied)) => NodeInput::Written(attempt, Box::new(applied)),
-            Ok(Err(failure)) => failure.of(attempt),
-            // The node has given it up by now.
-            Err(_) => return,
-        });
-    }
-
-    /// A node has not answered in time. The connections to it may be dead, so new ones are opened.
-    pub fn distrust(&self, node: u64) {
-        self.node.connections_to(node).distrust();
-    }
-
-    async fn ask(&self, input: impl FnOnce(ChangeReply) -> NodeInput) -> Result<(), ApiError> {
-        let outcome = self.node.machine.ask(input).await;
+    async fn ask(&self, input: impl FnOnce(Caller) -> NodeInput) -> Result<(), ApiError> {
+        let outcome = self
+            .node
+            .machine
+            .ask(|reply| input(Caller::Ranges(reply)))
+            .await;
         let stopped = || ApiError::new(ErrorKind::OutcomeUnknown, STOPPED);
         outcome
             .ok_or_else(stopped)?

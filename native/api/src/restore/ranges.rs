@@ -5,7 +5,7 @@
 //! in force, and `main` is importing as long as anything is left to do.
 
 use super::{entry, submit};
-use crate::group::{Group, Origin, Rerouting};
+use crate::group::{Group, Origin};
 use crate::groups::{Groups, old_map};
 use crate::ranges::Ranges;
 use futures_util::future::try_join_all;
@@ -45,12 +45,9 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
     }
     for range in saved {
         // Placement may change the map at the same time.
-        let mut rerouting = Rerouting::default();
-        while let Err(error) = add(groups, map, range).await {
-            if error.kind() != ErrorKind::OldMap || !rerouting.wait(&groups.main).await {
-                return Err(error);
-            }
-        }
+        groups
+            .rerouted(Origin::NODE, || add(groups, map, range))
+            .await?;
     }
     Ok(())
 }

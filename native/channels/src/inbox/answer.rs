@@ -2,28 +2,18 @@
 
 use crate::watches::Watcher;
 
-use raftwerk_kv::{KeyValue, Lease, Page, RangeResult, Store, StoreError};
+use raftwerk_kv::{KeyValue, Lease, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::watches::WatchRefusal;
-use raftwerk_node::{AdminOutcome, ReadRefusal, WriteOutcome};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
 use tokio::sync::oneshot;
 
-/// Carries the outcome of a write.
-pub type WriteReply = oneshot::Sender<WriteOutcome>;
-/// Carries the outcome of a read.
-pub type ReadReply = oneshot::Sender<ReadOutcome>;
-/// Carries the outcome of an admin request.
-pub type AdminReply = oneshot::Sender<AdminOutcome>;
 /// Carries a status. The receiver fills in the connections of the members.
 pub type StatusReply = oneshot::Sender<Box<Status>>;
 /// Carries a view.
 pub type ViewReply = oneshot::Sender<Box<NodeView>>;
-
-/// How a read ended.
-pub type ReadOutcome = Result<ReadResult, ReadRefusal>;
 
 /// The result of a read.
 #[derive(Debug)]
@@ -54,10 +44,10 @@ pub struct LeaseState {
 /// What the store holds for a query.
 #[derive(Debug)]
 pub enum QueryResult {
-    /// The key, if it exists.
-    Item(Option<KeyValue>),
-    /// A page of keys.
-    Page(Page),
+    /// The result of a barrier.
+    Nothing,
+    /// The remaining TTL of a lease.
+    LeaseTime(TimeToLive),
     /// Keys at a revision, or why it cannot be read.
     Range(Result<RangeResult, StoreError>),
     /// The lease that is kept alive, or is to be changed; `None`: it has ended.
@@ -74,4 +64,13 @@ pub enum QueryResult {
     All(Box<Store>),
     /// The same, and the entries that follow it in the log; `None` while a snapshot replaces both.
     AllWithLog(Option<(Box<Store>, Unapplied)>),
+}
+
+/// The remaining TTL of a lease, which only the leader knows.
+#[derive(Debug)]
+pub struct TimeToLive {
+    /// `None` if the lease does not exist.
+    pub seconds: Option<u64>,
+    /// Other groups may have copies of the lease.
+    pub has_copies: bool,
 }

@@ -1,86 +1,31 @@
-//! Passes the requests of handlers to the replica, and its replies back. When the replica permits a
-//! read, the value is looked up here.
+//! Delivers a replica's replies. Permitted reads are looked up here, before the store changes again.
 
 use super::turn::Turn;
 use raftwerk_api::limits::LIST_MAX;
+use raftwerk_channels::call::Completion;
 use raftwerk_channels::clock;
-use raftwerk_channels::inbox::answer::{
-    AdminReply, LeaseState, QueryResult, ReadReply, ReadResult, WriteReply,
-};
-use raftwerk_channels::inbox::{self, Query};
-use raftwerk_channels::node::{CallStep, ChangeReply, LockCaller};
-use raftwerk_core::Time;
-use raftwerk_node::node::Rerouting;
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::{LeaseState, QueryResult, ReadResult, TimeToLive};
+use raftwerk_channels::node::Caller;
+use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, Request, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, WriteOutcome};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
-use tokio::sync::oneshot;
 use tracing::error;
 
-/// A handler that waits for its reply.
-pub(super) enum Caller {
-    /// It has made a call, and this is what a read looks up.
-    Call(Option<Query>, oneshot::Sender<CallStep>),
-    Write(WriteReply),
-    Read(Query, ReadReply),
-    Admin(AdminReply),
-    Ranges(ChangeReply),
-    Refused(oneshot::Sender<Option<Rerouting>>),
-    Lock(LockCaller),
-}
-
-impl raftwerk_node::node::Caller for Caller {
-    fn is_gone(&self, _: Time) -> bool {
-        match self {
-            Caller::Call(_, reply) => reply.is_closed(),
-            Caller::Write(reply) => reply.is_closed(),
-            Caller::Read(_, reply) => reply.is_closed(),
-            Caller::Admin(reply) => reply.is_closed(),
-            Caller::Ranges(reply) => reply.is_closed(),
-            Caller::Refused(reply) => reply.is_closed(),
-            Caller::Lock(handler) => handler.steps.is_closed(),
-        }
-    }
-}
-
 impl Turn<'_> {
-    pub(super) fn request(&mut self, now: Time, request: inbox::Request) {
-        let (request, caller) = match request {
-            inbox::Request::Write { command, reply } => {
-                (Request::Write(command), Caller::Write(reply))
-            }
-            inbox::Request::Read { path, what, reply } => {
-                let subject = what.subject();
-                (Request::Read { path, subject }, Caller::Read(what, reply))
-            }
-            inbox::Request::Admin { what, reply } => (Request::Admin(what), Caller::Admin(reply)),
-            inbox::Request::Call { .. } => unreachable!("the loop takes it out of the batch"),
+    pub(super) fn deliver(&self, caller: Option<Caller>, reply: Reply) {
+        self.count(&reply);
+        let Some(Caller::Call(pending)) = caller else {
+            return;
         };
-        self.node
-            .request(now, self.group, request, caller, &mut self.own.host);
-        self.deliver();
-    }
-
-    /// Sends all replies. A handler that has stopped waiting does not get its own.
-    pub(super) fn deliver(&mut self) {
-        while let Some((caller, reply)) = self.node.poll_reply(self.group) {
-            self.count(&reply);
-            match (caller, reply) {
-                (None, _) => {}
-                (Some(Caller::Call(_, to)), Reply::Write(WriteOutcome::Applied(write))) => {
-                    drop(to.send(CallStep::Written(write)))
-                }
-                (Some(Caller::Call(Some(what), to)), Reply::Read(Ok(permit))) => {
-                    drop(to.send(CallStep::Read(self.read(what, permit))));
-                }
-                (Some(Caller::Write(to)), Reply::Write(outcome)) => drop(to.send(outcome)),
-                (Some(Caller::Read(what, to)), Reply::Read(permit)) => {
-                    drop(to.send(permit.map(|permit| self.read(what, permit))));
-                }
-                (Some(Caller::Admin(to)), Reply::Admin(outcome)) => drop(to.send(outcome)),
-                _ => unreachable!("a reply is of the same kind as its request"),
-            }
-        }
+        let completion = match reply {
+            Reply::Write(WriteOutcome::Applied(write)) => Completion::Written(write),
+            Reply::Read(Ok(permit)) => Completion::Read(self.read(pending.query, permit)),
+            Reply::Admin(outcome) => Completion::Admin(outcome),
+            Reply::Write(_) | Reply::Read(_) => unreachable!("the node handles failed attempts"),
+        };
+        let _ = pending.reply.send(Ok(completion));
     }
 
     fn count(&self, reply: &Reply) {
@@ -118,23 +63,32 @@ impl Turn<'_> {
     fn look_up(&self, what: Query) -> QueryResult {
         let store = self.node[self.group].store();
         match what {
-            Query::Get(key) => QueryResult::Item(store.get(&key)),
-            Query::List {
-                prefix,
-                after,
-                limit,
-            } => QueryResult::Page(store.range(&prefix, after.as_deref(), limit)),
-            Query::Range(range) => QueryResult::Range(store.read(&range)),
+            Query::Barrier => QueryResult::Nothing,
+            // Even one page may scan much of the history, so the handler reads it from a copy.
+            Query::Range(range) if range.revision > 0 && !matches!(range.keys, Keys::One(_)) => {
+                QueryResult::All(store.clone().into())
+            }
+            Query::Range(range) => QueryResult::Range(read_range(store, &range)),
             Query::LeaseToChange(_) if store.is_importing() => {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
             }
-            Query::KeepAlive(id) | Query::LeaseToChange(id) | Query::Lease(id)
+            Query::KeepAlive(id)
+            | Query::LeaseToChange(id)
+            | Query::Lease(id)
+            | Query::LeaseTime(id)
                 if store.check_lease(id).is_err() =>
             {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Sealed)
             }
             Query::KeepAlive(id) | Query::LeaseToChange(id) => QueryResult::Kept(store.lease(id)),
             Query::Lease(id) => QueryResult::Lease(self.lease(id)),
+            Query::LeaseTime(id) => {
+                let lease = store.lease(id);
+                QueryResult::LeaseTime(TimeToLive {
+                    has_copies: lease.as_ref().is_some_and(|lease| lease.copies.is_some()),
+                    seconds: lease.map(|_| self.node[self.group].seconds_left(id, clock::now())),
+                })
+            }
             Query::LeasesAfter(after) => QueryResult::Leases(self.leases(after)),
             Query::Watch {
                 mut watch,
@@ -175,5 +129,20 @@ impl Turn<'_> {
             leases: rest.by_ref().take(LIST_MAX).collect(),
             more: rest.next().is_some(),
         }
+    }
+}
+
+/// A plain point read needs no range scan.
+fn read_range(store: &Store, range: &Range) -> Result<RangeResult, StoreError> {
+    match &range.keys {
+        Keys::One(key) if *range == Range::of(range.keys.clone()) => {
+            let items = Vec::from_iter(store.get(key));
+            Ok(RangeResult {
+                count: items.len() as u64,
+                more: false,
+                items,
+            })
+        }
+        _ => store.read(range),
     }
 }

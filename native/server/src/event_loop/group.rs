@@ -1,12 +1,13 @@
 //! What the event loop keeps for each replica: its inbox, its threads on the disk, and its observers.
 
-use super::callers::Caller;
 use super::host::ServerHost;
 use crate::disk::Booted;
 use crate::publisher::Publisher;
+use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{LogId, NodeId, SnapshotMeta, Time};
 use raftwerk_disk::flusher::LogQueue;
@@ -115,7 +116,7 @@ impl GroupDriver {
                     ended,
                 })));
         }
-        node.start(group, replica);
+        node.handle(clock::now(), NodeInput::Start(group, replica.into()));
         GroupDriver {
             group,
             host,

@@ -1,19 +1,20 @@
 //! Passes inputs to the node as a whole, and carries out its outputs.
 
 use super::EventLoop;
-use super::callers::Caller;
 use super::group::GroupDriver;
 use crate::helper::Work;
+use raftwerk_api::forwarding;
+use raftwerk_channels::call::{Completion, ForwardResult};
 use raftwerk_channels::clock;
-use raftwerk_channels::node::{CallStep, NodeInput};
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_core::Time;
 use raftwerk_node::admission::{REMOVED, UsedIds};
-use raftwerk_node::node::{Attempt, Environment, MAIN, Output};
+use raftwerk_node::forward::Outcome;
+use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Environment, MAIN, Output};
 use raftwerk_node::placement::ReplicaStep;
-use raftwerk_node::{Reply, Request, WriteOutcome};
+use raftwerk_node::{Reply, WriteOutcome};
 use raftwerk_peers::Peers;
 use raftwerk_wire::ranges::KeyRange;
-use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
 /// The server, as the node sees it.
@@ -38,68 +39,43 @@ impl Environment for Server<'_> {
 
 impl EventLoop {
     pub(super) fn input(&mut self, now: Time, input: NodeInput) {
-        let (node, peers) = (&mut self.node, &self.channels.peers);
-        match input {
-            NodeInput::Written(attempt, write) => {
-                node.replied(attempt, &Reply::Write(WriteOutcome::Applied(*write)));
-            }
-            NodeInput::Failed(attempt, outcome, why) => node.failed(attempt, outcome, *why),
-            NodeInput::Waited(attempt, took) => node.waited(attempt, took),
-            NodeInput::Finished(attempt) => node.finish(attempt),
-            NodeInput::Reroute(rerouting, reply) => node.reroute(rerouting, Caller::Refused(reply)),
-            NodeInput::WaitForLock(call) => {
-                node.wait_for_lock(
-                    call.number,
-                    call.replica,
-                    call.waiter,
-                    Caller::Lock(call.caller),
-                );
-            }
-            NodeInput::LockRead(number, revision, found) => {
-                node.lock_read(number, revision, &found)
-            }
-            NodeInput::LockWrote(number, revision) => node.lock_wrote(number, revision),
-            NodeInput::LeaveLock(number) => node.leave_lock(number),
-            NodeInput::Met(disks, reply) => {
-                node.met(disks);
-                peers.disks.publish(node.admission());
-                let _ = reply.send(());
-            }
-            NodeInput::Greeted(peer) => node.greeted(peer),
-            NodeInput::SaidForgot(peer, leads) => node.said_forgot(now, peer, leads),
-            NodeInput::Reports(from, reports) => {
-                reports
-                    .into_iter()
-                    .for_each(|report| node.hear(now, from, report));
-            }
-            NodeInput::Memory(usage) => {
-                for own in &mut self.groups {
-                    if node[own.group].fit_memory(now, usage) {
-                        own.due = Time(0);
-                    }
-                }
-            }
-            NodeInput::ReplicaStepDone => {
-                if let Ok(parts) = self.channels.booted.try_recv() {
-                    self.groups.push(GroupDriver::start(parts, node, peers));
-                }
-                node.replica_step_done();
-            }
-            NodeInput::Look(reply) => {
-                let groups = &self.groups;
-                node.look(now, &Server { peers, groups });
-                drop(reply.send(node.view().clone()));
-            }
-            NodeInput::HasCaughtUp(reply) => _ = reply.send(node.has_caught_up(now)),
-            NodeInput::ChangeRanges(change, reply) => {
-                node.change_ranges(now, *change, Caller::Ranges(reply))
-            }
-            NodeInput::ProposeMap(map, reply) => node.propose_map(now, *map, Caller::Ranges(reply)),
-            NodeInput::Leave(reply) => node.leave(now, Caller::Ranges(reply)),
-            NodeInput::ChangeMembers(wish, reply) => {
-                node.change_members(now, *wish, Caller::Admin(reply))
-            }
+        if let NodeInput::ReplicaStepDone = input
+            && let Ok(parts) = self.channels.booted.try_recv()
+        {
+            self.groups.push(GroupDriver::start(
+                parts,
+                &mut self.node,
+                &self.channels.peers,
+            ));
         }
+        self.node.handle(now, input);
+    }
+
+    /// Reports the result of a forwarded attempt, and delivers it if it ends the call.
+    pub(super) fn forwarded(&mut self, attempt: AttemptId, peer: u64, result: ForwardResult) {
+        let written;
+        let result = match result {
+            Ok(reply) if self.node.caller(attempt).is_some() => {
+                if let Some(Caller::Call(pending)) =
+                    self.node.complete(attempt, AttemptResult::Succeeded)
+                {
+                    let _ = pending.reply.send(Ok(Completion::Forwarded(peer, reply)));
+                }
+                return;
+            }
+            // Only the node's own writes are decoded here. A late response to a client may be large.
+            Ok(_) if !self.own_attempts.contains(&attempt) => return,
+            Ok(reply) => match forwarding::applied_write(peer, &reply) {
+                Ok(write) => {
+                    written = Reply::Write(WriteOutcome::Applied(write));
+                    AttemptResult::Replied(&written)
+                }
+                Err(error) => AttemptResult::Failed(Outcome::Unknown, error.problem().clone()),
+            },
+            Err(failure) => AttemptResult::Failed(failure.0, failure.1),
+        };
+        self.own_attempts.remove(&attempt);
+        self.node.complete(attempt, result);
     }
 
     /// Lets the node do what is due.
@@ -118,12 +94,18 @@ impl EventLoop {
                 let own = self.groups.iter_mut().find(|own| own.group == group);
                 own.into_iter().for_each(|own| own.due = Time(0));
             }
-            Output::Attempt(attempt) => self.attempt(attempt),
-            Output::Ended(Caller::Call(_, to), end) => drop(to.send(CallStep::Ended(end))),
+            Output::Forward(attempt) => self.forward(attempt),
+            Output::Ended(Caller::Call(pending), end) => drop(pending.reply.send(Err(end))),
+            Output::MembersChanged(Caller::Call(pending), outcome) => {
+                drop(pending.reply.send(Ok(Completion::Admin(outcome))))
+            }
             Output::RangesChanged(Caller::Ranges(to), outcome) => drop(to.send(outcome)),
-            Output::MembersChanged(Caller::Admin(to), outcome) => drop(to.send(outcome)),
-            Output::Rerouted(Caller::Refused(to), next) => _ = to.send(next),
+            Output::Rerouted(Caller::Rerouting(to), next) => _ = to.send(next),
+            Output::Done(Caller::Done(to)) => _ = to.send(()),
+            Output::CaughtUp(Caller::CaughtUp(to), has_caught_up) => _ = to.send(has_caught_up),
             Output::Ended(..)
+            | Output::Done(_)
+            | Output::CaughtUp(..)
             | Output::Rerouted(..)
             | Output::RangesChanged(..)
             | Output::MembersChanged(..) => {
@@ -135,7 +117,8 @@ impl EventLoop {
                     let _ = handler.steps.send(*step);
                 }
             }
-            Output::Silent(node) => self.help(Work::Distrust(node)),
+            Output::Silent(node) => self.forwarder.reconnect(node),
+            Output::Stopped(replica) => drop(tokio::task::spawn_blocking(move || drop(replica))),
             Output::Replica(range, step) => self.replica_step(range, step),
             Output::Reports(reports) => peers.links.send_reports(&reports),
             Output::Copying(it) => debug!("has copied {} of {} keys", it.copied, it.keys),
@@ -162,25 +145,19 @@ impl EventLoop {
         }
     }
 
-    /// A handler makes the attempts of its own call; the helper forwards the writes of the node.
-    fn attempt(&mut self, attempt: Attempt) {
-        let (id, group) = (attempt.id, attempt.group);
-        if let Some(Caller::Call(_, waiting)) = self.node.caller(id) {
-            let (reply, next) = oneshot::channel();
-            let step = CallStep::Attempt(Box::new(attempt), next);
-            if std::mem::replace(waiting, reply).send(step).is_err() {
-                self.node.finish(id);
+    fn forward(&mut self, attempt: Attempt) {
+        let envelope = match self.node.caller(attempt.id) {
+            Some(Caller::Call(pending)) => Some(pending.envelope.clone()),
+            _ if attempt.is_own => {
+                self.own_attempts.insert(attempt.id);
+                None
             }
-        } else if attempt.is_own
-            && let (Some(leader), Some(Request::Write(command))) = (attempt.node, attempt.request)
-        {
-            self.help(Work::Forward {
-                attempt: id,
-                group,
-                leader,
-                command,
-            });
+            _ => return,
+        };
+        if let Some(own) = self.groups.iter().find(|own| own.group == attempt.group) {
+            own.metrics.forwarded.inc();
         }
+        self.forwarder.forward(attempt, envelope);
     }
 
     fn replica_step(&mut self, range: Box<KeyRange>, step: ReplicaStep) {
@@ -188,8 +165,8 @@ impl EventLoop {
         if let (ReplicaStep::Destroy(_), Some(at)) = (step, at) {
             let own = self.groups.remove(at);
             own.close(&self.channels.peers);
-            let replica = self.node.stop(range.group);
-            self.help(Work::Free(Box::new((own, replica))));
+            self.node.handle(clock::now(), NodeInput::Stop(range.group));
+            self.help(Work::Free(Box::new(own)));
         }
         self.help(Work::Replica(range, step));
     }

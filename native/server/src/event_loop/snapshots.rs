@@ -6,6 +6,7 @@ use raftwerk_core::{LogId, SnapshotMeta, Time};
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Store;
 use raftwerk_node::Input;
+use raftwerk_node::node::Step;
 use tracing::{info, warn};
 
 impl Turn<'_> {
@@ -62,8 +63,7 @@ impl Turn<'_> {
         }
         let revision = store.revision();
         self.own.host.revision = revision;
-        let old = self.node[self.group].install(now, store, &mut self.own.host);
-        self.own.snapshots.forget(old);
+        self.step(now, Step::Install(store.into()));
         self.own.snapshots.in_force(last);
         self.own.applied.reached(last);
         self.own.metrics.installed.inc();

@@ -7,7 +7,6 @@ mod rig;
 
 use super::*;
 use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_channels::inbox::{Query, Request};
 use raftwerk_channels::observe::After;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_core::{EntryBody, Index, LogId, NodeId, Raft, ReadPath, Term};
@@ -28,19 +27,11 @@ fn it_writes_reads_and_ends() {
             ..
         })
     ));
-    let (reply, answer) = oneshot::channel();
-    let what = Query::Get((*b"x").into());
-    let read = Request::Read {
-        path: Some(ReadPath::Leader),
-        what,
-        reply,
-    };
-    rig.inbox.request(read).expect("room");
-    let Ok(Ok(found)) = answer.blocking_recv() else {
-        panic!("a result")
-    };
+    let found = rig.get();
     assert_eq!((found.revision, found.term, found.age_ms), (2, 1, None));
-    assert!(matches!(found.result, QueryResult::Item(Some(item)) if *item.value == *b"1"));
+    assert!(
+        matches!(found.result, QueryResult::Range(Ok(found)) if *found.items[0].value == *b"1")
+    );
     rig.inbox.urgent(Urgent::Stop);
     assert!(rig.end().is_ok());
 }

@@ -1,18 +1,20 @@
 //! The turn of one replica: it gets its input, and is drained once. Writes go to the log thread, messages
 //! to the connections, and replies to the callers.
 
-use super::callers::Caller;
 use super::group::GroupDriver;
 use super::long_command::LongCommand;
 use crate::report;
 use raftwerk_channels::clock;
-use raftwerk_channels::inbox::{Batch, Urgent};
+use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::trace::Timer;
 use raftwerk_core::{Fence, Output, Time};
 use raftwerk_disk::flusher::DiskReport;
+use raftwerk_node::node::{ReplicaOutput, Step};
 use raftwerk_node::{Input, Node};
 use raftwerk_peers::Peers;
+use std::collections::VecDeque;
 use tracing::{error, info};
 
 /// See the module.
@@ -25,36 +27,22 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    pub fn run(&mut self, batch: Batch) {
+    pub fn run(&mut self, batch: VecDeque<Urgent>) {
         let now = clock::now();
         self.own.publisher.start_turn(now);
-        for urgent in batch.urgent {
+        for urgent in batch {
             self.urgent(now, urgent);
         }
-        // The writes of calls come first, so that no transfer of leadership overtakes them.
-        while self.node.pass_on(now, self.group, &mut self.own.host) {
-            self.deliver();
-        }
-        for request in batch.requests {
-            self.request(now, request);
+        while self.step(now, Step::Queued) {
+            self.drain(now);
         }
 
         if now >= self.node[self.group].timer() {
             self.input(now, Input::Deadline);
         }
-        self.node
-            .advance_replica(now, self.group, &mut self.own.host);
+        self.step(now, Step::Flush);
         self.own.host.turn.begin();
         self.drain(now);
-        // When a node ends at an entry, its store may be ahead of what the core counts as applied.
-        if self.own.ended.is_none() {
-            self.node[self.group].publish(&mut self.own.host);
-            if let Some(meta) = self.node[self.group].begin_snapshot(now) {
-                self.own
-                    .snapshots
-                    .take(meta, self.node[self.group].store().clone());
-            }
-        }
         // After the watches have let go of the old store, so that they do not free it here.
         self.own
             .host
@@ -147,7 +135,9 @@ impl Turn<'_> {
                 let _ = reply.send(Box::new(status));
             }
             Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
-            Urgent::Node(_) => unreachable!("the loop takes it out of the batch"),
+            Urgent::Node(_) | Urgent::Forwarded(..) => {
+                unreachable!("the loop takes it out of the batch")
+            }
             Urgent::Fail(why) => self.end(why),
             Urgent::Stop => self.own.ended = Some(Ok(())),
         }
@@ -155,38 +145,47 @@ impl Turn<'_> {
 
     pub fn input(&mut self, now: Time, input: Input) {
         self.own.publisher.input();
-        self.node.input(now, self.group, input);
-        self.own.publisher.events(&mut self.node[self.group]);
+        self.node.handle(now, NodeInput::Replica(self.group, input));
+        self.publish_events();
     }
 
-    /// Handles all outputs and replies. Applied entries and repeated reads are new input, so this
-    /// continues until there are no more outputs.
-    fn drain(&mut self, now: Time) {
-        loop {
-            self.own.publisher.events(&mut self.node[self.group]);
-            while !self.has_failed()
-                && let Some(output) = self.node.poll_replica(now, self.group)
-            {
-                self.note_members(&output);
-                self.output(output);
-            }
-            self.own.publisher.events(&mut self.node[self.group]);
-            if let Some(halt) = self.node[self.group].halted() {
-                self.halted(halt);
-            }
-            if self.has_failed() {
-                return self.deliver();
-            }
-            self.own.publisher.input();
-            let applied = self.apply(now);
-            if applied && let Some(settings) = self.node[self.group].settings() {
-                super::publish_settings(settings, self.settings, self.peers);
-            }
-            // The clock is read again, since a read may rely on a lease that has ended by now.
-            let repeated = self.node[self.group].serve(clock::now(), &mut self.own.host);
-            self.deliver();
-            if !applied && !repeated {
-                return;
+    pub fn step(&mut self, now: Time, step: Step<Caller>) -> bool {
+        self.node.step(now, self.group, step, &mut self.own.host)
+    }
+
+    fn publish_events(&mut self) {
+        while let Some(event) = self.node.poll_event(self.group) {
+            self.own.publisher.publish(event);
+        }
+    }
+
+    /// Carries out the replica's outputs. After a fatal error, only replies are delivered.
+    fn drain(&mut self, mut now: Time) {
+        while let Some(output) = self.node.poll_replica(now, self.group, &mut self.own.host) {
+            self.publish_events();
+            match output {
+                ReplicaOutput::Reply(caller, reply) => self.deliver(caller, reply),
+                _ if self.has_failed() => {}
+                ReplicaOutput::Raft(output) => {
+                    self.note_members(&output);
+                    self.output(output);
+                }
+                ReplicaOutput::Drained => {
+                    self.own.publisher.input();
+                    if let Some(halt) = self.node[self.group].halted() {
+                        self.halted(halt);
+                    } else if self.apply(now)
+                        && let Some(settings) = self.node[self.group].settings()
+                    {
+                        super::publish_settings(settings, self.settings, self.peers);
+                    }
+                    now = clock::now();
+                }
+                ReplicaOutput::Snapshot(_) if self.own.ended.is_some() => {}
+                ReplicaOutput::Snapshot(meta) => self
+                    .own
+                    .snapshots
+                    .take(*meta, self.node[self.group].store().clone()),
             }
         }
     }
@@ -212,7 +211,7 @@ impl Turn<'_> {
         if to <= before || is_aside || self.own.host.turn.is_over() {
             return false;
         }
-        self.node[self.group].apply(now, to, &mut self.own.host);
+        self.step(now, Step::Apply(to));
         let reached = self.node[self.group].applied();
         if reached > before {
             let last = self.node[self.group]
@@ -229,16 +228,14 @@ impl Turn<'_> {
     fn output(&mut self, output: Output) {
         match output {
             Output::Write(write) => {
-                self.own
-                    .publisher
-                    .wrote(&mut self.node[self.group], write.seq);
+                self.own.publisher.wrote(write.seq);
                 self.own.flusher.write(write);
             }
             Output::Send(message) => {
                 let serial = self.own.publisher.sent(&message);
                 self.peers.links.send(self.group, serial, message);
             }
-            Output::Apply { to, .. } => self.own.publisher.applying(&mut self.node[self.group], to),
+            Output::Apply { to, .. } => self.own.publisher.applying(to),
             Output::Leader { term, id } => self.leader(term, id),
             Output::Members {
                 membership,

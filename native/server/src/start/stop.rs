@@ -13,13 +13,15 @@ use super::Node;
 use crate::limits::{STOP, TAKE_OVER};
 use futures_util::future::{join, join_all};
 use raftwerk_api::limits::REQUEST;
-use raftwerk_channels::inbox::{Inbox, Request, Urgent};
-use raftwerk_channels::node::NodeInput;
+use raftwerk_channels::call::{Completion, Submission};
+use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use raftwerk_net::shutdown::ShutdownPhase;
-use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest};
+use raftwerk_node::forward::{End, Executor, Patience};
+use raftwerk_node::node::{Call, Failure, MAIN};
+use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Reply, Request};
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
@@ -37,7 +39,7 @@ impl Node {
         tokio::select! {
             biased;
             () = removed => {}
-            _ = self.machine.ask(NodeInput::Leave) => {}
+            _ = self.machine.ask(|reply| NodeInput::Leave(Caller::Ranges(reply))) => {}
         }
     }
 
@@ -72,21 +74,28 @@ impl Node {
 
     /// Hands over `main` and all ranges at once.
     async fn hand_over(&self) {
-        let replicas: Vec<_> = self.peers.groups.replicas().collect();
-        let ranges = join_all(replicas.iter().map(|replica| self.transfer(&replica.inbox)));
-        if let (Some(next), _) = join(self.transfer(&self.inbox), ranges).await {
+        let view = self.machine.view();
+        let ranges = join_all(Vec::from_iter(
+            view.map.groups().map(|range| self.transfer(range.group)),
+        ));
+        if let (Some(next), _) = join(self.transfer(MAIN), ranges).await {
             info!(parent: &self.span, "transferred leadership to node {next}");
         }
     }
 
     /// Transfers leadership, if this node leads, so that writes pause only for a round of votes and
     /// not for an election timeout. Does not wait if no other node can take over.
-    async fn transfer(&self, inbox: &Inbox) -> Option<u64> {
+    async fn transfer(&self, group: u32) -> Option<u64> {
         let until = Instant::now() + TAKE_OVER;
         while Instant::now() < until && !self.event_loop.is_finished() {
-            let (reply, ended) = oneshot::channel();
-            let what = AdminRequest::Transfer(None);
-            if inbox.request(Request::Admin { what, reply }).is_err() {
+            let mut call = Call::new(
+                group,
+                Request::Admin(AdminRequest::Transfer(None)),
+                Patience::Short,
+            );
+            call.policy.executor = Executor::LeaderHere;
+            let (submission, ended) = Submission::new(call);
+            if self.inbox.request(submission).is_err() {
                 sleep(PAUSE).await;
                 continue;
             }
@@ -94,15 +103,23 @@ impl Node {
                 ended = ended => ended,
                 () = self.alone() => break,
             };
-            match ended {
-                Ok(AdminOutcome::Ended(AdminEnd {
+            let outcome = match ended {
+                Ok(Ok(Completion::Admin(outcome))) => outcome,
+                Ok(Err(End::Failed(why))) => match *why {
+                    Failure::Replied(Reply::Admin(outcome)) => outcome,
+                    _ => break,
+                },
+                _ => break,
+            };
+            match outcome {
+                AdminOutcome::Ended(AdminEnd {
                     outcome: Outcome::HandedOver(NodeId(next)),
                     ..
-                })) => {
+                }) => {
                     return Some(next);
                 }
                 // That one did not take over, or another transfer is under way.
-                Ok(AdminOutcome::Ended(_) | AdminOutcome::Refused(Refusal::Transferring)) => {
+                AdminOutcome::Ended(_) | AdminOutcome::Refused(Refusal::Transferring) => {
                     sleep(PAUSE).await;
                 }
                 // This node does not lead, or no other node can take over.

@@ -4,7 +4,6 @@
 use crate::checks::Need;
 use crate::etcd::Call;
 use crate::login::Credentials;
-use raftwerk_channels::inbox::Query;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::Status;
 use raftwerk_wire::access::{AccessError, Right};
@@ -50,17 +49,23 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     let remote = call.remote.as_ref().filter(|_| !call.is_json);
     let name = remote.and_then(|remote| remote.common_name.as_deref());
     let shown = Credentials::new(Some(&call.head.token), name, call.address());
-    let group = &call.group;
-    // A range may be serializable, and is checked when its store is there.
-    if matches!(names(&call).1, "Range" | "RangeStream")
-        && !call.names_range()
-        && !group.node.local_settings.is_behind()
-        && let Ok(caller) = call.etcd.users.identify(shown.clone(), need).await
+    // These methods confirm the settings as they execute.
+    if matches!(
+        names(&call).1,
+        "Range" | "RangeStream" | "Put" | "Txn" | "DeleteRange"
+    ) && !call.names_range()
+        && let Some((caller, revision)) = call.etcd.users.recognize(shown.clone()).await
     {
-        return Ok(Call { caller, ..call });
+        return Ok(Call {
+            caller,
+            unconfirmed: Some(revision),
+            ..call
+        });
     }
-    // After a fresh read, the settings are current.
-    call.read(true, Query::All).await?;
+    call.group
+        .barrier(call.origin())
+        .await
+        .map_err(|error| call.status(error))?;
     match call.etcd.users.identify(shown, need).await {
         Ok(caller) => call.caller = caller,
         // Clients expect the refusal of each watch, not of the stream.

@@ -5,7 +5,7 @@ use crate::etcd::errors::{BUSY, RequestError, STOPPED, is_timeout};
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
 use crate::etcd::{Call, lease, pb};
 use bytes::Bytes;
-use raftwerk_channels::node::{LockCall, LockCaller, NodeHandle, NodeInput};
+use raftwerk_channels::node::{Caller, LockCaller, NodeHandle, NodeInput};
 use raftwerk_kv::Command;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -57,12 +57,12 @@ pub async fn wait_for_turn(
     );
     let (node, (steps, mut next)) = (&call.group.node.machine, mpsc::unbounded_channel());
     let number = call.etcd.last_lock_call.fetch_add(1, Relaxed);
-    node.send(NodeInput::WaitForLock(Box::new(LockCall {
+    node.send(NodeInput::WaitForLock {
         number,
         replica: (call.group.number(), call.group.local().id),
-        waiter,
-        caller: LockCaller { steps, _permit },
-    })));
+        waiter: waiter.into(),
+        caller: Caller::Lock(LockCaller { steps, _permit }),
+    });
     let mut entered = Entered {
         node: Arc::clone(node),
         number,

@@ -17,11 +17,7 @@ fn damaged_command() -> Payload {
 fn a_damaged_write_is_not_taken() {
     let rig = start();
     rig.put("1");
-    let (reply, answer) = oneshot::channel();
-    let command = damaged_command();
-    let request = Request::Write { command, reply };
-    rig.inbox.request(request).expect("room");
-    assert!(matches!(answer.blocking_recv(), Ok(WriteOutcome::Damaged)));
+    assert_eq!(rig.propose(damaged_command())(), WriteOutcome::Damaged);
     // It is in no log, and the node goes on.
     assert!(matches!(rig.put("3"), WriteOutcome::Applied { .. }));
     let now = view(&rig);

@@ -16,14 +16,7 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
     rig.put("1");
     rig.inbox.urgent(Urgent::Disk(DiskReport::Low(true)));
     assert!(matches!(rig.put("2"), WriteOutcome::NoSpace));
-    let (reply, answer) = oneshot::channel();
-    let read = Request::Read {
-        path: Some(ReadPath::Leader),
-        what: Query::Get((*b"x").into()),
-        reply,
-    };
-    rig.inbox.request(read).expect("room");
-    assert!(matches!(answer.blocking_recv(), Ok(Ok(_))));
+    assert_eq!(rig.get().revision, 2);
     let end = std::time::Instant::now() + Duration::from_secs(20);
     while view(&rig).snapshot.is_none() {
         assert!(std::time::Instant::now() < end, "no snapshot");

@@ -34,14 +34,10 @@ fn fill(rig: &Rig, batches: u64) {
 fn execute<const N: usize>(rig: &Rig, commands: [Command; N]) -> [Answer; N] {
     let answers = commands.map(|command| {
         let command = raftwerk_kv::Request::from(command).encode().into();
-        let (reply, answer) = oneshot::channel();
-        rig.inbox
-            .request(Request::Write { command, reply })
-            .expect("room");
-        answer
+        rig.propose(command)
     });
-    answers.map(|answer| match answer.blocking_recv() {
-        Ok(WriteOutcome::Applied(write)) => write.answer,
+    answers.map(|answer| match answer() {
+        WriteOutcome::Applied(write) => write.answer,
         other => panic!("{other:?}"),
     })
 }

@@ -1,7 +1,10 @@
 //! A loop with all that it needs, and what is seen of it from outside.
 
 use super::*;
+use raftwerk_channels::call::{CallResult, Completion, Submission};
 use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::ReadResult;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{ClusterId, Config, Durable, Entry, Members, Payload, Write, WriteSeq};
@@ -13,7 +16,10 @@ use raftwerk_disk::snapshots::folder::Folder;
 use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk};
 use raftwerk_disk::wal::faulty::MemFiles;
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
-use raftwerk_kv::Command;
+use raftwerk_kv::{Command, Keys, Range};
+use raftwerk_node::forward::{End, Patience};
+use raftwerk_node::node::{Call, Failure};
+use raftwerk_node::{Reply, Request};
 use raftwerk_peers::records::PeerDisks;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::{Got, PeerHello};
@@ -168,7 +174,9 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         helper: mpsc::unbounded_channel().0,
         booted: mpsc::unbounded_channel().1,
     };
-    let mut event_loop = EventLoop::new(Options::default(), main, Vec::new(), channels);
+    let mut options = Options::default();
+    options.placement.id = node.0;
+    let mut event_loop = EventLoop::new(options, main, Vec::new(), channels);
     Rig {
         inbox,
         observer,
@@ -187,18 +195,41 @@ impl Rig {
 
     /// The same for any command.
     pub fn write(&self, command: Command) -> WriteOutcome {
-        let entry = raftwerk_kv::Request::from(command).encode();
-        loop {
-            let command = entry.clone().into();
-            let (reply, answer) = oneshot::channel();
-            self.inbox
-                .request(Request::Write { command, reply })
-                .expect("room");
-            match answer.blocking_recv().expect("an answer") {
-                WriteOutcome::Refused(_) => std::thread::sleep(Duration::from_millis(5)),
-                written => return written,
-            }
+        self.propose(raftwerk_kv::Request::from(command).encode().into())()
+    }
+
+    /// Submits an entry. The result waits for its outcome.
+    pub fn propose(&self, entry: Payload) -> impl FnOnce() -> WriteOutcome + use<> {
+        let result = self.submit(Request::Write(entry), Query::Barrier);
+        move || match result.blocking_recv().expect("a result") {
+            Ok(Completion::Written(write)) => WriteOutcome::Applied(write),
+            Err(End::Failed(why)) => match *why {
+                Failure::Replied(Reply::Write(outcome)) => outcome,
+                other => panic!("{other:?}"),
+            },
+            other => panic!("{other:?}"),
         }
+    }
+
+    /// Reads the key `x` at the leader.
+    pub fn get(&self) -> ReadResult {
+        let query = Query::Range(Range::of(Keys::One((*b"x").into())));
+        let read = Request::Read {
+            path: Some(ReadPath::Leader),
+            subject: query.subject(),
+        };
+        match self.submit(read, query).blocking_recv() {
+            Ok(Ok(Completion::Read(found))) => found,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn submit(&self, request: Request, query: Query) -> oneshot::Receiver<CallResult> {
+        let (mut submission, result) =
+            Submission::new(Call::new(MAIN, request, Patience::Election));
+        submission.pending.query = query;
+        self.inbox.request(submission).expect("room");
+        result
     }
 
     pub fn end(self) -> Result<(), NodeError> {

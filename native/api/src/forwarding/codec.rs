@@ -1,0 +1,59 @@
+//! Length-prefixed protobuf messages on a forwarding connection.
+
+use crate::limits::REQUEST;
+use bytes::{Buf, BytesMut};
+use futures_util::stream::{Stream, unfold};
+use prost::Message;
+use raftwerk_net::background;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+
+/// The messages of the other side, until one is broken or longer than `limit`.
+pub fn messages<M: Message + Default>(
+    reader: impl AsyncRead + Unpin,
+    limit: usize,
+) -> impl Stream<Item = M> {
+    unfold(
+        (reader, BytesMut::new()),
+        move |(mut reader, mut input)| async move {
+            loop {
+                if let Some((length, rest)) = input.split_first_chunk() {
+                    let length = u32::from_be_bytes(*length) as usize;
+                    if length > limit {
+                        return None;
+                    }
+                    background::note(length);
+                    if length <= rest.len() {
+                        input.advance(4);
+                        let message = M::decode(input.split_to(length).freeze()).ok()?;
+                        return Some((message, (reader, input)));
+                    }
+                }
+                input.reserve(16 << 10);
+                reader
+                    .read_buf(&mut input)
+                    .await
+                    .ok()
+                    .filter(|read| *read > 0)?;
+            }
+        },
+    )
+}
+
+/// The bytes of these messages.
+pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(1_024);
+    for message in messages {
+        let length = message.encoded_len();
+        background::note(length);
+        bytes.extend((length as u32).to_be_bytes());
+        message.encode(&mut bytes).expect("a vector grows");
+    }
+    bytes
+}
+
+/// Sends bytes. `None`: the connection is broken, or the other side does not read.
+pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
+    let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
+    timeout(REQUEST, sent).await.ok()?.ok()
+}

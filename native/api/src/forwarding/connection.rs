@@ -1,0 +1,245 @@
+//! One outgoing forwarding connection. It reports each request as answered, not sent, or unknown.
+
+use super::{ForwardedRequest, Reply, encode, messages, write};
+use crate::group::Kind;
+use crate::limits::{CONNECT, FORWARD, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
+use futures_util::StreamExt;
+use hyper_util::rt::TokioIo;
+use raftwerk_channels::call::{Envelope, ForwardResult, Lane};
+use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::{Outcome, Pending};
+use raftwerk_node::node::AttemptId;
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::problem::ErrorKind;
+use std::iter::from_fn;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::yield_now;
+use tokio::time::{sleep, timeout};
+
+const CLOSED: &str = "connection closed";
+/// How often a response that waits for memory checks whether it is still wanted.
+const CANCEL_CHECK: Duration = Duration::from_millis(50);
+
+pub(super) type Queued = (ForwardedRequest, Waiter);
+
+/// A request that has no result yet.
+pub(super) struct Waiter {
+    pub kind: Kind,
+    pub envelope: Weak<Envelope>,
+    pub recipient: Recipient,
+}
+
+pub(super) enum Recipient {
+    /// The event loop, for this attempt at this peer.
+    Node(Arc<Inbox>, AttemptId, u64),
+    Task(oneshot::Sender<ForwardResult>),
+}
+
+impl Waiter {
+    pub fn not_sent(self, why: &str) {
+        let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
+        self.fail(
+            Outcome::NotExecuted,
+            &ApiError::new(ErrorKind::NoLeader, why),
+        );
+    }
+
+    pub fn fail(self, outcome: Outcome, error: &ApiError) {
+        self.finish(Err(Box::new((outcome, error.problem().clone()))));
+    }
+
+    fn replied(self, reply: Reply) {
+        match reply
+            .problem
+            .as_deref()
+            .map(serde_json::from_str::<Problem>)
+        {
+            None => self.finish(Ok(Box::new(reply))),
+            Some(Ok(problem)) => self.finish(Err(Box::new((
+                Outcome::of_reported(problem.error_kind()),
+                problem,
+            )))),
+            Some(Err(_)) => {
+                let error = self.kind.unreadable();
+                self.fail(Outcome::Unknown, &error);
+            }
+        }
+    }
+
+    fn finish(self, result: ForwardResult) {
+        match self.recipient {
+            Recipient::Node(inbox, attempt, peer) => {
+                inbox.urgent(Urgent::Forwarded(attempt, peer, result))
+            }
+            Recipient::Task(reply) => drop(reply.send(result)),
+        }
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.envelope.strong_count() == 0
+    }
+}
+
+/// Connects, and serves the queue until either side closes.
+pub(super) async fn run(
+    client: Client,
+    url: Option<PeerUrl>,
+    lane: Lane,
+    mut queue: mpsc::UnboundedReceiver<Queued>,
+) {
+    let limits = Limits {
+        connect: CONNECT,
+        total: FORWARD,
+        ..Limits::default()
+    };
+    let why = match url {
+        None => "its address is unknown".to_string(),
+        Some(url) => match client
+            .upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits)
+            .await
+        {
+            Err(why) => why.to_string(),
+            Ok(socket) => {
+                exchange(TokioIo::new(socket), &mut queue, lane).await;
+                CLOSED.to_string()
+            }
+        },
+    };
+    queue.close();
+    while let Some((_, waiter)) = queue.recv().await {
+        waiter.not_sent(&why);
+    }
+}
+
+async fn exchange(
+    socket: impl AsyncRead + AsyncWrite,
+    queue: &mut mpsc::UnboundedReceiver<Queued>,
+    lane: Lane,
+) {
+    let (reader, mut writer) = tokio::io::split(socket);
+    let waiters = Mutex::new(Pending::<Waiter>::default());
+    let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
+    let (mut batch, mut throttled) = (Vec::new(), None);
+    let send = async {
+        // An idle connection closes before a firewall can forget it.
+        while timeout(4 * REQUEST, queue.recv_many(&mut batch, FORWARDED_BATCH))
+            .await
+            .ok()?
+            > 0
+        {
+            // Lets `receive` notice a closed connection first, and more requests join the batch.
+            yield_now().await;
+            batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
+            let bytes = encode(batch.drain(..).filter_map(|(request, waiter)| {
+                if waiter.is_cancelled() {
+                    waiter.not_sent("the request was cancelled");
+                    return None;
+                }
+                Some(ForwardedRequest {
+                    id: waiters().sent(waiter),
+                    ..request
+                })
+            }));
+            write(&mut writer, &bytes).await?;
+        }
+        // Responses may still arrive.
+        sleep(REQUEST).await;
+        Some(())
+    };
+    let receive = async {
+        let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
+        while let Some(reply) = replies.next().await {
+            if reply.id == 0 {
+                return waiters()
+                    .ended()
+                    .for_each(|waiter| waiter.not_sent("it is stopping"));
+            }
+            throttled = waiters().replied(reply.id);
+            if lane == Lane::LargeReads
+                && let Some(waiter) = &throttled
+            {
+                let mut memory = pin!(ANSWERS.wait(reply.answer.len()));
+                while !waiter.is_cancelled() && timeout(CANCEL_CHECK, &mut memory).await.is_err() {}
+            }
+            if let Some(waiter) = throttled.take() {
+                waiter.replied(reply);
+            }
+        }
+    };
+    tokio::select! {
+        // A request that is not written to a closed connection can go to the next leader.
+        biased;
+        () = receive => {}
+        _ = send => {}
+    }
+    for (_, waiter) in batch {
+        waiter.not_sent(CLOSED);
+    }
+    for waiter in waiters().ended().chain(throttled) {
+        let why = "the request was sent to the leader, but no response arrived (connection lost)";
+        let error = waiter.kind.unanswered(why);
+        waiter.fail(Outcome::Unknown, &error);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_cancellation_or_a_goodbye_proves_that_a_request_was_not_executed() {
+        for (ids, unanswered, words) in [
+            (vec![2, 0], Outcome::NotExecuted, "Nothing was done"),
+            (vec![2], Outcome::Unknown, "the write may"),
+        ] {
+            let (near, mut far) = tokio::io::duplex(7);
+            let ((queue, mut queued), wanted) = (mpsc::unbounded_channel(), Arc::default());
+            let [cancelled, first, second] = [
+                Weak::new(),
+                Arc::downgrade(&wanted),
+                Arc::downgrade(&wanted),
+            ]
+            .map(|envelope| {
+                let (reply, result) = oneshot::channel();
+                let waiter = Waiter {
+                    kind: Kind::Write,
+                    envelope,
+                    recipient: Recipient::Task(reply),
+                };
+                queue.send((ForwardedRequest::default(), waiter)).unwrap();
+                result
+            });
+            tokio::spawn(async move { exchange(near, &mut queued, Lane::Small).await });
+            assert_eq!(
+                messages::<ForwardedRequest>(&mut far, 9)
+                    .take(2)
+                    .count()
+                    .await,
+                2
+            );
+            let replies = ids.iter().map(|&id| Reply {
+                id,
+                ..Reply::default()
+            });
+            write(&mut far, &encode(replies)).await.unwrap();
+            drop(far);
+            assert_eq!(
+                cancelled.await.unwrap().unwrap_err().0,
+                Outcome::NotExecuted
+            );
+            assert_eq!(second.await.unwrap().unwrap().id, 2);
+            let (outcome, problem) = *first.await.unwrap().unwrap_err();
+            assert_eq!(outcome, unanswered);
+            assert!(problem.detail.contains(words));
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Hands a request to the node, which routes, forwards and retries it. This is the only way into a
+//! replica, for requests from clients and from peers alike.
+
+use super::{Group, Kind, Origin, Served, error};
+use crate::forwarding::{ForwardedRequest, Head, Operation};
+use raftwerk_channels::call::{Completion, Envelope, Submission};
+use raftwerk_channels::inbox::Query;
+use raftwerk_core::{Refusal, Span};
+use raftwerk_net::budget::Part;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::{Effect, End, Executor};
+use raftwerk_node::node::{Call, Failure, OwnReplica};
+use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Request};
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+impl Group {
+    /// The node's routing and retry policy for a request.
+    pub(super) fn prepare(&self, origin: Origin, request: Request) -> Call {
+        let mut call = Call::new(self.number(), request, origin.patience);
+        call.policy.executor = match call.policy.executor {
+            Executor::Here if self.has_store() => Executor::Here,
+            _ if origin.forwarded => Executor::LeaderHere,
+            Executor::Here => Executor::Any,
+            leader => leader,
+        };
+        if let Request::Write(_) = call.request {
+            call.settings = origin.unconfirmed;
+            if origin.has_session {
+                call.policy.effect = Effect::Idempotent;
+            }
+        }
+        call.replica = self
+            .replica
+            .as_ref()
+            .map_or(OwnReplica::None, |own| OwnReplica::Only(own.id));
+        call.queue_for = Span(origin.queue_timeout().as_micros() as u64);
+        call
+    }
+
+    /// Submits a call and waits for its final result. A call that may be forwarded needs an envelope.
+    // Not an `async fn`, whose future would keep a copy of each argument.
+    pub(super) fn call(
+        &self,
+        origin: Origin,
+        call: Call,
+        query: Query,
+        envelope: Option<Envelope>,
+        memory: Vec<Part>,
+    ) -> impl Future<Output = Result<Completion, ApiError>> + use<'_> {
+        let (kind, envelope) = (Kind::of(&call.request), envelope.map(Arc::new));
+        let (forwarded, queue_timeout) = (origin.forwarded, origin.queue_timeout());
+        let (mut submission, result) = Submission::new(call);
+        let pending = &mut submission.pending;
+        (pending.query, pending.memory) = (query, memory);
+        pending.envelope = envelope.as_ref().map(Arc::downgrade).unwrap_or_default();
+        async move {
+            let (_wanted, inbox) = (envelope, &self.node.machine.inbox);
+            self.node.takes_part(forwarded)?;
+            if let Some(waiting) = inbox.try_request(submission) {
+                let queued =
+                    Box::pin(timeout(queue_timeout, inbox.request_in_turn(*waiting))).await;
+                queued
+                    .map_err(|_| error(Refusal::Overloaded))?
+                    .map_err(|_| ApiError::stopping())?;
+            }
+            let stopped = |_| Err(End::Failed(Box::new(Failure::Stopped(true))));
+            result.await.unwrap_or_else(stopped).map_err(|end| {
+                let error = self.explain(kind, end);
+                // Only the client's node adds advice, so that it appears once.
+                if forwarded {
+                    error
+                } else {
+                    self.with_advice(error)
+                }
+            })
+        }
+    }
+
+    /// The wire form of an operation that the receiver authorizes.
+    pub fn envelope(&self, origin: Origin, operation: &Operation) -> Envelope {
+        let settings = &self.node.local_settings;
+        let head = Head {
+            caller: origin.caller.clone(),
+            settings: settings.may_need_users().then(|| settings.get().revision),
+            names_range: origin.names_range,
+            operation: operation.clone(),
+        };
+        Envelope {
+            lane: operation.lane(),
+            head: Some(Box::new(head)),
+            message: ForwardedRequest {
+                settings: origin.unconfirmed,
+                ..ForwardedRequest::default()
+            },
+        }
+    }
+
+    /// Changes the membership or transfers leadership. The leader builds the response with `describe`.
+    pub async fn administer<T: DeserializeOwned>(
+        &self,
+        origin: Origin<'_>,
+        request: AdminRequest,
+        operation: &Operation,
+        describe: impl FnOnce(&Group, AdminEnd) -> Result<T, ApiError>,
+    ) -> Result<Served<T>, ApiError> {
+        let mut call = self.prepare(origin, Request::Admin(request));
+        call.force = matches!(operation, Operation::Change(change) if change.force);
+        let envelope = Some(self.envelope(origin, operation));
+        match self
+            .call(origin, call, Query::Barrier, envelope, Vec::new())
+            .await?
+        {
+            Completion::Admin(AdminOutcome::Ended(end)) => Ok(Served {
+                node: self.node.id,
+                term: end.term,
+                revision: 0,
+                age_ms: None,
+                result: describe(self, end)?,
+            }),
+            Completion::Admin(AdminOutcome::Impossible(why)) => Err(crate::members::objection(why)),
+            Completion::Forwarded(node, reply) => Served::from_json(Kind::Change, node, &reply),
+            _ => unreachable!("a reply matches its request"),
+        }
+    }
+}

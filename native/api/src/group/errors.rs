@@ -1,0 +1,223 @@
+//! Turns the reasons why a call failed into API errors.
+
+use super::Group;
+use crate::groups::old_map;
+use raftwerk_core::{BadMembers, Refusal};
+use raftwerk_kv::StoreError;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::End;
+use raftwerk_node::node::Failure;
+use raftwerk_node::{AdminOutcome, ReadRefusal, Reply, Request, WriteOutcome};
+use raftwerk_wire::problem::ErrorKind;
+
+/// The kind of a request, which determines what an unknown outcome means for the client.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Write,
+    /// A membership change or a leadership transfer.
+    Change,
+    Read,
+}
+
+impl Kind {
+    pub fn of(request: &Request) -> Kind {
+        match request {
+            Request::Write(_) => Kind::Write,
+            Request::Admin(_) => Kind::Change,
+            Request::Read { .. } => Kind::Read,
+        }
+    }
+
+    /// The error for a request that may have been executed.
+    pub fn unanswered(self, why: &str) -> ApiError {
+        match self {
+            Kind::Write => ApiError::outcome_unknown(why),
+            Kind::Change => ApiError::change_unknown(why),
+            Kind::Read => ApiError::read_timeout(),
+        }
+    }
+
+    pub fn unreadable(self) -> ApiError {
+        self.unanswered("cannot decode the leader's response")
+    }
+}
+
+impl Group {
+    /// The error for a failed call.
+    pub fn explain(&self, kind: Kind, end: End<Box<Failure>>) -> ApiError {
+        let error = match end {
+            End::Failed(failure) => self.error_of(kind, *failure),
+            End::NoLeader => ApiError::no_leader(),
+            End::NotLeader(leader) => {
+                ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
+            }
+        };
+        if error.kind().status() == 503 && self.node.settings().ranges.is_retired(self.number()) {
+            return old_map();
+        }
+        error
+    }
+
+    fn error_of(&self, kind: Kind, failure: Failure) -> ApiError {
+        match failure {
+            Failure::Replied(Reply::Write(outcome)) => self.write_error(outcome),
+            Failure::Replied(Reply::Read(Err(why))) => read_error(why),
+            Failure::Replied(Reply::Admin(AdminOutcome::Refused(why))) => error(why),
+            Failure::Replied(_) => unreachable!("the node treats other replies as successes"),
+            Failure::Reported(problem) => ApiError::from_problem(problem),
+            Failure::TimedOut if kind == Kind::Change => kind.unanswered("the change timed out"),
+            Failure::TimedOut => kind.unanswered("the write was not committed in time"),
+            Failure::Silent => kind.unanswered("the leader did not respond in time"),
+            Failure::Replaced => kind.unanswered("a newer leader was elected meanwhile"),
+            Failure::Stopped(true) if kind != Kind::Read => kind.unanswered("this node stopped"),
+            Failure::Stopped(_) => ApiError::stopping(),
+            Failure::Retired => old_map(),
+            Failure::Outside => self
+                .node
+                .takes_part(false)
+                .err()
+                .unwrap_or_else(ApiError::no_leader),
+            Failure::StaleSettings => stale_settings(),
+        }
+    }
+
+    fn write_error(&self, outcome: WriteOutcome) -> ApiError {
+        match outcome {
+            // An applied write counts as a failure only if a restore is in progress.
+            WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
+            WriteOutcome::Applied(_) => crate::txn::refused(StoreError::Importing),
+            WriteOutcome::Refused(why) => error(why),
+            // These bytes stay damaged: the client has to send them again.
+            WriteOutcome::Damaged => ApiError::new(
+                ErrorKind::Damaged,
+                "the write was corrupted in this node's memory. Nothing was done; try again",
+            ),
+            WriteOutcome::NoSpace => ApiError::new(
+                ErrorKind::NoSpace,
+                format!(
+                    "the leader's disk is full (node {}). Nothing was done. Free disk space, or \
+                     transfer leadership to another node",
+                    self.node.id
+                ),
+            ),
+            WriteOutcome::TooOld(member) => too_old(member),
+            WriteOutcome::OldMap => old_map(),
+            WriteOutcome::Lost => ApiError::new(
+                ErrorKind::Lost,
+                "the leader changed before the write was committed. The write did not happen; try \
+                 again",
+            ),
+            WriteOutcome::Unknown => ApiError::outcome_unknown(
+                "the leader changed before the write was known to be committed",
+            ),
+        }
+    }
+}
+
+/// A member cannot read the request's format.
+pub fn too_old(member: u64) -> ApiError {
+    let why = format!(
+        "node {member} runs a version that does not support this request. Nothing was done: \
+         upgrade it first"
+    );
+    ApiError::new(ErrorKind::TooOld, why)
+}
+
+/// The settings that authorized a request may be outdated. The service retries, so no client sees this.
+pub fn stale_settings() -> ApiError {
+    ApiError::new(
+        ErrorKind::PreconditionFailed,
+        "permissions may have changed. Nothing was done",
+    )
+}
+
+/// Why a read is not served.
+fn read_error(why: ReadRefusal) -> ApiError {
+    match why {
+        // The request is not at fault, so the client must be free to ask another node.
+        ReadRefusal::Refused(Refusal::UnknownMember) => {
+            let why = "this node is not a member: it was removed, or has not finished joining. \
+                       Try another node";
+            ApiError::new(ErrorKind::Removed, why)
+        }
+        ReadRefusal::Refused(why) => error(why),
+        ReadRefusal::Starting => ApiError::starting(),
+    }
+}
+
+/// The API error for a rejection by the core.
+pub fn error(why: Refusal) -> ApiError {
+    match why {
+        Refusal::NotLeader { .. } => ApiError::no_leader(),
+        Refusal::Overloaded => ApiError::new(
+            ErrorKind::Overloaded,
+            "this node's request queue is full. Nothing was done; try again shortly",
+        ),
+        Refusal::TooLarge => {
+            let why = "the command is too large. Nothing was done";
+            ApiError::new(ErrorKind::TooLarge, why)
+        }
+        Refusal::Transferring => {
+            let why = "leadership is being transferred. Nothing was done; try again shortly";
+            ApiError::new(ErrorKind::Transferring, why)
+        }
+        Refusal::LeaderLost => {
+            let why = "the leader changed during the request. Nothing was changed; try again";
+            ApiError::new(ErrorKind::LeaderLost, why)
+        }
+        Refusal::TimedOut => {
+            let why = "timed out waiting for a quorum. Nothing was changed; try again";
+            ApiError::new(ErrorKind::NoMajority, why)
+        }
+        Refusal::Fenced => {
+            let why = "this node has stopped because of an error. Nothing was done; try another \
+                       node";
+            ApiError::new(ErrorKind::Fenced, why)
+        }
+        Refusal::ChangePending => {
+            let why = "another membership change is in progress. Nothing was changed; try again \
+                       later";
+            ApiError::new(ErrorKind::ChangePending, why)
+        }
+        Refusal::NotVoter => {
+            let why = "that node is not a voter, so it cannot lead. The leader has not changed";
+            ApiError::new(ErrorKind::NotVoter, why)
+        }
+        Refusal::NoTarget => {
+            let why = "no other voter has responded recently. The leader has not changed; try \
+                       again shortly";
+            ApiError::new(ErrorKind::NoTarget, why)
+        }
+        Refusal::Suspect => {
+            let why = "the target's log is damaged, so it cannot lead until it has recovered. The \
+                       leader has not changed";
+            ApiError::new(ErrorKind::Suspect, why)
+        }
+        Refusal::NotReady => {
+            let why = "the leader was just elected and cannot change the membership yet. Nothing \
+                       was changed; try again shortly";
+            ApiError::new(ErrorKind::NotReady, why)
+        }
+        Refusal::BadMembers(why) => ApiError::new(
+            ErrorKind::BadMembers,
+            match why {
+                BadMembers::NoVoters => "there would be no voter left. Nothing was changed",
+                BadMembers::TwoRoles(_) => {
+                    "a node cannot be both a voter and a learner. Nothing was changed"
+                }
+                BadMembers::Joint => {
+                    "only the leader can enter joint consensus. Nothing was changed"
+                }
+            },
+        ),
+        Refusal::Disabled => ApiError::new(
+            ErrorKind::Inapplicable,
+            "lease reads are disabled. Start every node with --lease-reads, or use another mode, \
+             such as read=quorum",
+        ),
+        Refusal::UnknownMember => ApiError::new(
+            ErrorKind::Inapplicable,
+            "the specified node is not a member of the cluster. Nothing was changed",
+        ),
+    }
+}

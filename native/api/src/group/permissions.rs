@@ -1,0 +1,122 @@
+//! The permission checks for reads and writes, shared by both APIs and by forwarded requests.
+
+use super::{Group, Origin, Served, stale_settings};
+use crate::groups::leases_of;
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, Store};
+use raftwerk_net::background;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::{Caller, Rights};
+use raftwerk_wire::access::{AccessError, Right};
+use std::sync::LazyLock;
+
+/// Stands in for the store when a check involves no lease.
+static NO_LEASES: LazyLock<Store> = LazyLock::new(Store::new);
+
+type Check<'a> = &'a (dyn Fn(Rights, &Store) -> Result<(), AccessError> + Sync);
+
+impl Group {
+    /// Checks the permissions for a write.
+    pub async fn check_command(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
+        let has_leases = match command {
+            Command::RevokeLeases { .. } => true,
+            Command::Transaction(transaction) => !leases_of(transaction).is_empty(),
+            _ => false,
+        };
+        self.check(caller, has_leases, &|rights, store| {
+            rights.command(command, store)
+        })
+        .await
+    }
+
+    /// Runs a query and then checks it, when permissions and range map are at least as new as the result.
+    pub async fn read_checked(
+        &self,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+        query: Query,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        // A renewal takes effect as it is read.
+        if let Query::KeepAlive(id) = query {
+            self.check(origin.caller, true, &|rights, store| {
+                rights.lease(Right::Write, id, store)
+            })
+            .await?;
+        }
+        let found = self.read(origin, path, &query).await?;
+        // Another node has made these checks itself.
+        if found.node == self.node.id {
+            self.check_settings(origin)?;
+            let has_lease = matches!(query, Query::Lease(_) | Query::LeaseToChange(_));
+            self.check(origin.caller, has_lease, &|rights, store| {
+                allows(&rights, &query, store)
+            })
+            .await?;
+            self.check_map(origin, || query.keys())?;
+        }
+        match (query, found.split()) {
+            (Query::Range(range), (QueryResult::All(store), served)) => {
+                let found = background::run(move || store.read(&range)).await;
+                Ok(served.with(QueryResult::Range(found.map_err(|_| ApiError::stopping())?)))
+            }
+            (_, (result, served)) => Ok(served.with(result)),
+        }
+    }
+
+    /// After a linearizable read of `main`: checks that the caller was identified by current settings.
+    pub fn check_settings(&self, origin: Origin) -> Result<(), ApiError> {
+        match origin.unconfirmed {
+            Some(revision) if revision != self.node.local_settings.revision() => {
+                Err(stale_settings())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Brings the settings up to date for a request that cannot confirm them by itself.
+    pub async fn confirm<'a>(&self, mut origin: Origin<'a>) -> Result<Origin<'a>, ApiError> {
+        if let Some(revision) = origin.unconfirmed.take() {
+            self.main().sync_settings(origin).await?;
+            let settings = &self.node.local_settings;
+            if settings.may_need_users() && settings.has_new_secret(revision) {
+                return Err(AccessError::BadToken.into());
+            }
+        }
+        Ok(origin)
+    }
+
+    /// A lease has no owner, so a check that involves one needs the store to find its keys. Without a
+    /// local replica the request is forwarded, and checked again there.
+    async fn check(
+        &self,
+        caller: &Caller,
+        has_leases: bool,
+        check: Check<'_>,
+    ) -> Result<(), ApiError> {
+        if has_leases
+            && self.has_store()
+            && self.node.authorize(caller, |rights| rights.root()).is_err()
+        {
+            let store = Box::pin(self.store(false)).await?;
+            return Ok(self
+                .node
+                .authorize(caller, |rights| check(rights, &store))?);
+        }
+        Ok(self
+            .node
+            .authorize(caller, |rights| check(rights, &NO_LEASES))?)
+    }
+}
+
+fn allows(rights: &Rights, query: &Query, store: &Store) -> Result<(), AccessError> {
+    match query {
+        Query::Range(range) => rights.keys(Right::Read, &range.keys),
+        Query::Watch { watch, .. } => rights.keys(Right::Read, &watch.keys),
+        Query::LeaseToChange(id) => rights.change_lease(*id, store),
+        Query::Lease(id) => rights.lease(Right::Read, *id, store),
+        Query::Barrier | Query::KeepAlive(_) | Query::LeaseTime(_) => Ok(()),
+        Query::LeasesAfter(_) | Query::All | Query::AllWithLog => rights.root(),
+    }
+}

@@ -1,0 +1,142 @@
+//! Writes: the checks for range, permissions and leases, and the reservation for the response.
+
+use super::{Execution, Operation};
+use crate::group::{Group, Origin};
+use crate::groups::{Groups, leases_of, wrong_range};
+use raftwerk_channels::call::Lane;
+use raftwerk_kv::{
+    Answer, Command, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError, keys_of,
+};
+use raftwerk_net::budget::response;
+use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+use raftwerk_wire::access::Right;
+use raftwerk_wire::problem::ErrorKind;
+use std::sync::Arc;
+
+/// Executes a valid command.
+pub struct Write {
+    pub request: Request,
+    /// How much of the previous value the response includes.
+    pub detail: Detail,
+    /// The client gets only one page of the keys that a transaction reads.
+    pub paged: bool,
+    /// Reserved up front, because an executed write can no longer be rejected for lack of memory.
+    pub response_bytes: usize,
+}
+
+impl Write {
+    /// A write without a session, whose response is small.
+    pub fn new(command: Command, detail: Detail) -> Write {
+        Write {
+            request: command.into(),
+            detail,
+            paged: false,
+            response_bytes: 0,
+        }
+    }
+
+    async fn authorize(&self, group: &Group, origin: Origin<'_>) -> Result<(), ApiError> {
+        group
+            .check_command(origin.caller, &self.request.command)
+            .await?;
+        if let Command::Put { key, .. } | Command::Delete { key } = &self.request.command
+            && self.detail != Detail::Revisions
+        {
+            group
+                .node
+                .authorize(origin.caller, |rights| rights.key(Right::Read, key))?;
+        }
+        Ok(())
+    }
+
+    /// Each group numbers its own sessions and leases, so a client that uses one must select the range.
+    fn check_scope(&self, group: &Group, origin: Origin) -> Result<(), ApiError> {
+        let Request { session, command } = &self.request;
+        let has_ids = || {
+            session.is_some()
+                || matches!(command, Command::Transaction(all) if !leases_of(all).is_empty())
+        };
+        match &group.range {
+            None if origin.names_range => group.check_claims(|| keys_of(command)),
+            Some(range) if !origin.names_range && has_ids() => Err(wrong_range(&range.name)),
+            _ => Ok(()),
+        }
+    }
+
+    /// After `wrong_range`, a client repeats its write in another group. This ensures that no other attempt
+    /// was executed in the session's `group`, or will be if the keys move there later.
+    async fn void_sequence(&self, group: &Group) -> Result<(), ApiError> {
+        let Some(tag) = self.request.session else {
+            return Ok(());
+        };
+        if group.range.is_none() && !is_session_of(&group.store(true).await?, tag) {
+            return Ok(());
+        }
+        let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
+        match group.submit(Origin::NODE, entry.into()).await?.answer {
+            Answer::Refused(StoreError::NoSuchHandOver) | Answer::UnknownSession => Ok(()),
+            // No key has ever moved, so the answer belongs to another write.
+            _ if group.node.settings().ranges.hand_overs == 0 => Ok(()),
+            Answer::StaleSequence { last } if last != tag.sequence => Ok(()),
+            _ => {
+                let why = "this write was already processed before its keys migrated. Nothing was \
+                           done by this retry; read the keys to determine the outcome";
+                Err(ApiError::new(ErrorKind::StaleSequence, why))
+            }
+        }
+    }
+}
+
+impl Operation for Write {
+    type Reply = AppliedWrite;
+
+    fn keys(&self) -> Vec<Keys> {
+        keys_of(&self.request.command)
+    }
+
+    fn execute<'a>(
+        &'a self,
+        groups: &'a Groups,
+        group: &'a Arc<Group>,
+        origin: Origin<'a>,
+    ) -> Execution<'a, Self::Reply> {
+        Box::pin(async move {
+            let command = &self.request.command;
+            if let Err(error) = self.check_scope(group, origin) {
+                Box::pin(self.void_sequence(&groups.main)).await?;
+                return Err(error);
+            }
+            // Before the permission check, because it may wait for long.
+            response::reserve(self.response_bytes).await?;
+            response::mark_write();
+            self.authorize(group, origin).await?;
+            if let Err(error) = group.check_sibling_write(command).await {
+                if error.kind() == ErrorKind::WrongRange {
+                    Box::pin(self.void_sequence(group)).await?;
+                }
+                return Err(error);
+            }
+            groups.check_copies(group, origin.caller, command).await?;
+            let lane = match self.response_bytes {
+                _ if self.paged => Lane::PagedWrites,
+                ..=BUDGET_SMALL => Lane::Small,
+                _ => Lane::LargeWrites,
+            };
+            let entry = self.request.encode_with(self.detail).into();
+            group.write(origin, entry, lane).await
+        })
+    }
+}
+
+/// Whether a write continues a session in `main`, whose keys can migrate.
+///
+/// A client may have forgotten to select the range of its session. If the ID is a log index, it can match
+/// another client's session in `main`, whose sequence must not jump ahead.
+fn is_session_of(main: &Store, tag: SessionTag) -> bool {
+    let is_unique = tag.session > main.applied();
+    let session = main.sessions().find(|it| it.id == tag.session);
+    main.request_version() >= IMPORT_VERSION
+        && session.is_some_and(|it| is_unique || tag.sequence <= it.last_sequence.saturating_add(1))
+}

@@ -1,0 +1,123 @@
+//! A request while the event loop owns it. Its handler is woken once, with the final result.
+
+use crate::forwarding::{ForwardedRequest, Reply};
+use crate::inbox::Query;
+use crate::inbox::answer::ReadResult;
+use bytes::Bytes;
+use raftwerk_net::budget::Part;
+use raftwerk_node::forward::{End, Outcome};
+use raftwerk_node::node::{Call, Failure};
+use raftwerk_node::{AdminOutcome, AppliedWrite};
+use raftwerk_wire::client::Problem;
+use std::sync::Weak;
+use tokio::sync::oneshot;
+
+/// A request for the node, from a client or a peer.
+#[derive(Debug)]
+pub struct Submission {
+    /// What the node routes and retries.
+    pub call: Call,
+    /// What the event loop keeps meanwhile.
+    pub pending: Box<PendingCall>,
+}
+
+/// The parts of a request that the node does not need to see.
+#[derive(Debug)]
+pub struct PendingCall {
+    /// What a read looks up in the local store.
+    pub query: Query,
+    /// How to forward the request. The handler owns it, so a cancelled request is not sent.
+    pub envelope: Weak<Envelope>,
+    /// A large write's reservations, held until the node drops the write.
+    pub memory: Vec<Part>,
+    /// Receives the result.
+    pub reply: oneshot::Sender<CallResult>,
+}
+
+impl Submission {
+    /// A request that needs no query and is not forwarded, and the receiver of its result.
+    #[must_use]
+    pub fn new(call: Call) -> (Submission, oneshot::Receiver<CallResult>) {
+        let (reply, result) = oneshot::channel();
+        let pending = Box::new(PendingCall {
+            query: Query::Barrier,
+            envelope: Weak::new(),
+            memory: Vec::new(),
+            reply,
+        });
+        (Submission { call, pending }, result)
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        match &self.call.request {
+            raftwerk_node::Request::Write(command) => 64 + command.len() as u64,
+            _ => 64,
+        }
+    }
+}
+
+/// The final result of a request.
+pub type CallResult = Result<Completion, End<Box<Failure>>>;
+
+/// A successful result.
+#[derive(Debug)]
+pub enum Completion {
+    /// The local replica applied a write.
+    Written(AppliedWrite),
+    /// The local replica served a read.
+    Read(ReadResult),
+    /// The local replica finished a membership change or a leadership transfer.
+    Admin(AdminOutcome),
+    /// This node executed the request. The response may be large, so the handler decodes it.
+    Forwarded(u64, Box<Reply>),
+}
+
+/// The result of one forwarded attempt.
+pub type ForwardResult = Result<Box<Reply>, Box<(Outcome, Problem)>>;
+
+/// The wire form of a request.
+#[derive(Default)]
+pub struct Envelope {
+    /// The connection to use.
+    pub lane: Lane,
+    /// The message, without its ID, group, head and command.
+    pub message: ForwardedRequest,
+    /// Most requests are served locally, so the head is encoded only when it is sent.
+    pub head: Option<Box<dyn EncodeHead>>,
+}
+
+/// The head of a forwarded request, whose type belongs to the API.
+pub trait EncodeHead: Send + Sync {
+    /// Its JSON.
+    fn encode(&self) -> Bytes;
+}
+
+impl Envelope {
+    /// The message for a group, without its ID and command.
+    #[must_use]
+    pub fn message_for(&self, group: u32) -> ForwardedRequest {
+        let head = self
+            .head
+            .as_ref()
+            .map_or(Bytes::new(), |head| head.encode());
+        ForwardedRequest {
+            group,
+            head,
+            ..self.message.clone()
+        }
+    }
+}
+
+/// One of the connections to a peer. They are separate to avoid head-of-line blocking.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    /// Small requests with small responses.
+    #[default]
+    Small,
+    /// Writes with a large request or response.
+    LargeWrites,
+    /// Writes that return a page of keys. They were executed, so they do not wait for memory.
+    PagedWrites,
+    /// Reads whose responses are received only as fast as memory becomes available.
+    LargeReads,
+}

@@ -1,0 +1,180 @@
+//! Drives a replica: advance, drain, apply, serve, publish.
+//!
+//! The order is the same for the server and the simulator. Only applying is left to the driver, which
+//! may delay it or split it into batches.
+
+use super::{Caller, MAIN, Node, Recipient, Work};
+use crate::{Host, Input, Reply, Request};
+use raftwerk_core::trace::{Event, Timer};
+use raftwerk_core::{Index, SnapshotMeta, Time};
+use raftwerk_kv::Store;
+use std::sync::Arc;
+
+/// Work for one replica. After each step, call [`Node::poll_replica`] until it returns `None`.
+#[derive(Debug)]
+pub enum Step<C> {
+    /// Take the next request that the node has routed to this replica.
+    Queued,
+    /// Take a request without routing or retries, as in the Raft paper. For simulated clients.
+    Request(Request, C),
+    /// End a batch of inputs and start producing outputs.
+    Flush,
+    /// Apply committed entries up to this index.
+    Apply(Index),
+    /// Replace the store with the snapshot that the core asked to install.
+    Install(Box<Store>),
+}
+
+/// What the driver has to do for one replica.
+#[derive(Debug)]
+pub enum ReplicaOutput<C> {
+    /// Perform `Write`, `Send`, `Stream`, `Discard` and `Install`. The others are notifications.
+    Raft(raftwerk_core::Output),
+    /// The core has no more output. The driver may [apply](Step::Apply) now. Reads are served next, so
+    /// it must read the clock again: the leader lease may have expired during a pause.
+    Drained,
+    /// Deliver a reply. There is no caller if the node consumed the reply or will retry the request.
+    Reply(Option<C>, Reply),
+    /// Write the current store as a snapshot, and report the result as an [`Input`].
+    Snapshot(Box<SnapshotMeta>),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    Idle,
+    Draining,
+    Serving,
+    /// Serving may have given the core new work.
+    Replying {
+        drains_again: bool,
+    },
+}
+
+impl<C: Caller> Node<C> {
+    /// Runs a step at a group's replica. Returns whether the replica received new work.
+    pub fn step(&mut self, now: Time, group: u32, step: Step<C>, host: &mut impl Host) -> bool {
+        match step {
+            Step::Queued => return self.pass_on(now, group, host),
+            Step::Request(request, caller) => {
+                self.replica_mut(group)
+                    .request(now, request, Recipient::Caller(caller), host)
+            }
+            Step::Flush => {
+                let last_ticket = self[group].last_ticket();
+                self.advance_replica(now, group, host);
+                self.group(group).phase = Phase::Draining;
+                return self[group].last_ticket() > last_ticket;
+            }
+            Step::Apply(to) => self.replica_mut(group).apply(now, to, host),
+            Step::Install(store) => {
+                let old = self.replica_mut(group).install(now, *store, host);
+                host.free(vec![Arc::new(old)]);
+            }
+        }
+        if self.group(group).phase == Phase::Serving {
+            self.group(group).phase = Phase::Draining;
+        }
+        true
+    }
+
+    /// The next output of a group's replica. Until [`Step::Flush`], there are only immediate replies.
+    pub fn poll_replica(
+        &mut self,
+        now: Time,
+        group: u32,
+        host: &mut impl Host,
+    ) -> Option<ReplicaOutput<C>> {
+        loop {
+            match self.group(group).phase {
+                Phase::Draining => {
+                    if let Some(output) = self.poll_raft(now, group) {
+                        return Some(ReplicaOutput::Raft(output));
+                    }
+                    self.group(group).phase = Phase::Serving;
+                    return Some(ReplicaOutput::Drained);
+                }
+                Phase::Serving => {
+                    let drains_again = self.replica_mut(group).serve(now, host);
+                    self.group(group).phase = Phase::Replying { drains_again };
+                }
+                phase => match (self.poll_reply(group), phase) {
+                    (Some((caller, reply)), _) => return Some(ReplicaOutput::Reply(caller, reply)),
+                    (None, Phase::Replying { drains_again: true }) => {
+                        self.group(group).phase = Phase::Draining
+                    }
+                    (None, Phase::Replying { .. }) => {
+                        self.group(group).phase = Phase::Idle;
+                        self[group].publish(host);
+                        let meta = self.replica_mut(group).begin_snapshot(now)?;
+                        return Some(ReplicaOutput::Snapshot(Box::new(meta)));
+                    }
+                    (None, _) => return None,
+                },
+            }
+        }
+    }
+
+    /// The next trace event of a group's core.
+    pub fn poll_event(&mut self, group: u32) -> Option<Event> {
+        self.replica_mut(group).poll_event()
+    }
+
+    fn pass_on(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
+        if let Some(Work::Campaign) = self.next_work(group) {
+            self.group(group).campaigns = false;
+            self.replica_mut(group)
+                .input(now, Input::Fire(Timer::Election));
+            return true;
+        }
+        let Some((request, recipient)) = self.group(group).requests.pop_front() else {
+            return false;
+        };
+        self.replica_mut(group)
+            .request(now, request, recipient, host);
+        true
+    }
+
+    fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
+        #[cfg(feature = "sabotage")]
+        if let Some(revocation) = self.replica_mut(group).late_revocation(now) {
+            self.write(super::calls::Owner::Nobody, group, revocation);
+        }
+        let (own, calls) = (&mut self.groups[group as usize], &self.calls);
+        let replica = own.replica.as_mut().expect("it was started");
+        replica.drop_abandoned(|recipient| match recipient {
+            Recipient::Caller(caller) => caller.is_gone(now),
+            Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
+            Recipient::Change(_) | Recipient::Nobody => false,
+        });
+        replica.advance(now, host);
+        self.advance_shared_leases(now, group, host);
+    }
+
+    fn poll_raft(&mut self, now: Time, group: u32) -> Option<raftwerk_core::Output> {
+        let replica = self.groups[group as usize].replica.as_mut()?;
+        let output = replica.poll()?;
+        if group == MAIN
+            && let Some(is_removed) = self.peer_set.observe(now, replica.raft().view(), &output)
+        {
+            self.note_removed(is_removed);
+        }
+        if let raftwerk_core::Output::Leader { term, id } = output {
+            self.note_leader(group, term, id);
+        }
+        Some(output)
+    }
+
+    fn poll_reply(&mut self, group: u32) -> Option<(Option<C>, Reply)> {
+        let (recipient, reply) = self.replica_mut(group).poll_reply()?;
+        let caller = match recipient {
+            Recipient::Caller(caller) => Some(caller),
+            Recipient::Attempt(attempt) => self.replied(attempt, &reply),
+            Recipient::Change(number) => {
+                self.change_replied(number, &reply);
+                None
+            }
+            Recipient::Nobody => None,
+        };
+        Some((caller, reply))
+    }
+}

@@ -1,0 +1,127 @@
+//! The inputs of a [`Node`].
+
+use super::calls::Owner;
+use super::{Call, Caller, Node, Output, Recipient, Rerouting};
+use crate::admission::Disks;
+use crate::locks::Waiter;
+use crate::{MemoryUsage, Replica};
+use raftwerk_core::Time;
+use raftwerk_kv::KeyValue;
+use raftwerk_wire::client::ChangeRequest;
+use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap};
+use raftwerk_wire::record;
+
+/// An event or request for [`Node::handle`].
+#[derive(Debug)]
+pub enum Input<C> {
+    /// A request from a client or a peer. The caller comes back with its reply, or in [`Output::Ended`].
+    Call(Call, C),
+    /// A request was rejected because its keys are migrating. Ends with [`Output::Rerouted`].
+    Reroute(Rerouting, C),
+    /// An event for this group's replica. Messages are dropped until the node is admitted.
+    Replica(u32, crate::Input),
+    /// At startup: the WAL contains this replica of a group, or its tombstone.
+    Restore(u32, record::Replica),
+    /// Run this replica of a group.
+    Start(u32, Box<Replica<Recipient<C>>>),
+    /// Stop this group's replica. It comes back in [`Output::Stopped`].
+    Stop(u32),
+    /// The last [`Output::Replica`] has been carried out.
+    ReplicaStepDone,
+    /// Queue for a lock. Carry out each [`Output::Lock`], and finish with [`Input::LeaveLock`].
+    WaitForLock {
+        /// A unique number below 2^63.
+        number: u64,
+        /// The group, and the ID of the replica to read.
+        replica: (u32, u64),
+        /// The lock recipe.
+        waiter: Box<Waiter>,
+        /// Dropped when the lock call and its cleanup have ended.
+        caller: C,
+    },
+    /// The lock call with this number read these keys at this revision.
+    LockRead(u64, u64, Vec<KeyValue>),
+    /// A lock call's write has ended, at this revision if it was executed.
+    LockWrote(u64, Option<u64>),
+    /// A lock call has ended. A write in progress must be reported first.
+    LeaveLock(u64),
+    /// These peer disk IDs are now durable. Ends with [`Output::Done`].
+    Met(Disks, C),
+    /// This peer has completed a handshake.
+    Greeted(u64),
+    /// This peer, which leads (true) or not, remembers this node with another disk.
+    SaidForgot(u64, bool),
+    /// This peer reports the ranges that it leads.
+    Reports(u64, Vec<LeaderReport>),
+    /// A new memory measurement.
+    Memory(MemoryUsage),
+    /// Update [`Node::view`]. Ends with [`Output::Done`].
+    RefreshView(C),
+    /// Ask whether the replicas have caught up since startup. Ends with [`Output::CaughtUp`].
+    HasCaughtUp(C),
+    /// Change the ranges. Ends with [`Output::RangesChanged`].
+    ChangeRanges(Box<RangeChange>, C),
+    /// Install this range map if it is the next generation. Ends with [`Output::RangesChanged`].
+    ProposeMap(Box<RangeMap>, C),
+    /// Leave the cluster. Ends with [`Output::RangesChanged`] only if that is impossible.
+    Leave(C),
+    /// Change the membership if this node leads. Ends with [`Output::MembersChanged`].
+    ChangeMembers(Box<ChangeRequest>, C),
+}
+
+impl<C: Caller> Node<C> {
+    /// Handles an input. Call [`advance`](Self::advance) after a batch of them.
+    pub fn handle(&mut self, now: Time, input: Input<C>) {
+        match input {
+            Input::Call(call, caller) => self.begin_call(call, Owner::Caller(caller)),
+            Input::Reroute(rerouting, caller) => self.reroute(rerouting, caller),
+            Input::Replica(group, input) => self.input(now, group, input),
+            Input::Restore(group, replica) => self.placement.restore(group, replica),
+            Input::Start(group, replica) => self.group(group).replica = Some(replica),
+            Input::Stop(group) => {
+                let stopped = self.stop(group);
+                self.outputs.extend(stopped.map(Output::Stopped));
+            }
+            Input::ReplicaStepDone => self.replica_step_done(),
+            Input::WaitForLock {
+                number,
+                replica,
+                waiter,
+                caller,
+            } => self.wait_for_lock(number, replica, *waiter, caller),
+            Input::LockRead(number, revision, found) => self.lock_read(number, revision, &found),
+            Input::LockWrote(number, revision) => self.lock_wrote(number, revision),
+            Input::LeaveLock(number) => self.leave_lock(number),
+            Input::Met(disks, caller) => {
+                self.met(disks);
+                self.outputs.push_back(Output::Done(caller));
+            }
+            Input::Greeted(peer) => self.greeted(peer),
+            Input::SaidForgot(peer, leads) => self.said_forgot(now, peer, leads),
+            Input::Reports(peer, reports) => {
+                for report in reports {
+                    self.hear(now, peer, report);
+                }
+            }
+            Input::Memory(usage) => {
+                for (number, group) in (0..).zip(&mut self.groups) {
+                    if let Some(replica) = &mut group.replica
+                        && replica.fit_memory(now, usage)
+                    {
+                        self.outputs.push_back(Output::Turn(number));
+                    }
+                }
+            }
+            Input::RefreshView(caller) => self.viewers.push(caller),
+            Input::HasCaughtUp(caller) => {
+                let has_caught_up = self.has_caught_up(now);
+                self.outputs
+                    .push_back(Output::CaughtUp(caller, has_caught_up));
+            }
+            Input::ChangeRanges(change, caller) => self.change_ranges(now, *change, caller),
+            Input::ProposeMap(map, caller) => self.propose_map(now, *map, caller),
+            Input::Leave(caller) => self.leave(now, caller),
+            Input::ChangeMembers(change, caller) => self.change_members(now, *change, caller),
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Writes that depend on a settings revision, and writes that find the log full.
+
+use super::*;
+
+fn put() -> Call {
+    let entry = raftwerk_kv::Request::from(Command::put("a", "1")).encode();
+    Call::new(MAIN, Request::Write(entry.into()), Patience::Short)
+}
+
+impl Rig {
+    fn put_authorized_by(&mut self, at: usize, revision: u64) -> Result<Answer, Failure> {
+        self.call(
+            at,
+            Call {
+                settings: Some(revision),
+                ..put()
+            },
+        );
+        self.answer()
+    }
+
+    fn begin_settings_change(&mut self, at: usize) {
+        let value = b"{}"[..].into();
+        self.begin_write(at, MAIN, Command::SetSettings { expect: 0, value });
+    }
+
+    fn settled() -> (Rig, usize) {
+        let mut rig = Rig::new();
+        let leader = rig.leader();
+        rig.call(leader, put());
+        rig.answer().unwrap();
+        (rig, leader)
+    }
+}
+
+#[test]
+fn a_write_is_rejected_as_soon_as_newer_settings_are_committed() {
+    let (mut rig, leader) = Rig::settled();
+    assert!(rig.put_authorized_by(leader, 0).is_ok());
+    rig.delays_apply = true;
+    rig.begin_settings_change(leader);
+    rig.until(|rig| rig.nodes[leader][MAIN].applicable() > rig.nodes[leader][MAIN].applied());
+    assert!(matches!(
+        rig.put_authorized_by(leader, 0),
+        Err(Failure::StaleSettings)
+    ));
+    rig.delays_apply = false;
+    rig.answer().unwrap();
+    assert!(matches!(
+        rig.put_authorized_by(leader, 0),
+        Err(Failure::StaleSettings)
+    ));
+    assert!(rig.put_authorized_by(leader, 1).is_ok());
+}
+
+#[test]
+fn a_new_leader_never_confirms_settings_that_its_predecessor_replaced() {
+    let (mut rig, old) = Rig::settled();
+    rig.begin_settings_change(old);
+    rig.answer().unwrap();
+    // The followers have the entry, but do not learn that it is committed.
+    rig.silent = Some(old);
+    let confirmed = |rig: &Rig| {
+        (0..3)
+            .filter(|at| *at != old)
+            .find_map(|at| rig.nodes[at][MAIN].current_settings())
+    };
+    rig.until(|rig| confirmed(rig).is_some());
+    assert_eq!(confirmed(&rig), Some(1));
+}
+
+#[test]
+fn a_burst_waits_for_room_in_the_log_only_if_it_may_queue() {
+    const BURST: usize = 200;
+    let entry = raftwerk_kv::Request::from(Command::put("a", "v".repeat(1_000))).encode();
+    let request = Request::Write(entry.into());
+    for (queue_for, all_succeed) in [(Span(0), false), (Span::millis(15_000), true)] {
+        let (mut rig, leader) = Rig::settled();
+        for _ in 0..BURST {
+            rig.call(
+                leader,
+                Call {
+                    queue_for,
+                    request: request.clone(),
+                    ..put()
+                },
+            );
+        }
+        rig.until(|rig| rig.answers.len() == BURST);
+        assert_eq!(rig.answers.iter().all(Result::is_ok), all_succeed);
+    }
+}
