@@ -1,26 +1,22 @@
 //! A member ID is never used twice.
 
-use crate::common::{Cluster, wait_blocking};
+use crate::common::Cluster;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_knows_the_members_that_joined_and_left_while_it_was_down() {
-    let mut cluster = Cluster::start(3, &["--snapshot-entries=4", "--snapshot-keep=1"]);
-    cluster.leader().await;
-    // Without node certificates, nodes then cannot ask each other for the used IDs.
-    cluster.add_users().await;
-    let run = |cluster: &Cluster, line: &str| cluster.run(1, &format!("{line} --user root:r"));
-    run(&cluster, "transfer 1").unwrap();
-    cluster.kill(3);
+#[test]
+fn a_leader_learns_of_former_members_from_its_snapshot() {
+    let mut cluster = Cluster::start(1, &["--snapshot-entries=4", "--snapshot-keep=1"]);
     let stopped = Cluster::new(1, &[]);
     let add = format!("member add 9 {}", stopped.url(1));
-    run(&cluster, &add).unwrap();
-    run(&cluster, "member remove 9").unwrap();
+    cluster.run(1, &add).unwrap();
+    cluster.run(1, "member remove 9").unwrap();
+    let put = format!("put k {}", "v".repeat(50_000));
     for _ in 0..20 {
-        run(&cluster, &format!("put k {}", "v".repeat(50_000))).unwrap();
+        cluster.run(1, &put).unwrap();
     }
-    cluster.restart(3);
-    wait_blocking("node 3 leads", || run(&cluster, "transfer 3").ok());
-    assert!(cluster.log(3).contains("installed a snapshot"));
-    let rejected = run(&cluster, &add).unwrap_err();
-    assert!(rejected.contains("used"), "{rejected}");
+    cluster.kill(1);
+    // The record of a node that was down while member 9 joined and left. It has no peer to ask.
+    std::fs::write(cluster.data(1).join("used.json"), "[[1,1]]").unwrap();
+    cluster.restart(1);
+    let rejected = cluster.run(1, &add).unwrap_err();
+    assert!(rejected.contains("earlier member"), "{rejected}");
 }

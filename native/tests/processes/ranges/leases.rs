@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     /// Enables users: `root` with the password `r`, and `app` with `a`.
-    pub(crate) async fn add_users(&self) {
+    pub(super) async fn add_users(&self) {
         // From a up to z.
         let right = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
         for (path, body) in [
