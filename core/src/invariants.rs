@@ -82,8 +82,10 @@ impl Raft {
         let (applying, commit, durable) = (self.applying, self.commit, self.durability.index);
         let require = |holds, name, detail: &dyn Fn() -> String| self.require(holds, name, detail);
         let (base, snapshot) = (self.log.base(), self.snapshots.last());
+        let is_on_disk = self.snapshots.evicted.back() == Some(&base.index)
+            && base.index <= durable.min(self.applied);
         require(
-            base.index <= snapshot.index && base.term <= snapshot.term,
+            is_on_disk || (base.index <= snapshot.index && base.term <= snapshot.term),
             "what was dropped from the log is in a snapshot",
             &|| format!("the log starts after {base}, snapshot up to {snapshot}"),
         )?;

@@ -69,7 +69,7 @@
 //! | 5.4 safety, commit rule                | `election`, `commit`     |
 //! | 6, T4 membership                       | `membership`, `quorum`, `reconfigure`, `catch_up` |
 //! | T4.4 members change by themselves      | `autopilot`, `pilot`     |
-//! | 7, T5 snapshots and compaction         | `snapshot`, `snapshot_receive`, `snapshot_send`, `log` |
+//! | 7, T5 snapshots and compaction         | `snapshot`, `snapshot_receive`, `snapshot_send`, `log`, `eviction` |
 //! | T3.8, T10.2.1 what the disk must cover | `durability`             |
 //! | T6.2 check-quorum                      | `leader`                 |
 //! | T6.4 reads                             | `reads`                  |
@@ -94,6 +94,7 @@ core::cfg_select! {
         mod drain;
         mod durability;
         mod election;
+        mod eviction;
         mod failover;
         mod follower;
         mod hash;

@@ -3,7 +3,7 @@
 //! Guarantees: entries are contiguous and terms never fall along the log. The term of a position
 //! that is trimmed or not there yet is `None`, never zero (trap R6). The log starts after `base`:
 //! the last entry that was dropped, whose term is kept (S5), or the origin. Dropped entries were
-//! committed and are in a snapshot.
+//! committed, and are in a snapshot or still on disk (`eviction`).
 
 mod restore;
 mod runs;

@@ -73,7 +73,10 @@ impl Raft {
                     .log
                     .id_at(peer.next.prev())
                     .expect("next follows something that is in the log");
-                let (entries, bytes) = self.log.batch(peer.next, limits.append_bytes);
+                // Probes are rejected until the snapshot is ready, so one entry is enough.
+                let is_waiting = self.snapshots.is_needed && peer.pace == Pace::Probe;
+                let most = if is_waiting { 1 } else { limits.append_bytes };
+                let (entries, bytes) = self.log.batch(peer.next, most);
                 match entries.last() {
                     Some(entry) => peer.note_sent(entry.id.index, bytes, round, now),
                     // There is nothing to send, but the leader must still find out whether the logs

@@ -1,7 +1,7 @@
 //! Taking snapshots of this node's state machine, and trimming the log (paper 7, thesis 5.1).
 //!
 //! The core handles the metadata, the host the bytes. Guarantees: only entries that are applied and
-//! in a durable snapshot are dropped from the log, and the id and the membership where the log
+//! in a durable snapshot are dropped from the disk, and the id and the membership where the log
 //! starts stay known (traps S5, S6).
 
 use crate::config::Limits;
@@ -11,14 +11,15 @@ use crate::state::State;
 use crate::time::Time;
 use crate::trace::{Cause, Kind, Pace, SnapshotUseless};
 use crate::types::{Index, Lane, LogId, NodeId, SnapshotMeta};
+use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
 /// The most entries that are trimmed at once. Freeing millions of them, and their files, would hold
 /// up the host for longer than an election timeout.
-const TRIM_ENTRIES: u64 = 32_768;
+pub(crate) const TRIM_ENTRIES: u64 = 32_768;
 
 /// And the most bytes of entries, unless the first one is larger.
-const TRIM_BYTES: u64 = 16 << 20;
+pub(crate) const TRIM_BYTES: u64 = 16 << 20;
 
 /// What a node knows about snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,13 +33,17 @@ pub(crate) struct Snapshots {
     due: (Index, u64),
     /// A trim that takes several steps: where it ends, and for which peer it ends early.
     trimming: Option<(Index, Option<NodeId>)>,
+    /// The last index of each eviction whose entries are still on disk, oldest first.
+    pub evicted: VecDeque<Index>,
+    /// A peer lacks evicted entries that `latest` does not cover.
+    pub is_needed: bool,
     /// A received snapshot, on disk beside the log, that is neither installed nor discarded yet.
     pub staged: Option<StagedSnapshot>,
     /// Received snapshots that are not needed, reported at the next drain.
     pub discarded: Vec<SnapshotMeta>,
 }
 
-/// A trim counts only while it is under way, so that saved runs keep their hashes.
+/// Trims and evictions count only while they are under way, so that saved runs keep their hashes.
 impl Hash for Snapshots {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Snapshots {
@@ -46,12 +51,17 @@ impl Hash for Snapshots {
             bytes,
             due,
             trimming,
+            evicted,
+            is_needed,
             staged,
             discarded,
         } = self;
         (latest, bytes, due, staged, discarded).hash(state);
         if let Some(trimming) = trimming {
             trimming.hash(state);
+        }
+        if !evicted.is_empty() {
+            (evicted, is_needed).hash(state);
         }
     }
 }
@@ -78,7 +88,7 @@ impl Snapshots {
 
     /// Another snapshot is in force, and nothing was applied after its end yet.
     pub fn replace(&mut self, meta: SnapshotMeta, limits: &Limits) {
-        self.bytes = 0;
+        (self.bytes, self.is_needed) = (0, false);
         self.put_off(meta.last.index, limits);
         self.latest = Some(meta);
     }
@@ -225,6 +235,9 @@ impl Raft {
     /// Trims the next part, if a trim is under way. The disk sets the pace: each of its reports is
     /// followed by one step.
     pub(crate) fn trim_step(&mut self) {
+        if self.trim_evicted() {
+            return;
+        }
         let base = self.log.base().index;
         let trimming = self.snapshots.trimming.take();
         let Some((end, kept_for)) = trimming.filter(|(end, _)| *end > base) else {

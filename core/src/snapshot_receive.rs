@@ -167,6 +167,7 @@ impl Raft {
             removed,
         });
         self.log = Log::after(&meta);
+        self.snapshots.evicted.clear();
         self.durability.install(meta.clone(), committed);
         // The leader of this term has everything that was committed before it (paper 5.4).
         self.proven = Match {

@@ -21,9 +21,15 @@ const MAX_KEPT_BYTES: u64 = 1 << 30;
 impl Raft {
     /// The logs meet at a position that ours no longer has, so the peer needs a snapshot.
     pub(crate) fn send_snapshot(&mut self, to: NodeId) {
+        let first = self.log.first();
+        if self.snapshots.last().index < first.prev() {
+            // The entries in between were evicted. Keep probing until there is a newer snapshot.
+            self.snapshots.is_needed = true;
+            return self.peer(to).give_up_snapshot(first);
+        }
         let meta = self.snapshots.latest.clone();
         let meta = meta.expect("what is gone from the log is in a snapshot");
-        let (last, first) = (meta.last, self.log.first());
+        let last = meta.last;
         self.peer(to).send_snapshot(meta);
         self.trace_pace(to);
         self.trace(|_| Kind::SnapshotSent {

@@ -155,6 +155,11 @@ impl<'a> View<'a> {
     pub fn snapshot(self) -> Option<&'a SnapshotMeta> {
         self.0.snapshots.latest.as_ref()
     }
+    /// Whether this leader needs a new snapshot for a peer, after [`Raft::evict_applied`].
+    #[must_use]
+    pub fn needs_snapshot(self) -> bool {
+        self.0.snapshots.is_needed && self.role() == Role::Leader
+    }
     /// Whether a received snapshot has replaced the log in memory and not yet on disk.
     #[must_use]
     pub fn installing(self) -> bool {

@@ -3,6 +3,7 @@
 
 mod autopilot;
 mod churn;
+mod eviction;
 mod failover;
 mod found;
 mod installs;

@@ -42,8 +42,10 @@ struct Storm {
     /// Every entry that some node applied, by position.
     ledger: Vec<Entry>,
     tickets: u64,
+    /// Hosts evict entries, and postpone most snapshots that no peer needs.
+    evicts: bool,
     /// How often what happened, so that a storm that never gets anywhere is noticed.
-    seen: [u64; 9],
+    seen: [u64; 10],
 }
 
 impl Storm {
@@ -51,7 +53,8 @@ impl Storm {
         let mut chance = Chance(Rng::new(seed));
         let size = [1, 3, 3, 5][chance.below(4) as usize];
         let retained = chance.below(4);
-        let every = 2 + chance.below(12);
+        let evicts = seed >= SEEDS;
+        let every = 2 + chance.below(if evicts { 1 } else { 12 });
         let writes = 1 + chance.below(3) as usize;
         let mut c = Cluster::with(size, |config| {
             config.switches.snapshots = true;
@@ -69,7 +72,8 @@ impl Storm {
             taking: Vec::new(),
             ledger: Vec::new(),
             tickets: 0,
-            seen: [0; 9],
+            evicts,
+            seen: [0; 10],
         }
     }
 
@@ -92,6 +96,9 @@ impl Storm {
             993..996 => self.cut(&ids),
             996..998 => self.reconfigure(node),
             _ => self.c.cut.clear(),
+        }
+        if self.evicts && self.taking.iter().all(|taking| taking.node != node) {
+            self.c.feed(node, [Input::Evict]);
         }
         self.check();
     }
@@ -164,7 +171,11 @@ impl Storm {
             return;
         }
         let host = self.c.nodes.get_mut(&node).expect("known node");
-        if std::mem::take(&mut host.asked).is_empty() {
+        if host.raft.view().needs_snapshot() {
+            self.seen[9] += 1;
+        } else if self.evicts && self.chance.below(10) > 0 {
+            return;
+        } else if std::mem::take(&mut host.asked).is_empty() {
             return;
         }
         let at = host.raft.view().applied();
@@ -263,7 +274,12 @@ impl Storm {
         c.run(Span::millis(3_000));
         let leaders = c.leaders();
         assert_eq!(leaders.len(), 1, "one leader");
-        c.propose(leaders[0], 1 << 40, "the end").expect("accepted");
+        if c.view(leaders[0]).needs_snapshot() {
+            c.snapshot(leaders[0]);
+            c.run(Span::millis(3_000));
+        }
+        c.propose(c.leaders()[0], 1 << 40, "the end")
+            .expect("accepted");
         c.run(Span::millis(500));
         let last = Payload::from(&b"the end"[..]);
         for node in c.nodes.values() {
@@ -298,10 +314,10 @@ impl Storm {
 
 #[test]
 fn committed_state_survives_snapshots_and_crashes_in_any_order() {
-    let mut seen = [0; 9];
-    for seed in 0..SEEDS {
+    let mut seen = [0; 10];
+    for seed in 0..2 * SEEDS {
         let mut storm = Storm::new(seed);
-        for _ in 0..STEPS {
+        for _ in 0..STEPS * (1 + u64::from(storm.evicts)) {
             storm.step();
         }
         storm.heal();
@@ -310,6 +326,8 @@ fn committed_state_survives_snapshots_and_crashes_in_any_order() {
             .zip(storm.seen)
             .for_each(|(sum, times)| *sum += times);
     }
-    println!("taken, sent, begun, installed, ignored, unsent, trimmed, changes, crashes: {seen:?}");
+    println!(
+        "taken, sent, begun, installed, ignored, unsent, trimmed, changes, crashes, needed: {seen:?}"
+    );
     assert!(seen.iter().all(|times| *times > 50), "{seen:?}");
 }

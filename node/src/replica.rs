@@ -201,7 +201,7 @@ impl<C> Replica<C> {
                 self.snapshots.taking = false;
                 self.raft.snapshotted(now, meta);
             }
-            Input::SnapshotFailed => self.snapshots.taking = false,
+            Input::SnapshotFailed => self.snapshots.failed(now),
             Input::SnapshotDamaged => self.snapshots.wanted = true,
             Input::Staged(lane, meta) => self.raft.staged(now, lane, meta),
             Input::Streamed(to, lane, outcome) => self.raft.streamed(now, to, lane, outcome),
@@ -251,6 +251,7 @@ impl<C> Replica<C> {
             self.end_leases(now, host);
         }
         self.compact(now, host);
+        self.evict_log();
     }
 
     fn begin(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {

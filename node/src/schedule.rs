@@ -18,7 +18,7 @@ const QUIET: Span = Span::millis(1_000);
 const SMALL_STORE_BYTES: u64 = 64 << 20;
 
 /// The log may grow by one byte for this many further bytes of the store. A longer log would save
-/// writes to the disk, but it is kept in memory, and applied again at each start.
+/// writes to the disk, but each restart loads and replays it.
 const STORE_BYTES_PER_LOG_BYTE: u64 = 4;
 
 /// No store puts its snapshot off beyond this size of the log.

@@ -227,6 +227,7 @@ impl<F: Files> Worker<F> {
                             (owner.report)(DiskReport::Low(true));
                         }
                         self.owners.insert(group, owner);
+                        self.wal.evict(group);
                     }
                     return Ok(());
                 }
@@ -260,6 +261,7 @@ impl<F: Files> Worker<F> {
             let Owner { report, last, .. } = &self.owners[group];
             if write.seq == *last {
                 report(DiskReport::Synced(*last));
+                self.wal.evict(*group);
             }
         }
         Ok(())

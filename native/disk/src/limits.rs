@@ -18,6 +18,9 @@ pub const SPARE_SEGMENTS: u64 = 4;
 /// The most bytes of entries that are copied for that, since every write waits for the copy.
 pub const COPY_BYTES: u64 = 64 << 20;
 
+/// Entries beyond [`COPY_BYTES`] are evicted from memory in chunks of about this size.
+pub const EVICTION_BYTES: u64 = 16 << 20;
+
 /// A group with more entries takes a snapshot instead. That costs more, so the log may first be this
 /// many files larger than twice its entries.
 pub const SPARE_SEGMENTS_OF_LONG_LOG: u64 = 64;

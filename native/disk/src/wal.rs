@@ -26,6 +26,7 @@
 mod content;
 mod direct;
 mod encoder;
+mod evicted;
 pub mod faulty;
 mod files;
 pub mod inspect;
@@ -294,6 +295,12 @@ impl<F: Files> Wal<F> {
             self.roll_early();
         }
         Ok(())
+    }
+
+    /// Frees the memory of a group's oldest entries, which stay on disk. Once a group is running, the
+    /// WAL needs its entries only to copy a short log. Afterwards, [`Wal::group`] omits them.
+    pub(crate) fn evict(&mut self, group: u32) {
+        self.encoder.content.evict(group);
     }
 
     /// A group that keeps too many old files, and whose entries cannot be copied.

@@ -49,7 +49,8 @@ impl<C> Replica<C> {
         self.history_limit = usage.history_limit(history);
         let bytes = usage.snapshot_bytes(self.store.present_bytes() + history);
         let bytes = bytes.min(self.configured_snapshot_bytes);
-        // A large store postpones its snapshots, but not if the log is about to raise the alarm.
+        // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
+        // it, and a leader keeps it for a lagging peer.
         self.snapshots.wanted |= self.snapshots.logged > usage.headroom.max(bytes);
         let is_changed = bytes != self.raft.view().config().limits.snapshot_bytes;
         if is_changed && self.halted.is_none() {

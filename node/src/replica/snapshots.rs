@@ -7,8 +7,14 @@ use super::Replica;
 use super::applying::load_settings;
 use crate::host::Host;
 use crate::schedule::{Schedule, is_worth_it};
-use raftwerk_core::{Index, LogId, SnapshotMeta, Time};
+use raftwerk_core::{Index, LogId, SnapshotMeta, Span, Time};
 use raftwerk_kv::Store;
+
+/// While a snapshot is postponed, applied entries are evicted each time the log grows by this much.
+const EVICTION_INTERVAL_BYTES: u64 = 4 << 20;
+
+/// The delay before retrying a failed snapshot that a peer is waiting for.
+const RETRY_DELAY: Span = Span::millis(10_000);
 
 /// The snapshots that are due or in progress.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +29,16 @@ pub(super) struct SnapshotWork {
     pub taking: bool,
     /// The last entry of the snapshot that has to replace the store next.
     pub installing: Option<LogId>,
+    /// While a snapshot is postponed: the value of `logged` at which to evict next.
+    evict_at: Option<u64>,
+    /// The earliest time to begin a snapshot for a peer.
+    retry_at: Time,
+}
+
+impl SnapshotWork {
+    pub fn failed(&mut self, now: Time) {
+        (self.taking, self.retry_at) = (false, now + RETRY_DELAY);
+    }
 }
 
 impl<C> Replica<C> {
@@ -32,6 +48,7 @@ impl<C> Replica<C> {
         let work = &mut self.snapshots;
         let schedule = work.schedule.as_mut();
         work.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
+        work.wanted |= self.raft.view().needs_snapshot() && !work.taking && now >= work.retry_at;
         // The store of a halted replica may hold more than its applied index says.
         if !work.wanted || work.taking || self.halted.is_some() {
             return None;
@@ -39,7 +56,7 @@ impl<C> Replica<C> {
         // `None` while a received snapshot is being installed.
         let meta = self.raft.snapshot_meta(self.applied)?;
         (work.wanted, work.schedule, work.taking) = (false, None, true);
-        work.logged = 0;
+        (work.logged, work.evict_at) = (0, None);
         Some(meta)
     }
 
@@ -64,7 +81,7 @@ impl<C> Replica<C> {
         let last = self.snapshots.installing.take();
         let last = last.expect("the core has handed out a snapshot");
         self.applied = last.index;
-        self.snapshots.logged = 0;
+        (self.snapshots.logged, self.snapshots.evict_at) = (0, None);
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
         if !broken!(self.options.fault, SnapshotKeepsSettings) {
@@ -81,6 +98,7 @@ impl<C> Replica<C> {
         let state = self.store.present_bytes() + self.store.history_bytes();
         // The core asks again when the log has grown by its limits once more.
         if !is_worth_it(self.snapshots.logged, state) {
+            self.snapshots.evict_at = Some(0);
             return;
         }
         if self.options.stagger_snapshots {
@@ -88,6 +106,15 @@ impl<C> Replica<C> {
             self.snapshots.schedule.get_or_insert_with(schedule);
         } else {
             self.snapshots.wanted = true;
+        }
+    }
+
+    /// Keeps the in-memory log of a large store as short as that of a small one.
+    pub(super) fn evict_log(&mut self) {
+        let work = &mut self.snapshots;
+        let is_due = !work.taking && work.evict_at.is_some_and(|at| work.logged >= at);
+        if is_due && !self.raft.evict_applied() {
+            work.evict_at = Some(work.logged + EVICTION_INTERVAL_BYTES);
         }
     }
 

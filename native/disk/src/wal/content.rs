@@ -8,7 +8,9 @@
 //! down. So the files before a file may be removed when, in every group, a snapshot covers everything
 //! up to that point (paper 7).
 
+use super::evicted::Evicted;
 use super::{Groups, MAIN, State};
+use crate::limits::{COPY_BYTES, EVICTION_BYTES};
 use raftwerk_core::{Entry, Index};
 use raftwerk_wire::record::{Change, Head, Record};
 use std::collections::{BTreeMap, VecDeque};
@@ -26,8 +28,17 @@ struct Group {
     state: State,
     /// The last record that changed it.
     record: u64,
-    /// The size of its entries.
+    /// The size of the entries in `state`.
     bytes: u64,
+    /// The entries before those that no snapshot covers yet.
+    evicted: Evicted,
+}
+
+impl Group {
+    /// A snapshot covers the entries up to this one.
+    fn covered(&self) -> Index {
+        self.evicted.base().unwrap_or(self.state.base)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -87,7 +98,7 @@ impl Content {
                 let group = Group {
                     state: State::at(head),
                     record: head.record,
-                    bytes: 0,
+                    ..Group::default()
                 };
                 self.groups.insert(head.group, group);
             }
@@ -149,6 +160,11 @@ impl Content {
             return false;
         }
         group.record = record;
+        if after.is_some() {
+            group.evicted = Evicted::default();
+        } else if let Some(cut) = cut {
+            group.evicted.retain(Index(0), cut.prev());
+        }
         group.bytes = if group.state.entries.len() == expected {
             group.bytes + added
         } else {
@@ -193,11 +209,37 @@ impl Content {
 
     /// Notes that a snapshot on disk covers the entries of a group up to this one.
     pub fn trim(&mut self, group: u32, covered: Index) {
-        if let Some(Group { state, bytes, .. }) = self.groups.get_mut(&group) {
+        if let Some(Group {
+            state,
+            bytes,
+            evicted,
+            ..
+        }) = self.groups.get_mut(&group)
+        {
+            evicted.retain(covered, state.base);
             let entries = &state.entries;
             *bytes -= size(&entries[..entries.partition_point(|entry| entry.id.index <= covered)]);
             state.forget_to(covered.min(state.end()));
         }
+    }
+
+    /// Drops a group's oldest entries from memory, keeping just over [`COPY_BYTES`].
+    pub fn evict(&mut self, group: u32) {
+        let is_long = |group: &&mut Group| group.bytes > COPY_BYTES + EVICTION_BYTES;
+        let Some(group) = self.groups.get_mut(&group).filter(is_long) else {
+            return;
+        };
+        let (state, before) = (&mut group.state, group.bytes);
+        let mut last = state.base;
+        for entry in &state.entries {
+            if group.bytes - entry.size() <= COPY_BYTES {
+                break;
+            }
+            (last, group.bytes) = (entry.id.index, group.bytes - entry.size());
+        }
+        group.evicted.push(state.base, last, before - group.bytes);
+        state.forget_to(last);
+        state.entries.shrink_to(2 * state.entries.len());
     }
 
     /// The oldest file, if no group needs it.
@@ -214,20 +256,25 @@ impl Content {
     /// A group that has entries which are only in the oldest file.
     fn needs_oldest(&self) -> Option<u32> {
         let mut bases = self.files.get(1)?.bases.iter();
-        let needs = bases.find(|(group, base)| **base > self.groups[*group].state.base);
+        let needs = bases.find(|(group, base)| **base > self.groups[*group].covered());
         needs.map(|(group, _)| *group)
     }
 
     /// If the files have more than twice the size of the entries, and `slack`: a group that keeps the
-    /// oldest file, and the size of its entries.
+    /// oldest file, and the size of its entries. That is `u64::MAX` if some are evicted and cannot be copied.
     pub fn in_the_way(&self, slack: u64) -> Option<(u32, u64)> {
         let on_disk: u64 = self.files.iter().map(|file| file.bytes).sum();
         let spare = on_disk.checked_sub(slack)?;
-        if spare <= 2 * self.groups.values().map(|group| group.bytes).sum::<u64>() {
+        let sizes = self
+            .groups
+            .values()
+            .map(|group| group.bytes + group.evicted.bytes());
+        if spare <= 2 * sizes.sum::<u64>() {
             return None;
         }
         let group = self.needs_oldest()?;
-        Some((group, self.groups[&group].bytes))
+        let Group { bytes, evicted, .. } = &self.groups[&group];
+        Some((group, evicted.base().map_or(*bytes, |_| u64::MAX)))
     }
 
     /// All entries of a group that the newest file lacks.

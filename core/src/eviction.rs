@@ -1,0 +1,50 @@
+//! Evicts applied entries from memory before a snapshot covers them.
+//!
+//! A large state machine takes snapshots rarely, so its log is long. Only a restart needs all of that
+//! log, and it reads it from disk. Eviction therefore trims the log in memory now, and on disk after
+//! the next snapshot. As in etcd, a peer that needs an evicted entry gets a new snapshot instead.
+
+use crate::raft::Raft;
+use crate::snapshot::{TRIM_BYTES, TRIM_ENTRIES};
+use crate::state::State;
+
+impl Raft {
+    /// Frees the memory of the oldest applied entries, which stay on disk. Each call does a bounded
+    /// amount of work, and returns whether more can be evicted. No drain is needed.
+    ///
+    /// It keeps the newest `snapshot_entries` or `snapshot_bytes`, and a leader also keeps all entries
+    /// that a peer has not acknowledged.
+    ///
+    /// A host that calls this must take a snapshot when [`View::needs_snapshot`](crate::View::needs_snapshot)
+    /// is true. It must not call this between [`Raft::snapshot_meta`] and [`Raft::snapshotted`].
+    pub fn evict_applied(&mut self) -> bool {
+        let limits = self.config.limits;
+        let entries = limits.snapshot_entries.max(limits.retained_entries);
+        let tail = self.log.tail(self.applied, entries, limits.snapshot_bytes);
+        let mut end = tail.min(self.durability.index);
+        if let State::Leader(leading) = &self.state {
+            end = leading
+                .peers
+                .iter()
+                .fold(end, |end, (_, peer)| end.min(peer.matched));
+        }
+        if end <= self.log.base().index {
+            return false;
+        }
+        let to = self.log.head(end, TRIM_ENTRIES, TRIM_BYTES);
+        self.log.trim(to);
+        self.snapshots.evicted.push_back(to);
+        to < end
+    }
+
+    /// Repeats the oldest eviction on disk if a snapshot now covers it. Returns whether it did.
+    pub(crate) fn trim_evicted(&mut self) -> bool {
+        let covered = self.snapshots.last().index;
+        let Some(to) = self.snapshots.evicted.pop_front_if(|to| *to <= covered) else {
+            return false;
+        };
+        self.unsettle();
+        self.durability.trim(to);
+        true
+    }
+}

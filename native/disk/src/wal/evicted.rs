@@ -1,0 +1,100 @@
+//! Tracks a group's entries that the WAL files must keep, although they are no longer in memory.
+
+use raftwerk_core::Index;
+use std::collections::VecDeque;
+
+/// Consecutive chunks of evicted entries, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Evicted(VecDeque<Chunk>);
+
+#[derive(Clone, Debug)]
+struct Chunk {
+    after: Index,
+    last: Index,
+    bytes: u64,
+}
+
+impl Evicted {
+    pub fn push(&mut self, after: Index, last: Index, bytes: u64) {
+        self.0.push_back(Chunk { after, last, bytes });
+    }
+
+    /// The index before the first evicted entry, if there is one.
+    pub fn base(&self) -> Option<Index> {
+        self.0.front().map(|chunk| chunk.after)
+    }
+
+    /// An upper bound of their size: a partly removed chunk still counts in full.
+    pub fn bytes(&self) -> u64 {
+        self.0.iter().map(|chunk| chunk.bytes).sum()
+    }
+
+    /// Forgets all entries outside `(after, last]`.
+    pub fn retain(&mut self, after: Index, last: Index) {
+        self.0.retain_mut(|chunk| {
+            (chunk.after, chunk.last) = (chunk.after.max(after), chunk.last.min(last));
+            chunk.after < chunk.last
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::COPY_BYTES;
+    use crate::wal::{MAIN, content::Content};
+    use raftwerk_core::{Entry, EntryBody, LogId, rng::Rng};
+    use raftwerk_wire::record::{Change, Record};
+
+    #[test]
+    fn eviction_bounds_memory_and_keeps_the_same_files() {
+        let body = EntryBody::Command(vec![0; 4 << 20].into());
+        let (mut rng, mut evictions) = (Rng::new(1), 0);
+        let mut both = [Content::default(), Content::default()];
+        for record in 1..5_000 {
+            let state = both[0].state(MAIN).unwrap();
+            let (end, within) = (
+                state.end().0,
+                Index(rng.between(state.base.0, state.end().0 + 1)),
+            );
+            let (mut change, mut covered) = (Change::default(), Index(0));
+            match rng.below(200) {
+                0 => change.after = Some(LogId::new(1, within.0 + 9)),
+                1..4 => change.cut_from = Some(within.next()),
+                4..9 => covered = within,
+                _ => change.append.push(Entry {
+                    id: LogId::new(1, end + 1),
+                    body: body.clone(),
+                }),
+            }
+            for content in &mut both {
+                assert!(content.begin("file", &Vec::from_iter(content.heads())));
+                content.set_length(1 << 30);
+                let change = change.clone();
+                assert!(content.apply(
+                    record,
+                    Record::Change {
+                        group: MAIN,
+                        change
+                    }
+                ));
+                content.trim(MAIN, covered);
+                while content.useless().is_some() {
+                    content.drop_oldest();
+                }
+            }
+            let [whole, evicting] = &mut both;
+            evicting.evict(MAIN);
+            assert_eq!(evicting.files(), whole.files());
+            assert!(evicting.heads().eq(whole.heads()));
+            let [all, kept] = [&whole, &evicting].map(|it| it.state(MAIN).unwrap().entries.len());
+            assert!(kept <= 21);
+            if kept < all {
+                evictions += 1;
+                let blocker = evicting.in_the_way(0);
+                assert!(blocker.is_none_or(|(_, bytes)| bytes > COPY_BYTES));
+            }
+        }
+        assert!(evictions > 1_000, "{evictions}");
+    }
+}
