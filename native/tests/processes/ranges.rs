@@ -3,6 +3,7 @@
 pub mod backup;
 mod browse;
 mod etcd;
+mod failover;
 mod hand_over;
 mod interrupted;
 mod leases;

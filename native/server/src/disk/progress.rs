@@ -40,3 +40,19 @@ impl Throttle {
         (done.min(total) * 100).checked_div(total)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_slow_phases_are_logged_and_at_most_once_per_second() {
+        let logged = |step: u64| {
+            let mut throttle = Throttle::default();
+            let report = |done| throttle.percent(Duration::from_millis(done * step), done, 10);
+            Vec::from_iter((1..=10).filter_map(report))
+        };
+        assert!(logged(90).is_empty());
+        assert_eq!(logged(250), [40, 80, 100]);
+    }
+}
