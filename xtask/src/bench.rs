@@ -10,6 +10,7 @@ mod live;
 mod rude;
 mod server;
 mod size;
+mod tls;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -43,9 +44,13 @@ const STORM: [&str; 7] = [
 struct Run<'a> {
     workspace: &'a Workspace,
     quick: bool,
+    /// A quick run with unoptimized binaries, whose numbers mean nothing.
+    debug: bool,
     as_json: bool,
     /// A server that is built already.
     program: Option<PathBuf>,
+    /// Another Raftwerk server to compare with.
+    baseline: Option<PathBuf>,
     machine: Value,
 }
 
@@ -64,18 +69,25 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "page" => live::run,
         _ => bail!("unknown benchmark; choose core, server, rude, ranges, size, watched or page"),
     };
-    let mut program = None;
-    if let Some(at) = args.iter().position(|arg| arg == "--program") {
-        ensure!(name != "core", "`bench core` runs no server");
-        let path = args.get(at + 1).context("--program needs a file")?;
-        program = Some(fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?);
-        args.drain(at..at + 2);
+    let program = take_file(&mut args, "--program")?;
+    let baseline = take_file(&mut args, "--baseline")?;
+    ensure!(
+        program.is_none() || name != "core",
+        "`bench core` runs no server"
+    );
+    ensure!(
+        baseline.is_none() || name == "server",
+        "only `bench server` takes --baseline"
+    );
+    crate::only(&args, &["--json", "--quick", "--debug"])?;
+    let debug = crate::has(&args, "--debug");
+    ensure!(!debug || program.is_some(), "--debug requires --program");
+    if !debug {
+        for binary in program.iter().chain(&baseline) {
+            require_optimized(&said_by(&binary.to_string_lossy(), &["--version"]))?;
+        }
     }
-    if let Some(program) = &program {
-        require_optimized(&said_by(&program.to_string_lossy(), &["--version"]))?;
-    }
-    crate::only(&args, &["--json", "--quick"])?;
-    let (quick, load) = (crate::has(&args, "--quick"), load());
+    let (quick, load) = (debug || crate::has(&args, "--quick"), load());
     ensure!(
         quick || load <= MOST_LOAD,
         "the machine is busy (load {load}), so the tables would be wrong. Wait until the load is below \
@@ -91,16 +103,30 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         quick,
         as_json: crate::has(&args, "--json"),
         program,
+        baseline,
+        debug,
         machine: machine(load),
     })
+}
+
+/// Removes a flag and its file from the arguments.
+fn take_file(args: &mut Vec<String>, flag: &str) -> Result<Option<PathBuf>> {
+    let Some(at) = args.iter().position(|arg| arg == flag) else {
+        return Ok(None);
+    };
+    let path = args
+        .get(at + 1)
+        .with_context(|| format!("{flag} needs a file"))?;
+    let file = fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?;
+    args.drain(at..at + 2);
+    Ok(Some(file))
 }
 
 /// Rejects a binary whose `--version` output marks it as a debug build.
 fn require_optimized(version: &str) -> Result<()> {
     ensure!(
         !version.contains("debug"),
-        "--program names an unoptimized build ({version}), whose speed is not representative. Omit \
-         the flag to build and measure a release binary"
+        "{version} is an unoptimized build, whose speed is not representative. Use a release binary"
     );
     Ok(())
 }

@@ -55,9 +55,11 @@ Build and test commands for Raftwerk
                                shared links get a preview image
   cargo xtask pictures         regenerate the README animation and the link preview image
   cargo xtask size [--json]    print the size of the release web UI
-  cargo xtask bench NAME [--quick] [--json] [--program FILE]
+  cargo xtask bench NAME [--quick | --debug] [--json] [--program FILE] [--baseline FILE]
                                run a benchmark and, unless --quick, update the benchmarks page;
-                               --program names an existing release binary. NAME is one of:
+                               --program names an existing release binary; --debug is --quick
+                               with unoptimized binaries, for testing a benchmark; --baseline
+                               adds another raftwerk binary to `server`. NAME is one of:
                                  core     the core compared with other Raft crates; the simulator
                                  server   the server compared with etcd 3.5 or newer
                                  rude     a well-behaved client during overload, compared with etcd

@@ -108,6 +108,7 @@ pub const IPROUTE: Need = program("ip", &["iproute2"]);
 pub const MUSL: Need = program("musl-gcc", &["musl-tools"]);
 /// Debian ships the standard imports, such as `descriptor.proto`, separately from the compiler.
 pub const PROTOC: Need = program("protoc", &["protobuf-compiler", "libprotobuf-dev"]);
+pub const OPENSSL: Need = program("openssl", &["openssl"]);
 pub const NODEJS: Need = program("node", &["nodejs"]);
 pub const PYTHON3: Need = program("python3", &["python3"]);
 /// `unshare` and `nsenter`.

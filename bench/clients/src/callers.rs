@@ -19,10 +19,10 @@ const BATCH: usize = 100;
 /// Connects to one node after the other.
 pub async fn connect(nodes: &[SocketAddr], count: usize) -> Result<Vec<Client>> {
     let connections = nodes.iter().cycle().take(count).map(async |node| {
-        let mut client = Client::connect([node.to_string()], None).await?;
+        let mut client = crate::secure::connect(*node).await?;
         // Only a request opens the connection.
         let local = GetOptions::new().with_serializable();
-        client.get("none", Some(local)).await?;
+        client.get("bench/none", Some(local)).await?;
         Ok(client)
     });
     try_join_all(connections).await

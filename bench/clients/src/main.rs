@@ -7,6 +7,7 @@ mod callers;
 mod kubernetes;
 mod latencies;
 mod rude;
+mod secure;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,13 +18,15 @@ use tokio::runtime::Builder;
 
 const USAGE: &str = "\
 give the nodes, as 127.0.0.1:7001,127.0.0.1:7002, and one of these loads:
+  user                          enables authentication, and prints an ordinary user's token
   fill KEYS
   writes CALLERS VALUE_BYTES SECONDS
   reads CALLERS SECONDS
   objects                       stores what the next two need
   updates CALLERS SECONDS
   pages CALLERS SECONDS
-  rude HABIT,... API,... SECONDS";
+  rude HABIT,... API,... SECONDS
+for TLS, set BENCH_CA to a CA file, and optionally BENCH_TOKEN to a token";
 
 fn main() -> Result<()> {
     let args = Vec::from_iter(std::env::args().skip(1));
@@ -45,6 +48,7 @@ async fn run(nodes: &[SocketAddr], load: &[&str]) -> Result<Value> {
     let time = |seconds: &str| seconds.parse().map(Duration::from_secs);
     let connect = async |count: &str| callers::connect(nodes, count.parse()?).await;
     match *load {
+        ["user"] => secure::add_ordinary_user(connect("1").await?.remove(0)).await,
         ["fill", keys] => callers::fill(connect("6").await?, keys.parse()?).await,
         ["writes", count, bytes, seconds] => {
             callers::write(connect(count).await?, bytes.parse()?, time(seconds)?).await

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep_until, timeout};
 
 use crate::latencies::report;
+use crate::secure;
 use client::{Api, Client, Work};
 use habits::{Counts, Habit};
 
@@ -51,7 +52,7 @@ pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration)
     let cluster = Cluster {
         nodes: nodes.to_vec(),
         apis: apis.split(',').map(Api::named).collect::<Result<_>>()?,
-        token: enable_users(nodes[0]).await?,
+        token: secure::enable_authentication(secure::connect(nodes[0]).await?, "root").await?,
     };
     habits::store_list(&cluster.client(0).await?).await?;
     let pairs = 0..nodes.len() * cluster.apis.len();
@@ -70,18 +71,6 @@ pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration)
         rude.join().ok().context("a rude client has panicked")??;
     }
     Ok(json!({"alone": alone, "beside": beside, "rude": counts.report()}))
-}
-
-/// Returns a token of root.
-async fn enable_users(node: SocketAddr) -> Result<String> {
-    let mut client = etcd_client::Client::connect([node.to_string()], None).await?;
-    client.user_add("root", "right", None).await?;
-    client.role_add("root").await?;
-    client.user_grant_role("root", "root").await?;
-    client.auth_enable().await?;
-    let mut auth = client.auth_client();
-    let answer = auth.authenticate("root".into(), "right".into()).await?;
-    Ok(answer.token().to_owned())
 }
 
 /// Writes a key through each of the clients, then reads it through each, and so on.

@@ -29,6 +29,8 @@ pub struct Cluster {
     pub behind: BTreeMap<u64, String>,
     /// How many files a node may open, as `ulimit` takes it.
     pub files: Option<String>,
+    /// `http`, or `https` if the flags provide certificates.
+    pub scheme: &'static str,
     /// Further flags.
     pub flags: Vec<String>,
     /// Nodes that have left for good.
@@ -56,6 +58,7 @@ impl Cluster {
             programs: BTreeMap::new(),
             behind: BTreeMap::new(),
             files: None,
+            scheme: "http",
             flags: flags.iter().map(ToString::to_string).collect(),
             gone: Vec::new(),
             ports,
@@ -95,7 +98,7 @@ impl Cluster {
 
     /// The URL of a node.
     pub fn url(&self, id: u64) -> String {
-        format!("http://127.0.0.1:{}", self.port(id))
+        format!("{}://127.0.0.1:{}", self.scheme, self.port(id))
     }
 
     /// The temporary directory that holds the nodes' data and logs.
@@ -143,7 +146,7 @@ impl Cluster {
         command
             .args(["node", "--exit-with-parent", "--cluster", &self.cluster])
             .args(["--id", &id.to_string()])
-            .args(["--listen", &format!("127.0.0.1:{}", self.port(id))]);
+            .args(["--listen", self.url(id).trim_start_matches("http://")]);
         if id <= self.first as u64 {
             let seen = |id| self.behind.get(&id).cloned().unwrap_or(self.url(id));
             let members = (1..=self.first as u64).map(|id| format!("{id}={}", seen(id)));
@@ -157,7 +160,8 @@ impl Cluster {
     fn add_flags_of_etcd(&self, id: u64, command: &mut Command) {
         let peer = |id: u64| {
             format!(
-                "http://127.0.0.1:{}",
+                "{}://127.0.0.1:{}",
+                self.scheme,
                 self.etcd_ports[id as usize - 1].number
             )
         };

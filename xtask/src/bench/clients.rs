@@ -6,21 +6,24 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
+use super::Run;
 use crate::setup;
-use crate::workspace::{Workspace, command_line, must};
+use crate::workspace::{command_line, must};
 
 pub struct Clients(PathBuf);
 
 impl Clients {
     /// Installs what a comparison with etcd needs, and builds the program.
-    pub fn build(workspace: &Workspace) -> Result<Clients> {
+    pub fn build(run: &Run) -> Result<Clients> {
+        let workspace = run.workspace;
         setup::require(workspace, &[setup::ETCD, setup::PROTOC])?;
         let target = workspace.target.join("bench");
         let mut build = workspace.cargo();
-        build.args(["build", "--release", "--locked", "--manifest-path"]);
+        build.args(["build", "--locked", "--manifest-path"]);
         build.args(["bench/clients/Cargo.toml", "--target-dir"]);
-        must(build.arg(&target))?;
-        Ok(Clients(target.join("release/raftwerk-bench-clients")))
+        must(build.arg(&target).args((!run.debug).then_some("--release")))?;
+        let directory = target.join(if run.debug { "debug" } else { "release" });
+        Ok(Clients(directory.join("raftwerk-bench-clients")))
     }
 
     pub fn command(&self, endpoints: &str, load: &str) -> Command {

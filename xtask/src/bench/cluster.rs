@@ -10,9 +10,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use raftwerk_launcher::{Cluster as Nodes, Port};
 
 use super::Run;
-use crate::setup::etcd_program;
+use super::tls::Certificates;
+use crate::setup::{self, etcd_program};
 use crate::workspace::Workspace;
 
 /// Whose servers.
@@ -20,19 +22,25 @@ use crate::workspace::Workspace;
 pub enum System {
     Etcd,
     Raftwerk,
+    /// The Raftwerk binary given with `--baseline`.
+    Baseline,
 }
 
 /// A running cluster; it ends when this is dropped.
 pub struct Cluster {
     /// Where clients connect.
     pub addresses: Vec<SocketAddr>,
-    nodes: raftwerk_launcher::Cluster,
+    /// Where each node serves its metrics without TLS.
+    metrics: Vec<SocketAddr>,
+    nodes: Nodes,
+    extra_ports: Vec<Port>,
 }
 
 /// The programs from which clusters are started.
 pub struct Servers<'a> {
     workspace: &'a Workspace,
     pub raftwerk: PathBuf,
+    baseline: Option<PathBuf>,
     /// Where the nodes keep their data.
     folder: PathBuf,
 }
@@ -47,6 +55,7 @@ impl<'a> Servers<'a> {
             folder,
             workspace: run.workspace,
             raftwerk: run.raftwerk()?,
+            baseline: run.baseline.clone(),
         })
     }
 
@@ -60,26 +69,45 @@ impl<'a> Servers<'a> {
     }
 
     /// An empty cluster on the disk of the checkout, before any node is started.
-    pub fn down(&self, system: System, nodes: usize) -> raftwerk_launcher::Cluster {
-        let (ours, etcd) = (&self.raftwerk, etcd_program(self.workspace));
+    pub fn down(&self, system: System, nodes: usize) -> Nodes {
+        let ours = |binary: &PathBuf| Nodes::down(&binary.to_string_lossy(), nodes, &[]);
         let cluster = match system {
-            System::Raftwerk => {
-                raftwerk_launcher::Cluster::down(&ours.to_string_lossy(), nodes, &[])
-            }
-            System::Etcd => raftwerk_launcher::Cluster::of_etcd(&etcd.to_string_lossy(), nodes),
+            System::Raftwerk => ours(&self.raftwerk),
+            System::Baseline => ours(self.baseline.as_ref().expect("--baseline was given")),
+            System::Etcd => Nodes::of_etcd(&etcd_program(self.workspace).to_string_lossy(), nodes),
         };
         cluster.below(&self.folder)
     }
 
+    pub fn certificates(&self) -> Result<Certificates> {
+        setup::require(self.workspace, &[setup::OPENSSL])?;
+        Certificates::generate(&self.folder)
+    }
+
     /// Starts an empty cluster, and waits for its leader.
     pub fn start(&self, system: System, nodes: usize) -> Result<Cluster> {
+        self.start_with(system, nodes, None)
+    }
+
+    /// Like [`start`](Self::start), optionally with TLS.
+    pub fn start_with(
+        &self,
+        system: System,
+        nodes: usize,
+        tls: Option<&Certificates>,
+    ) -> Result<Cluster> {
         let mut cluster = Cluster {
             addresses: Vec::new(),
+            metrics: Vec::new(),
             nodes: self.down(system, nodes),
+            extra_ports: Vec::new(),
         };
         for id in cluster.nodes.ids() {
+            let address = address(&cluster.nodes, id);
+            let metrics = tls.map_or(address, |tls| cluster.configure_tls(system, tls));
             cluster.nodes.restart(id);
-            cluster.addresses.push(address(&cluster.nodes, id));
+            cluster.addresses.push(address);
+            cluster.metrics.push(metrics);
         }
         for _ in 0..100 {
             sleep(Duration::from_millis(100));
@@ -95,6 +123,26 @@ impl<'a> Servers<'a> {
 }
 
 impl Cluster {
+    /// Sets the flags for the next node to start, and returns its metrics address.
+    fn configure_tls(&mut self, system: System, tls: &Certificates) -> SocketAddr {
+        let (mut flags, metrics) = (tls.flags(system), self.reserve_address());
+        flags.push(format!("--listen-metrics-urls=http://{metrics}"));
+        if system == System::Etcd {
+            // On a TLS port that also serves HTTP, etcd uses a slower gRPC transport.
+            let http = self.reserve_address();
+            flags.push(format!("--listen-client-http-urls=https://{http}"));
+        }
+        (self.nodes.scheme, self.nodes.flags) = ("https", flags);
+        metrics
+    }
+
+    fn reserve_address(&mut self) -> SocketAddr {
+        let port = Port::of_node();
+        let address = SocketAddr::from(([127, 0, 0, 1], port.number));
+        self.extra_ports.push(port);
+        address
+    }
+
     /// The addresses, as a client takes them.
     pub fn endpoints(&self) -> String {
         Vec::from_iter(self.addresses.iter().map(ToString::to_string)).join(",")
@@ -112,7 +160,7 @@ impl Cluster {
                 .with_context(|| format!("there is no metric {name}"))?
                 .parse()?)
         };
-        self.addresses.iter().map(of).collect()
+        self.metrics.iter().map(of).collect()
     }
 
     /// Microseconds of CPU that all nodes have used.
@@ -163,7 +211,7 @@ impl Cluster {
 }
 
 /// Where a node serves its clients.
-pub fn address(nodes: &raftwerk_launcher::Cluster, id: u64) -> SocketAddr {
+pub fn address(nodes: &Nodes, id: u64) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], nodes.port(id)))
 }
 

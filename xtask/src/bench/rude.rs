@@ -40,7 +40,7 @@ const COLUMNS: [(&str, &str); 7] = [
 ];
 
 pub fn run(run: &Run) -> Result<()> {
-    let (clients, servers) = (Clients::build(run.workspace)?, Servers::new(run)?);
+    let (clients, servers) = (Clients::build(run)?, Servers::new(run)?);
     let (etcd, seconds) = (servers.etcd_version()?, if run.quick { 2 } else { 8 });
     let mut text = format!(
         " Each cell lists Raftwerk and etcd {etcd}.\n\n| abusive workload | {} |\n|---{}|\n",
@@ -78,7 +78,7 @@ fn measure(
 ) -> Result<Value> {
     let cluster = servers.start(system, 3)?;
     let apis = match system {
-        System::Raftwerk => "grpc,gateway,http",
+        System::Raftwerk | System::Baseline => "grpc,gateway,http",
         System::Etcd => "grpc,gateway",
     };
     let leaders = || {

@@ -11,11 +11,12 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::clients::{Clients, drive};
 use super::cluster::{Cluster, Servers, System, children_cpu};
+use super::tls::Certificates;
 use super::{Run, number};
 
 /// Which program makes a load, with its arguments except for the time.
@@ -44,6 +45,13 @@ const LOADS: [(&str, Load); 11] = [
     ("Kubernetes: 3 listers", Load::Outside("pages 3")),
 ];
 
+/// Loads of `bench/clients` that also run with TLS, as an ordinary user.
+const SECURE_LOADS: [(&str, &str); 3] = [
+    ("64 writers, TLS and authentication", "writes 64 256"),
+    ("256 writers, TLS and authentication", "writes 256 256"),
+    ("64 readers, TLS and authentication", "reads 64"),
+];
+
 /// What each round has measured, by the names of system and load.
 type Results = BTreeMap<String, Vec<Value>>;
 
@@ -61,21 +69,28 @@ pub fn run(run: &Run) -> Result<()> {
         false => (3, 3, 1_000_000),
     };
     let mut comparison = Comparison {
-        clients: Clients::build(run.workspace)?,
+        clients: Clients::build(run)?,
         servers: Servers::new(run)?,
         seconds,
         results: Results::new(),
     };
-    let mut systems = [System::Etcd, System::Raftwerk];
+    let mut systems = vec![System::Etcd, System::Raftwerk];
+    systems.extend(run.baseline.as_ref().map(|_| System::Baseline));
+    let certificates = comparison.servers.certificates()?;
     for _ in 0..rounds {
-        comparison.round(systems)?;
+        comparison.round(&systems)?;
+        comparison.secure_round(&systems, &certificates)?;
         systems.reverse();
     }
     for system in systems {
         comparison.fill(system, keys)?;
     }
     let (etcd, results) = (comparison.servers.etcd_version()?, comparison.results);
-    let tables = tables::write(&results)?;
+    if run.baseline.is_some() {
+        // The benchmarks page describes a single commit, so this comparison is only printed.
+        eprintln!("\n{}", tables::write(&results, System::Baseline)?);
+    }
+    let tables = tables::write(&results, System::Etcd)?;
     let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}");
     let result = json!({"etcd": etcd, "results": results});
     run.publish("## Throughput and latency", &text, result)
@@ -83,9 +98,9 @@ pub fn run(run: &Run) -> Result<()> {
 
 impl Comparison<'_> {
     /// Each load on one system and then on the other; at last, their leaders are killed.
-    fn round(&mut self, systems: [System; 2]) -> Result<()> {
+    fn round(&mut self, systems: &[System]) -> Result<()> {
         let mut clusters = Vec::new();
-        for system in systems {
+        for &system in systems {
             let cluster = self.servers.start(system, 3)?;
             drive(self.clients.command(&cluster.endpoints(), "fill 10000"))?;
             drive(self.clients.command(&cluster.endpoints(), "objects"))?;
@@ -116,6 +131,37 @@ impl Comparison<'_> {
             std::thread::sleep(Duration::from_millis(500));
             cluster.kill_leader()?;
             self.note(system, "killed", driving.join().expect("no panic")?);
+        }
+        Ok(())
+    }
+
+    fn secure_round(&mut self, systems: &[System], tls: &Certificates) -> Result<()> {
+        let mut clusters = Vec::new();
+        let command = |clients: &Clients, cluster: &Cluster, load: &str| {
+            let mut command = clients.command(&cluster.endpoints(), load);
+            command.env("BENCH_CA", tls.ca());
+            command
+        };
+        for &system in systems {
+            let cluster = self.servers.start_with(system, 3, Some(tls))?;
+            drive(command(&self.clients, &cluster, "fill 10000"))?;
+            let user = drive(command(&self.clients, &cluster, "user"))?;
+            let anonymous = drive(command(&self.clients, &cluster, "fill 1"));
+            ensure!(anonymous.is_err(), "{system:?} accepts anonymous writes");
+            clusters.push((system, cluster, user));
+        }
+        for (name, load) in SECURE_LOADS {
+            for (system, cluster, user) in &clusters {
+                let mut driver =
+                    command(&self.clients, cluster, &format!("{load} {}", self.seconds));
+                driver.env(
+                    "BENCH_TOKEN",
+                    user["token"]
+                        .as_str()
+                        .context("the login returned no token")?,
+                );
+                self.note(*system, name, measure(cluster, driver)?);
+            }
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 mod nodes;
 
 use std::fmt::Write as _;
+use std::iter::zip;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use serde_json::json;
 use super::clients::{Clients, drive};
 use super::{Run, rude};
 use crate::chart::grouped;
-use nodes::{Node, Nodes, PATIENCE};
+use nodes::{Node, Nodes, Order, PATIENCE};
 
 /// Time between two looks at a node.
 const LOOK: Duration = Duration::from_millis(100);
@@ -29,7 +30,7 @@ type Column = Vec<(&'static str, String)>;
 type Step<'a> = dyn Fn(&mut Nodes, f64) -> Result<Column> + 'a;
 
 pub fn run(run: &Run) -> Result<()> {
-    let clients = Clients::build(run.workspace)?;
+    let clients = Clients::build(run)?;
     let small = measure(run, &clients, 100_000)?;
     let large = measure(run, &clients, if run.quick { 200_000 } else { 10_000_000 })?;
     let (mut text, mut rows) = (String::from("\n\n"), json!({}));
@@ -42,17 +43,28 @@ pub fn run(run: &Run) -> Result<()> {
 }
 
 fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
-    let mut nodes = Nodes::start(run)?;
-    nodes.fill(keys)?;
     let mut column = vec![("keys", grouped(keys))];
     let rude = |nodes: &mut Nodes, _| be_rude(nodes, clients);
-    let steps: [&Step; 5] = [&overwrite, &restart, &catch_up, &fall_behind, &rude];
-    for step in steps {
-        let cells = step(&mut nodes, keys as f64)?;
-        for (name, cell) in &cells {
-            eprintln!("{} keys: {name}: {cell}", grouped(keys));
+    let clusters: [(Order, &[&Step]); 2] = [
+        (
+            Order::Ascending,
+            &[&overwrite, &restart, &catch_up, &fall_behind, &rude],
+        ),
+        (
+            Order::Scattered,
+            &[&restart_after_bulk_load, &restart_with_longest_log],
+        ),
+    ];
+    for (order, steps) in clusters {
+        let mut nodes = Nodes::start(run)?;
+        nodes.fill(keys, order)?;
+        for step in steps {
+            let cells = step(&mut nodes, keys as f64)?;
+            for (name, cell) in &cells {
+                eprintln!("{} keys: {name}: {cell}", grouped(keys));
+            }
+            column.extend(cells);
         }
-        column.extend(cells);
     }
     Ok(column)
 }
@@ -117,19 +129,53 @@ fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
 }
 
 fn restart(nodes: &mut Nodes, keys: f64) -> Result<Column> {
+    let rows = [
+        "restart: time to the first read, s",
+        "restart: entries after the snapshot",
+        "restart: resident bytes per key",
+        "restart: peak / resident memory",
+    ];
+    Ok(zip(rows, measure_restart(nodes, keys)?).collect())
+}
+
+fn restart_after_bulk_load(nodes: &mut Nodes, keys: f64) -> Result<Column> {
+    let rows = [
+        "restart after a bulk load: time to the first read, s",
+        "restart after a bulk load: transactions after the snapshot",
+    ];
+    Ok(zip(rows, measure_restart(nodes, keys)?).collect())
+}
+
+/// Kills the node under load, just before a snapshot would let it trim its log.
+fn restart_with_longest_log(nodes: &mut Nodes, keys: f64) -> Result<Column> {
+    let (load, began) = (nodes.load(None)?, Instant::now());
+    next_snapshot(&nodes.all[0], &mut Vec::new())?;
+    while !nodes.is_finishing_snapshot()? {
+        ensure!(began.elapsed() < 2 * PATIENCE, "the node takes no snapshot");
+        sleep(Duration::from_millis(5));
+    }
+    drop(load);
+    let rows = [
+        "restart before a snapshot: time to the first read, s",
+        "restart before a snapshot: entries after the previous one",
+        "restart before a snapshot: resident bytes per key",
+        "restart before a snapshot: peak / resident memory",
+    ];
+    Ok(zip(rows, measure_restart(nodes, keys)?).collect())
+}
+
+/// Returns the seconds taken, the entries replayed, the resident bytes per key and the peak ratio.
+fn measure_restart(nodes: &mut Nodes, keys: f64) -> Result<[String; 4]> {
     let node = &nodes.all[0];
     let entries = node.metric("log_last_index")? - node.metric("snapshot_index")?;
     let seconds = nodes.restart()?.as_secs_f64();
     let node = &nodes.all[0];
     let (resident, peak) = (node.memory("VmRSS:")?, node.memory("VmHWM:")?);
-    Ok(vec![
-        (
-            "restart: time to the first read, s",
-            format!("{seconds:.1}"),
-        ),
-        ("restart: entries after the snapshot", whole(entries)),
-        ("restart: resident bytes per key", whole(resident / keys)),
-        ("restart: peak / resident memory", ratio(peak, resident)),
+    Ok([
+        format!("{seconds:.1}"),
+        whole(entries),
+        whole(resident / keys),
+        ratio(peak, resident),
     ])
 }
 

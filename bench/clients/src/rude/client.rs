@@ -4,16 +4,14 @@ use std::net::SocketAddr;
 
 use anyhow::{Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use etcd_client::{Channel, DeleteOptions, GetOptions, KvClient};
+use etcd_client::{DeleteOptions, GetOptions, KvClient};
 use http_body_util::BodyExt;
 use hyper::Request;
-use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::header::AUTHORIZATION;
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use serde_json::json;
 use tonic::transport::Endpoint;
-use tower::util::BoxCloneSyncService;
-use tower::{BoxError, ServiceExt};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Api {
@@ -59,21 +57,14 @@ pub struct Client {
 
 impl Client {
     pub async fn new(node: SocketAddr, api: Api, token: &str) -> Result<Client> {
-        // The crate would log in for each connection, and hundreds of logins are a rudeness of their own.
-        let header = HeaderValue::from_str(token)?;
-        let sign = move |mut request: Request<_>| {
-            request.headers_mut().insert("token", header.clone());
-            request
-        };
-        let channel = Endpoint::try_from(format!("http://{node}"))?.connect_lazy();
-        let channel = BoxCloneSyncService::new(channel.map_request(sign).map_err(BoxError::from));
+        let endpoint = Endpoint::try_from(format!("http://{node}"))?;
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         Ok(Client {
             api,
             node,
             token: token.to_owned(),
-            grpc: etcd_client::Client::from_channel(Channel::Custom(channel), None).await?,
+            grpc: crate::secure::with_token(&endpoint, Some(token)).await?,
             http: legacy::Client::builder(TokioExecutor::new()).build(connector),
         })
     }

@@ -1,11 +1,11 @@
-//! The results of the server as Markdown: first as ratios to etcd, then as they were measured.
+//! The results of the server as Markdown: first as ratios to another system, then as they were measured.
 
 use std::fmt::Write;
 use std::iter::zip;
 
 use anyhow::Result;
 
-use super::{LOADS, Load, Results};
+use super::{LOADS, Load, Results, SECURE_LOADS, System};
 use crate::chart::grouped;
 
 /// The heading of each column, and its field.
@@ -21,19 +21,23 @@ const COLUMNS: [(&str, &str); 6] = [
 /// The first columns are also given as ratios.
 const RATIOS: usize = 3;
 
-pub fn write(results: &Results) -> Result<String> {
+pub fn write(results: &Results, other: System) -> Result<String> {
+    let name = format!("{other:?}").to_lowercase();
+    let loads = LOADS
+        .map(|(load, _)| load)
+        .into_iter()
+        .chain(SECURE_LOADS.map(|(load, _)| load));
     let ratio = |load: &str, field: &str| {
-        let [ours, etcd] = rounds(results, load, field);
-        let ratios = zip(ours, etcd).map(|(ours, etcd)| ours / etcd);
+        let [ours, theirs] = rounds(results, other, load, field);
+        let ratios = zip(ours, theirs).map(|(ours, theirs)| ours / theirs);
         rounded(median(ratios.collect()))
     };
     let both = |load: &str, field: &str| {
-        let medians = rounds(results, load, field).map(median);
+        let medians = rounds(results, other, load, field).map(median);
         medians.map(rounded).join(" / ")
     };
-    let mut out =
-        String::from("| ratio to etcd | rate | p99 | server CPU |\n|---|---:|---:|---:|\n");
-    for (load, _) in LOADS {
+    let mut out = format!("| ratio to {name} | rate | p99 | server CPU |\n|---|---:|---:|---:|\n");
+    for load in loads.clone() {
         let cells = COLUMNS[..RATIOS]
             .iter()
             .map(|(_, field)| ratio(load, field));
@@ -41,14 +45,17 @@ pub fn write(results: &Results) -> Result<String> {
     }
     let headings = COLUMNS.map(|(heading, _)| heading).join(" | ");
     let rule = "|---:".repeat(COLUMNS.len());
-    writeln!(out, "\n| Raftwerk / etcd | {headings} |\n|---{rule}|")?;
-    for (load, _) in LOADS {
+    writeln!(out, "\n| Raftwerk / {name} | {headings} |\n|---{rule}|")?;
+    for load in loads.clone() {
         let cells = COLUMNS.map(|(_, field)| both(load, field));
         writeln!(out, "| {load} | {} |", cells.join(" | "))?;
     }
     let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
-    out += "\n| measurement | Raftwerk / etcd | ratio to etcd |\n|---|---:|---:|\n";
+    writeln!(
+        out,
+        "\n| measurement | Raftwerk / {name} | ratio to {name} |\n|---|---:|---:|"
+    )?;
     for (what, load, field) in [
         (
             "Kubernetes: p99 from an update to its event, ms",
@@ -77,13 +84,13 @@ pub fn write(results: &Results) -> Result<String> {
     Ok(out)
 }
 
-/// A field in each round, of Raftwerk and of etcd.
-fn rounds(results: &Results, load: &str, field: &str) -> [Vec<f64>; 2] {
-    let of_etcd = match LOADS.iter().find(|(name, _)| *name == load) {
-        Some((_, Load::Http(_, other))) => other,
+/// A field in each round, of Raftwerk and of the other system.
+fn rounds(results: &Results, other: System, load: &str, field: &str) -> [Vec<f64>; 2] {
+    let theirs = match LOADS.iter().find(|(name, _)| *name == load) {
+        Some((_, Load::Http(_, grpc))) if other == System::Etcd => grpc,
         _ => load,
     };
-    [format!("Raftwerk {load}"), format!("Etcd {of_etcd}")]
+    [format!("Raftwerk {load}"), format!("{other:?} {theirs}")]
         .map(|name| values(results, &name, field))
 }
 

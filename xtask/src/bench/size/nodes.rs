@@ -21,6 +21,13 @@ pub const PATIENCE: Duration = Duration::from_secs(600);
 const FILLERS: u64 = 8;
 const BATCH: u64 = 128;
 
+/// The order in which keys are inserted.
+#[derive(Clone, Copy)]
+pub enum Order {
+    Ascending,
+    Scattered,
+}
+
 /// A node that runs.
 pub struct Node {
     id: u64,
@@ -110,10 +117,32 @@ impl Nodes {
         Ok(began.elapsed())
     }
 
+    /// Whether the first node is writing a snapshot that has reached 80% of the previous one's size.
+    pub fn is_finishing_snapshot(&self) -> Result<bool> {
+        let (mut previous, mut written) = (0, 0);
+        for file in fs::read_dir(self.cluster.data(1).join("snapshots"))? {
+            let path = file?.path();
+            // The node may have renamed or removed it since it was listed.
+            let bytes = path.metadata().map_or(0, |file| file.len());
+            match path.extension().and_then(|extension| extension.to_str()) {
+                Some("snap") => previous = bytes.max(previous),
+                Some("new") => written = bytes,
+                _ => {}
+            }
+        }
+        Ok(written > previous / 5 * 4)
+    }
+
     /// Writes this many keys of 15 bytes, with values of 256.
-    pub fn fill(&self, keys: u64) -> Result<()> {
+    pub fn fill(&self, keys: u64, order: Order) -> Result<()> {
         let (address, value, began) = (self.all[0].address, "v".repeat(256), Instant::now());
-        let put = |key| format!(r#"{{"do":"put","key":"key/{key:011}","value":"{value}"}}"#);
+        let put = |number: u64| {
+            let key = match order {
+                Order::Ascending => number as u32,
+                Order::Scattered => (number as u32).wrapping_mul(2_654_435_761),
+            };
+            format!(r#"{{"do":"put","key":"key/{key:011}","value":"{value}"}}"#)
+        };
         let fill = |filler| {
             for first in (filler * BATCH..keys).step_by((FILLERS * BATCH) as usize) {
                 let puts = Vec::from_iter((first..keys.min(first + BATCH)).map(put));
