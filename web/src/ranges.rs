@@ -149,7 +149,7 @@ impl Scene {
     /// The last decision.
     #[must_use]
     pub fn newest(&self) -> Option<String> {
-        self.view.map.decisions.last().cloned()
+        self.view.map.localized_decisions().next()
     }
 
     /// The node that leads a group. A report outlives its leader by a moment.

@@ -16,6 +16,7 @@ mod health;
 mod keys;
 mod placement;
 mod plan;
+mod reason;
 mod recovery;
 mod requests;
 mod scaling;
@@ -31,6 +32,7 @@ pub use hand_over::{HandOver, Phase, Progress};
 pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};
 pub use plan::{Migration, MigrationSize, RangePlan};
+pub use reason::Reason;
 pub use requests::check_name;
 pub use steps::{LeaderReport, Step};
 
@@ -59,6 +61,11 @@ pub struct RangeMap {
     pub labels: Vec<NodeLabel>,
     /// Recent changes with their reasons, oldest first.
     pub decisions: Vec<String>,
+    /// The last entries of `decisions` as message keys and values, for the web UI. The format is not stable.
+    // Needs no feature level: if an older node drops it, the UI shows `decisions`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
+    pub reasons: Vec<Reason>,
     /// The key migration in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hand_over: Option<Box<HandOver>>,

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Only the web UI selects a language, so servers and tools always produce English. Messages are for
-//! display: never compare, parse or hash them.
+//! display: never compare, parse or hash them. The exception is `placement.txt`, whose English is stored.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -22,6 +22,7 @@ pub const LANGUAGES: [(&str, &str); 2] = [("en", "English"), ("de", "Deutsch")];
 /// This crate's catalog files.
 pub const FILES: &[&str] = &[
     include_str!("../text/events.txt"),
+    include_str!("../text/placement.txt"),
     include_str!("../text/rules.txt"),
     include_str!("../text/views.txt"),
 ];
@@ -79,8 +80,12 @@ impl Catalog {
 /// The message in the current language, or the key if there is none.
 #[must_use]
 pub fn get(key: &'static str) -> &'static str {
+    find(key).unwrap_or(key)
+}
+
+pub(crate) fn find(key: &str) -> Option<&'static str> {
     static CATALOG: LazyLock<Catalog> = LazyLock::new(|| Catalog::parse(FILES));
-    CATALOG.find(key).unwrap_or(key)
+    CATALOG.find(key)
 }
 
 /// Replaces `{name}` with its value, and `{name|one|many}` with the form that fits the value.

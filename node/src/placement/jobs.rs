@@ -8,6 +8,7 @@ use super::hand_over::{Attempt, Next};
 use super::{Ending, JobId, Output, Placement, Refusal, Task};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange};
+use raftwerk_wire::reason;
 
 const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being restored; `raftwerk range add` \
                           moves existing keys to the new range";
@@ -212,7 +213,10 @@ impl Placement {
             Purpose::Record(position, _) if !self.is_at(*position) => Ok(None),
             Purpose::Record(_, progress) => Ok(self.view.map.record(progress.clone())),
             Purpose::Request(RangeChange::Abort {}) if broken!(self.options.fault, AbortsLate) => {
-                Ok(self.view.map.record(Progress::Abort(String::new())))
+                Ok(self
+                    .view
+                    .map
+                    .record(Progress::Abort(reason!("placement.requested"))))
             }
             Purpose::Request(change) => self.plan(change, true),
             // A later round tries again.
@@ -235,7 +239,7 @@ impl Placement {
             Ok(Some(decision)) => {
                 let mut map = self.view.map.clone();
                 map.apply(&decision);
-                job.proposed = Some(decision.reason);
+                job.proposed = Some(decision.reason.to_string());
                 self.ask(job, Task::Propose(map));
             }
             Ok(None) => self.finish(now, job, Ok(None)),
@@ -302,9 +306,9 @@ impl Placement {
         };
         (new != old).then(|| Decision {
             reason: match zone.as_str() {
-                _ if new.full => format!("Node {id} gets no more load: its disk is full."),
-                "" => format!("Node {id} takes load again."),
-                zone => format!("Node {id} takes load in zone {zone}."),
+                _ if new.full => reason!("placement.unavailable", node = id),
+                "" => reason!("placement.available", node = id),
+                zone => reason!("placement.zone", node = id, zone),
             },
             action: Action::Label(new),
         })

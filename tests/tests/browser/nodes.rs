@@ -184,7 +184,7 @@ async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<
     browser.click("#drain-1").await?;
     browser.click("#confirm").await?;
     browser
-        .wait_for_text("#decisions", "Node 1 is being drained")
+        .wait_for_text("#decisions", "S1 is being drained")
         .await?;
     browser.wait_for("return document.querySelectorAll('.holder:not(.down)').length === 3 && document.querySelector('[data-row=main] [data-on=\"1\"] .is-follower')").await?;
     let add = "const all = document.querySelectorAll('#ranges input'); \

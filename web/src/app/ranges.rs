@@ -47,7 +47,7 @@ impl App {
         let newest = match &self.shared.borrow().live {
             _ if !self.router.ranges => return None,
             Some(live) => self.source.remote.scene(live).newest(),
-            None => self.source.run().newest().map(str::to_string),
+            None => self.source.run().newest(),
         };
         Some(newest.unwrap_or_default())
     }

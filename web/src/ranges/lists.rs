@@ -160,14 +160,14 @@ impl Board {
     /// Each has the number of the generation that it made.
     pub(super) fn decisions(&self) -> Html {
         let map = &self.scene.view.map;
-        let newest_first = (0..=map.generation).rev().zip(map.decisions.iter().rev());
-        let row = |(number, reason): (u64, &String)| {
+        let newest_first = (0..=map.generation).rev().zip(map.localized_decisions());
+        let row = |(number, reason): (u64, String)| {
             html! { <li key={number} value={number.to_string()}>{ reason }</li> }
         };
         html! {
             <section class="decided" aria-label={t!("ranges.decisions")} tabindex="0">
                 <h2>{ if map.is_unused() { t!("ranges.no-decisions") } else { t!("ranges.latest-decisions") } }</h2>
-                <ol id="decisions" lang="en" aria-live="polite">{ for newest_first.map(row) }</ol>
+                <ol id="decisions" aria-live="polite">{ for newest_first.map(row) }</ol>
             </section>
         }
     }

@@ -12,11 +12,18 @@ use raftwerk_wire::view::NodeCondition;
 /// Later marks, and later stretches of a lane, are left out.
 const MOST: usize = 1_024;
 
+struct Mark {
+    position: u64,
+    kind: LandmarkKind,
+    /// Rendered on demand, because the reader can switch languages during a run.
+    text: Box<dyn Fn() -> String>,
+}
+
 pub struct Track {
     /// The last tick that was played.
     pub end: u64,
     lanes: Vec<Lane>,
-    marks: Vec<Landmark>,
+    marks: Vec<Mark>,
     /// For each tick at which they changed: the generation of the map, the elections of each range, and the
     /// highest id among the members of `main`.
     known: Vec<(u64, u64, Vec<u64>, u64)>,
@@ -37,8 +44,8 @@ impl Track {
     /// Adds the next tick, which began with this deed.
     pub fn add(&mut self, now: &Moment, done: Option<&Event>) {
         self.end = now.tick;
-        if let Some(event) = done {
-            self.mark(LandmarkKind::Fault, &action_label(event));
+        if let Some(event) = done.cloned() {
+            self.mark(LandmarkKind::Fault, move || action_label(&event));
         }
         for (node, _) in now.cluster.nodes() {
             self.extend(node, now);
@@ -54,11 +61,13 @@ impl Track {
         };
         // The node has asked for that itself, so it is not among the decisions of the map.
         if newest > highest {
-            let text = t!("ranges.joined", newest);
-            self.mark(LandmarkKind::Commit, &text);
+            let text = move || t!("ranges.joined", newest);
+            self.mark(LandmarkKind::Commit, text);
         }
-        if let Some(reason) = map.decisions.last().filter(|_| map.generation > generation) {
-            self.mark(LandmarkKind::Commit, reason);
+        if let Some(reason) = map.reasons.last().filter(|_| map.generation > generation) {
+            let reason = reason.clone();
+            let text = move || reason.localized().unwrap_or_default();
+            self.mark(LandmarkKind::Commit, text);
         }
         for range in map.groups() {
             let at = range.group as usize - 1;
@@ -66,8 +75,9 @@ impl Track {
             if let Some(node) = leader.and_then(|replica| range.node_of(replica))
                 && elections[at] > before.get(at).copied().unwrap_or(0)
             {
-                let text = t!("ranges.elected", node, range = range.name);
-                self.mark(LandmarkKind::Leader, &text);
+                let range = range.name.clone();
+                let text = move || t!("ranges.elected", node, range);
+                self.mark(LandmarkKind::Leader, text);
             }
         }
         if (generation, &before, highest) != (map.generation, &elections, newest) {
@@ -76,14 +86,12 @@ impl Track {
         }
     }
 
-    fn mark(&mut self, kind: LandmarkKind, text: &str) {
+    fn mark(&mut self, kind: LandmarkKind, text: impl Fn() -> String + 'static) {
         if self.marks.len() < MOST {
-            self.marks.push(Landmark {
-                time: self.end * TICK,
+            self.marks.push(Mark {
                 position: self.end,
                 kind,
-                text: text.to_string(),
-                what: None,
+                text: Box::new(text),
             });
         }
     }
@@ -140,16 +148,23 @@ impl Track {
     }
 
     /// What happened last, up to a tick.
-    pub fn newest(&self, tick: u64) -> Option<&str> {
+    pub fn newest(&self, tick: u64) -> Option<String> {
         let found = self.marks.iter().rfind(|mark| mark.position <= tick);
-        found.map(|mark| mark.text.as_str())
+        found.map(|mark| (mark.text)())
     }
 
     pub fn timeline(&self) -> Timeline {
+        let landmark = |mark: &Mark| Landmark {
+            time: mark.position * TICK,
+            position: mark.position,
+            kind: mark.kind,
+            text: (mark.text)(),
+            what: None,
+        };
         Timeline {
             end_time: self.end * TICK,
             lanes: self.lanes.clone(),
-            marks: self.marks.clone(),
+            marks: self.marks.iter().map(landmark).collect(),
         }
     }
 }

@@ -24,7 +24,7 @@ fn read(path: &Path) -> String {
 /// The source code, without comment lines and indentation.
 fn source() -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let all = ["wire/src", "sim/src", "web/src"]
+    let all = ["wire/src", "node/src/placement", "sim/src", "web/src"]
         .map(|path| read(&root.join(path)))
         .concat();
     all.lines()
@@ -77,7 +77,8 @@ fn every_key_is_defined_once_with_the_same_placeholders_in_both_languages() {
 #[test]
 fn every_call_names_a_message_and_fills_its_placeholders() {
     let (source, catalog) = (source(), Catalog::parse(&files()));
-    for (at, call) in source.match_indices("t!(\"") {
+    let calls = ["t!(\"", "reason!(\""].map(|call| source.match_indices(call));
+    for (at, call) in calls.into_iter().flatten() {
         if !source[..at].ends_with(char::is_alphanumeric) {
             let (key, rest) = source[at + call.len()..].split_once('"').unwrap();
             assert_eq!(

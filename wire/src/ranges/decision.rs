@@ -1,6 +1,6 @@
 //! A change of the map or of the members of `main`, with its reason.
 
-use super::{KeyRange, NodeLabel, Progress, RangeMap, Replica};
+use super::{KeyRange, NodeLabel, Progress, RangeMap, Reason, Replica};
 use crate::client::MemberChange;
 
 /// How many reasons the map keeps.
@@ -11,8 +11,8 @@ const KEPT: usize = 24;
 pub struct Decision {
     /// What.
     pub action: Action,
-    /// What and why, as a sentence.
-    pub reason: String,
+    /// What and why.
+    pub reason: Reason,
 }
 
 /// What a decision does.
@@ -55,7 +55,7 @@ pub enum Action {
 }
 
 impl Action {
-    pub(super) fn because(self, reason: String) -> Option<Decision> {
+    pub(super) fn because(self, reason: Reason) -> Option<Decision> {
         Some(Decision {
             action: self,
             reason,
@@ -68,10 +68,7 @@ impl RangeMap {
     pub fn apply(&mut self, decision: &Decision) {
         self.generation += 1;
         let generation = self.generation;
-        self.decisions.push(decision.reason.clone());
-        if self.decisions.len() > KEPT {
-            self.decisions.remove(0);
-        }
+        self.log(&decision.reason);
         match decision.action {
             Action::Add(ref new) => {
                 if self.hand_overs > 0 {
@@ -132,6 +129,24 @@ impl RangeMap {
             }
             Action::Members(_) | Action::HandOver(_) => {}
         }
+    }
+
+    pub(super) fn log(&mut self, reason: &Reason) {
+        self.decisions.push(reason.to_string());
+        self.reasons.push(reason.clone());
+        self.decisions
+            .drain(..self.decisions.len().saturating_sub(KEPT));
+        self.reasons
+            .drain(..self.reasons.len().saturating_sub(KEPT));
+    }
+
+    /// The recent decisions for the web UI, newest first.
+    pub fn localized_decisions(&self) -> impl Iterator<Item = String> {
+        let mut reasons = self.reasons.iter().rev();
+        self.decisions.iter().rev().map(move |stored| {
+            let localized = reasons.next().and_then(Reason::localized);
+            localized.unwrap_or_else(|| stored.clone())
+        })
     }
 
     pub(super) fn insert(&mut self, new: KeyRange) {

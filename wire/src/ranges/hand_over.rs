@@ -9,13 +9,14 @@
 //! Only `Copying` leads to another phase, so the one entry of `main` that ends it decides who has the keys.
 //! No step depends on where the replicas are, so they may move meanwhile.
 
-use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, range_keys};
+use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, Reason, range_keys};
+use crate::reason;
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
 
-/// The words in every decision that aborts a hand-over. No name of a range has a space. Decisions are
-/// stored as sentences, also by e3c4c09, so they can only be found by their words.
-pub(super) const ABORTED: &str = "is aborted";
+/// The words in every decision that aborts a hand-over. No name of a range has a space. Older nodes
+/// store only the sentence.
+const ABORTED: &str = "is aborted";
 
 /// A key migration in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,7 +79,7 @@ pub enum Progress {
         revision: u64,
     },
     /// It is aborted, for this reason.
-    Abort(String),
+    Abort(Reason),
     /// Both stores have done their part.
     End,
 }
@@ -126,20 +127,35 @@ impl RangeMap {
             Progress::Begin(new) => new,
             _ => self.hand_over.as_ref()?,
         };
-        let what = match &progress {
-            Progress::Begin(_) => "begins: an operator asked for it".to_string(),
-            Progress::Copied { copied, keys } => format!("has copied {copied} of {keys} keys"),
-            Progress::Switch { keys, .. } => format!("changes the map: all {keys} keys are copied"),
-            Progress::Abort(why) => format!("{ABORTED}: {why}"),
-            Progress::End => "has ended".to_string(),
-        };
         let name = |group| match &state.spare {
             Some(spare) if spare.group == group => &spare.name,
             _ => self.name_of(group),
         };
         let (source, target) = (name(state.source), name(state.target));
-        let (from, to) = (&state.from, &state.to);
-        let reason = format!("The hand-over of {from}..{to} from {source} to {target} {what}.");
+        let interval = format!("{}..{}", state.from, state.to);
+        let reason = match &progress {
+            Progress::Begin(_) => reason!("placement.migration_started", interval, source, target)
+                .due_to(reason!("placement.requested")),
+            Progress::Copied { copied, keys } => reason!(
+                "placement.migration_copied",
+                interval,
+                source,
+                target,
+                copied,
+                keys
+            ),
+            Progress::Switch { keys, .. } => reason!(
+                "placement.migration_switched",
+                interval,
+                source,
+                target,
+                keys
+            ),
+            Progress::Abort(why) => {
+                reason!("placement.migration_aborted", interval, source, target).due_to(why.clone())
+            }
+            Progress::End => reason!("placement.migration_ended", interval, source, target),
+        };
         Action::HandOverKeys(progress).because(reason)
     }
 
@@ -284,7 +300,7 @@ impl RangesView {
     pub(super) fn abort(&self) -> Result<Option<Decision>, String> {
         match self.map.hand_over.as_ref().map(|state| state.phase) {
             Some(Phase::Copying) => {
-                let why = "an operator asked for it".to_string();
+                let why = reason!("placement.requested");
                 Ok(self.map.record(Progress::Abort(why)))
             }
             Some(Phase::Switched) => Err(

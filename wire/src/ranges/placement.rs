@@ -13,7 +13,8 @@
 //! Guarantees: one move at a time, not counting a range that has lost its majority; most replicas of a
 //! range answer after each move; while nodes stay as they are, the decisions come to an end.
 
-use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView};
+use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView, Reason};
+use crate::reason;
 
 /// A node with its load.
 pub(super) struct Host {
@@ -97,10 +98,10 @@ impl KeyRange {
             replica,
             pinned,
         }
-        .because(format!(
-            "Node {node} becomes the leader of {}: an operator asked for it.",
-            self.name
-        ))
+        .because(
+            reason!("placement.leader", node, name = self.name)
+                .due_to(reason!("placement.requested")),
+        )
     }
 }
 
@@ -133,9 +134,7 @@ impl<'a> Placement<'a> {
         let (view, name) = (self.view, &range.name);
         let report = view.report(range.group).filter(|_| range.moving > 0)?;
         if report.generation >= range.moving && range.matches(report) {
-            return Action::Finish(range.group).because(format!(
-                "The move of {name} has ended: its new members are committed."
-            ));
+            return Action::Finish(range.group).because(reason!("placement.moved", name));
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
         let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
@@ -147,9 +146,7 @@ impl<'a> Placement<'a> {
         if !replicas.any(|replica| replica.arriving || replica.leaving) {
             return None;
         }
-        Action::CallOff(range.group).because(format!(
-            "The move of {name} is called off: node {dead} is gone."
-        ))
+        Action::CallOff(range.group).because(reason!("placement.move_canceled", name, node = dead))
     }
 
     /// If the way back from a move is called off too, both the old and the new replica stay.
@@ -168,7 +165,7 @@ impl<'a> Placement<'a> {
             range,
             worst,
             None,
-            &format!("it has more than {REPLICAS} replicas"),
+            reason!("placement.too_many", wanted = REPLICAS),
         )
     }
 
@@ -177,10 +174,10 @@ impl<'a> Placement<'a> {
             let from = replica.node;
             let host = self.host(from);
             let why = match host {
-                None => "was removed",
-                Some(host) if host.label.leaving => "is leaving",
-                Some(host) if host.label.draining => "is being drained",
-                Some(host) if host.health == Health::Dead => "has been silent for too long",
+                None => reason!("placement.removed", node = from),
+                Some(host) if host.label.leaving => reason!("placement.leaving", node = from),
+                Some(host) if host.label.draining => reason!("placement.draining", node = from),
+                Some(host) if host.health == Health::Dead => reason!("placement.dead", node = from),
                 Some(_) => return None,
             };
             let to = self.best(range, Some(from), Health::Alive);
@@ -194,7 +191,7 @@ impl<'a> Placement<'a> {
             let is_stuck = range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
             let stays = |other: &&Host| is_stuck && other.health.is_alive() && !other.label.leaving;
             let to = to.or_else(|| self.hosts.iter().find(stays));
-            self.shift(range, Some(from), to, &format!("node {from} {why}"))
+            self.shift(range, Some(from), to, why)
         })
     }
 
@@ -208,7 +205,7 @@ impl<'a> Placement<'a> {
             range,
             None,
             Some(to),
-            &format!("it has only {count} of {REPLICAS} replicas"),
+            reason!("placement.too_few", count, wanted = REPLICAS),
         )
     }
 
@@ -227,8 +224,8 @@ impl<'a> Placement<'a> {
             }
             let to = self.best(range, from, Health::Steady);
             let to = to.filter(|to| self.neighbours(range, from, to) == 0)?;
-            let why = format!("two of its replicas are in zone {}", host.label.zone);
-            self.shift(range, from, Some(to), &why)
+            let why = reason!("placement.same_zone", zone = host.label.zone);
+            self.shift(range, from, Some(to), why)
         })
     }
 
@@ -240,11 +237,14 @@ impl<'a> Placement<'a> {
             (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
         });
         let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
-        let why = format!(
-            "node {} has {} replicas, while node {} has {}",
-            from.label.node, from.replicas, to.label.node, to.replicas
+        let why = reason!(
+            "placement.replica_load",
+            from_node = from.label.node,
+            more = from.replicas,
+            to_node = to.label.node,
+            fewer = to.replicas
         );
-        self.shift(range, Some(from.label.node), Some(to), &why)
+        self.shift(range, Some(from.label.node), Some(to), why)
     }
 
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
@@ -259,11 +259,21 @@ impl<'a> Placement<'a> {
             .min_by_key(|host| host.leads)
             .filter(|to| from.leads >= to.leads + 2)?;
         let (group, replica) = (range.group, range.on(to.label.node)?.id);
+        let what = reason!("placement.leader", node = to.label.node, name = range.name);
+        let why = reason!(
+            "placement.leader_load",
+            from_node = from.label.node,
+            more = from.leads,
+            to_node = to.label.node,
+            fewer = to.leads
+        );
         let pinned = false;
-        Action::Prefer { group, replica, pinned }.because(format!(
-            "Node {0} becomes the leader of {1}: node {2} leads {3} ranges, while node {0} leads {4}.",
-            to.label.node, range.name, from.label.node, from.leads, to.leads
-        ))
+        Action::Prefer {
+            group,
+            replica,
+            pinned,
+        }
+        .because(what.due_to(why))
     }
 
     /// A move, if most replicas answer after it.
@@ -272,17 +282,17 @@ impl<'a> Placement<'a> {
         range: &KeyRange,
         from: Option<u64>,
         to: Option<&Host>,
-        why: &str,
+        why: Reason,
     ) -> Option<Decision> {
         let (group, name, to) = (range.group, &range.name, to.map(|host| host.label.node));
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let after: Vec<u64> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
         let what = match (from, to) {
             _ if !self.view.has_majority(&after) => return None,
-            (Some(from), Some(to)) => format!("moves from node {from} to node {to}"),
-            (None, Some(to)) => format!("gets a replica on node {to}"),
-            (Some(from), None) if after.len() >= REPLICAS => format!("leaves node {from}"),
-            (_, None) => "loses a replica that no other node can take".to_string(),
+            (Some(from_node), Some(to_node)) => reason!("placement.move", name, from_node, to_node),
+            (None, Some(node)) => reason!("placement.grow", name, node),
+            (Some(node), None) if after.len() >= REPLICAS => reason!("placement.trim", name, node),
+            (_, None) => reason!("placement.shrink", name),
         };
         let pinned = false;
         Action::Move {
@@ -291,7 +301,7 @@ impl<'a> Placement<'a> {
             to,
             pinned,
         }
-        .because(format!("Range {name} {what}: {why}."))
+        .because(what.due_to(why))
     }
 
     /// The best node for another replica, if the one on `from` goes.

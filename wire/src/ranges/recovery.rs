@@ -5,8 +5,8 @@
 //! The group begins in the middle of an import: it serves no client until a restore has given it keys, and
 //! a revision far above the old ones.
 
-use super::hand_over::ABORTED;
 use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
+use crate::reason;
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
 use raftwerk_kv::{Command, HandOverStep, ImportStep, Request};
 
@@ -86,9 +86,9 @@ impl RangeMap {
         }
         self.generation += 1;
         self.labels.clear();
-        self.decisions = vec![format!(
-            "All ranges begin again on node {node}: the cluster was recovered."
-        )];
+        self.decisions.clear();
+        self.reasons.clear();
+        self.log(&reason!("placement.cluster_recovered", node));
     }
 }
 
@@ -182,23 +182,17 @@ impl RangesView {
             unreachable!("a range that the map lacks is added")
         };
         let nodes = Vec::from_iter(placed.replicas.iter().map(|replica| replica.node));
-        view.map.apply(&Decision {
-            action: Action::Add(range.founded_again(&nodes)),
-            reason: format!(
-                "Range {} begins again with new replicas: an operator has recovered it.",
-                range.name
-            ),
-        });
+        let mut reason = reason!("placement.recovered", name = range.name);
         // The new group has nothing of what was sealed or copied so far.
         if let Some(state) = &mut view.map.hand_over
             && state.phase == Phase::Copying
             && [state.source, state.target].contains(&range.group)
         {
             state.phase = Phase::Aborting;
-            if let Some(reason) = view.map.decisions.last_mut() {
-                reason.push_str(&format!(" So its hand-over {ABORTED}."));
-            }
+            reason = reason!("placement.recovered_migrating", name = range.name);
         }
+        let action = Action::Add(range.founded_again(&nodes));
+        view.map.apply(&Decision { action, reason });
         Ok(view.map)
     }
 }

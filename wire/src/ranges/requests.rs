@@ -5,6 +5,7 @@ use super::{
     Action, Decision, Health, KeyRange, MAIN, MAX_GROUPS, MAX_RANGES, NodeLabel, REPLICAS,
     RangeChange, RangesView, Replica,
 };
+use crate::reason;
 use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
 /// Longest name of a range or a zone.
@@ -123,9 +124,7 @@ impl RangesView {
         if range.replicas.is_empty() {
             return Err("every node is unresponsive or drained".to_string());
         }
-        Ok(Action::Add(range).because(format!(
-            "Range {name} begins on the nodes that hold the fewest replicas."
-        )))
+        Ok(Action::Add(range).because(reason!("placement.added", name)))
     }
 
     fn move_replica(&self, name: &str, from: u64, to: u64) -> Result<Option<Decision>, String> {
@@ -161,7 +160,7 @@ impl RangesView {
             range,
             Some(from),
             placement.host(to),
-            "an operator asked for it",
+            reason!("placement.requested"),
         );
         let mut decision = decision.ok_or("too few replicas would be reachable after the move")?;
         if let Action::Move { pinned, .. } = &mut decision.action {
@@ -190,11 +189,11 @@ impl RangesView {
             );
         }
         let what = if draining {
-            "is being drained"
+            reason!("placement.draining", node)
         } else {
-            "may hold replicas again"
+            reason!("placement.undrained", node)
         };
         Ok(Action::Label(NodeLabel { draining, ..label })
-            .because(format!("Node {node} {what}: an operator asked for it.")))
+            .because(what.due_to(reason!("placement.requested"))))
     }
 }

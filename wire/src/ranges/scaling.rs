@@ -3,8 +3,9 @@
 //! Guarantees: most voters answer after each change, and a node is removed only when it holds no
 //! replica. So a range that has lost its majority can still get it back.
 
-use super::{Action, Decision, Health, NodeLabel, NodeState, RangesView};
+use super::{Action, Decision, Health, MAIN, NodeLabel, NodeState, RangesView};
 use crate::client::MemberChange;
+use crate::reason;
 
 /// More voters make commits slower, and add little safety.
 const MAX_VOTERS: usize = 7;
@@ -29,9 +30,8 @@ impl RangesView {
         let labels = able.map(|node| self.map.label(node.id));
         let willing = labels.filter(|label| label.serves() || (must_go && !label.leaving));
         let to = willing.min_by_key(|label| label.draining)?.node;
-        Action::HandOver(to).because(format!(
-            "Node {to} becomes the leader of main: node {leader} is being drained."
-        ))
+        let what = reason!("placement.leader", node = to, name = MAIN);
+        Action::HandOver(to).because(what.due_to(reason!("placement.draining", node = leader)))
     }
 
     /// Takes the leadership of `main` from a node whose disk is full, if there are ranges. It goes to the
@@ -46,9 +46,8 @@ impl RangesView {
             node.id != full && node.voter && node.health.is_alive() && label.serves() && !label.full
         });
         let to = able.min_by_key(|node| node.id < full)?.id;
-        Action::HandOver(to).because(format!(
-            "Node {to} becomes the leader of main: node {full} has a full disk."
-        ))
+        let what = reason!("placement.leader", node = to, name = MAIN);
+        Action::HandOver(to).because(what.due_to(reason!("placement.disk_full", node = full)))
     }
 
     fn adjust_voters(&self, floor: usize) -> Option<Decision> {
@@ -60,9 +59,9 @@ impl RangesView {
             .count();
         let wanted = (present.max(floor).clamp(1, MAX_VOTERS) - 1) | 1;
         let why = match wanted {
-            1 => "a cluster of fewer than 3 nodes should have one voter".to_string(),
-            _ if present < wanted => format!("the cluster should keep {wanted} voters"),
-            _ => format!("a cluster of {present} nodes should have {wanted} voters"),
+            1 => reason!("placement.one_voter"),
+            _ if present < wanted => reason!("placement.keep_voters", wanted),
+            _ => reason!("placement.voters", present, wanted),
         };
         if self.voters().len() > wanted {
             let others = self
@@ -72,28 +71,29 @@ impl RangesView {
             let node = others.max_by_key(|node| (!stays(node), node.health))?;
             let id = node.id;
             let why = match node.health {
-                _ if self.map.label(id).leaving => "it is leaving",
-                Health::Dead => "it has been silent for too long",
-                _ => &why,
+                _ if self.map.label(id).leaving => reason!("placement.voter_leaving"),
+                Health::Dead => reason!("placement.voter_dead"),
+                _ => why,
             };
             let change = self.can_spare(id).then_some(MemberChange::Demote { id })?;
-            return Action::Members(change).because(format!("Node {id} becomes a learner: {why}."));
+            return Action::Members(change)
+                .because(reason!("placement.demote", node = id).due_to(why));
         }
         let id = staying()
             .find(|node| !node.voter && node.health == Health::Steady)?
             .id;
         let too_few = staying().filter(|node| node.voter).count() < wanted;
         let change = too_few.then_some(MemberChange::Promote { id })?;
-        Action::Members(change).because(format!("Node {id} becomes a voter: {why}."))
+        Action::Members(change).because(reason!("placement.promote", node = id).due_to(why))
     }
 
     fn remove(&self, floor: Option<usize>) -> Option<Decision> {
         self.nodes.iter().find_map(|node| {
             let id = node.id;
             let why = if self.map.label(id).leaving {
-                "is leaving"
+                reason!("placement.remove_leaving", node = id)
             } else if node.health == Health::Dead && self.not_leaving().count() > floor? {
-                "has been silent for too long"
+                reason!("placement.remove_dead", node = id)
             } else {
                 return None;
             };
@@ -102,9 +102,7 @@ impl RangesView {
                 (node.voter && floor.is_some()) || self.map.held_by(id).next().is_some();
             let change =
                 (!is_needed && self.can_spare(id)).then_some(MemberChange::Remove { id })?;
-            Action::Members(change).because(format!(
-                "Node {id} is removed: it {why}, and holds no replica."
-            ))
+            Action::Members(change).because(why)
         })
     }
 
@@ -115,7 +113,7 @@ impl RangesView {
             node,
             ..NodeLabel::default()
         })
-        .because(format!("Node {node} has left the cluster."))
+        .because(reason!("placement.left", node))
     }
 
     /// Lets a node that is stopping leave, unless fewer than `floor` living nodes would stay. So a cluster
@@ -132,9 +130,7 @@ impl RangesView {
             leaving: true,
             ..self.map.label(node)
         })
-        .because(format!(
-            "Node {node} is being drained: it was asked to stop and leave the cluster."
-        ))
+        .because(reason!("placement.stopping", node))
     }
 
     fn not_leaving(&self) -> impl Iterator<Item = &NodeState> {

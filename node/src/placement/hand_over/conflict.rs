@@ -98,5 +98,5 @@ fn first_key(answer: &OperationAnswer) -> Option<String> {
 }
 
 fn abort(why: String) -> Next {
-    Next::Record(Progress::Abort(why))
+    Next::Record(Progress::Abort(why.into()))
 }

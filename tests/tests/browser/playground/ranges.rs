@@ -35,6 +35,20 @@ async fn shows_hash(browser: &Browser, hash: &str) -> Result<()> {
 }
 
 #[tokio::test]
+async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
+    let (mut browser, _server) = stopped().await?;
+    browser.click("#ranges-join").await?;
+    press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
+    browser.click("#language").await?;
+    let german = "hat 4 Replikate, S4 dagegen 0";
+    browser.wait_for_text("#decisions", german).await?;
+    let timeline =
+        format!("return document.querySelector('#app footer').innerHTML.includes('{german}')");
+    browser.wait_for(&timeline).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
 async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.click("#ranges-join").await?;
@@ -43,7 +57,7 @@ async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
     browser
-        .wait_for_text("#decisions", "has 4 replicas, while node 4 has 0")
+        .wait_for_text("#decisions", "has 4 replicas, while S4 has 0")
         .await?;
     let moving = hash(&browser).await?;
     browser.click("#share-open").await?;

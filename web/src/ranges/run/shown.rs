@@ -17,10 +17,9 @@ impl Run {
     }
 
     /// What happened last that matters.
-    pub fn newest(&self) -> Option<&str> {
-        let decided = self.now.cluster.map().decisions.last();
-        let marked = self.track.newest(self.now.tick);
-        marked.or(decided.map(String::as_str))
+    pub fn newest(&self) -> Option<String> {
+        let decided = || self.now.cluster.map().localized_decisions().next();
+        self.track.newest(self.now.tick).or_else(decided)
     }
 
     pub fn scene(&self) -> Scene {

@@ -61,7 +61,7 @@ fn before_the_switch_the_keys_stay_with_the_source() {
             let remedy = format!("`raftwerk range recover {name}`");
             assert!(advice(&merge, name).unwrap().ends_with(&remedy));
         }
-        record(&mut merge, Progress::Abort(String::new()));
+        record(&mut merge, Progress::Abort(String::new().into()));
     }
     record(&mut merge, Progress::End);
     assert_eq!(range(&merge, "r0").received, 0);

@@ -1,0 +1,151 @@
+//! The explanation of a placement decision, as message keys and values.
+//!
+//! Logs and the CLI show it in English with "node 3". The web UI uses the reader's language and `S3`.
+
+use crate::text;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+/// Builds a [`Reason`](crate::ranges::Reason), with the syntax of [`t!`](crate::t). Values whose name ends
+/// in `node` are node IDs.
+#[macro_export]
+macro_rules! reason {
+    ($key:expr $(, $name:ident $(= $value:expr)?)* $(,)?) => {
+        $crate::ranges::Reason::new(
+            $key,
+            &[$((stringify!($name), &$crate::t!(@value $name $($value)?))),*],
+        )
+    };
+}
+
+/// What was decided, optionally followed by its cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reason {
+    clauses: Vec<Clause>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Clause {
+    key: String,
+    values: BTreeMap<String, String>,
+}
+
+impl Reason {
+    /// A single clause. Prefer [`reason!`](crate::reason), which tests check against the catalog.
+    #[must_use]
+    pub fn new(key: &str, values: &[(&str, &dyn Display)]) -> Reason {
+        let values = values
+            .iter()
+            .map(|(name, value)| (String::from(*name), value.to_string()));
+        Reason {
+            clauses: vec![Clause {
+                key: key.into(),
+                values: values.collect(),
+            }],
+        }
+    }
+
+    /// Appends a cause.
+    #[must_use]
+    pub fn due_to(mut self, cause: Reason) -> Reason {
+        self.clauses.extend(cause.clauses);
+        self
+    }
+
+    /// The sentence for the web UI, or `None` if it uses a message that this version lacks.
+    #[must_use]
+    pub fn localized(&self) -> Option<String> {
+        self.render("S")
+    }
+
+    fn render(&self, node_prefix: &str) -> Option<String> {
+        let clauses = self.clauses.iter().map(|clause| clause.render(node_prefix));
+        let mut sentence = clauses.collect::<Option<Vec<_>>>()?.join(": ");
+        if let Some(first) = sentence.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        Some(sentence + ".")
+    }
+}
+
+impl Clause {
+    fn render(&self, node_prefix: &str) -> Option<String> {
+        let shown = Vec::from_iter(self.values.iter().map(|(name, value)| {
+            let prefix = if name.ends_with("node") {
+                node_prefix
+            } else {
+                ""
+            };
+            (name.as_str(), format!("{prefix}{value}"))
+        }));
+        let values = shown
+            .iter()
+            .map(|(name, value)| (*name, value as &dyn Display));
+        Some(text::fill(text::find(&self.key)?, &Vec::from_iter(values)))
+    }
+}
+
+/// Quotes an error message without translating it.
+impl From<String> for Reason {
+    fn from(error: String) -> Reason {
+        reason!("placement.error", error)
+    }
+}
+
+/// Always English, because the sentence is replicated in the range map.
+impl Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match text::in_english(|| self.render("node ")) {
+            Some(sentence) => f.write_str(&sentence),
+            None => write!(f, "{:?}", self.clauses),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ranges::{Action, RangeMap};
+
+    fn record(map: &mut RangeMap, reason: Reason) {
+        map.apply(&Action::HandOver(1).because(reason).unwrap());
+    }
+
+    #[test]
+    fn the_stored_sentence_is_english_and_values_are_not_rewritten() {
+        text::set_language("de");
+        let mut map = RangeMap::default();
+        let what = reason!("placement.leader", node = 14, name = "node 2");
+        record(
+            &mut map,
+            what.due_to(reason!("placement.draining", node = 1)),
+        );
+        let map: RangeMap = serde_json::from_value(serde_json::json!(map)).unwrap();
+        assert_eq!(
+            map.decisions,
+            ["Node 14 becomes the leader of node 2: node 1 is being drained."]
+        );
+        assert!(
+            map.localized_decisions()
+                .eq(["S14 wird Leader von node 2: S1 wird geleert."])
+        );
+    }
+
+    #[test]
+    fn decisions_of_other_versions_fall_back_to_the_stored_sentence() {
+        let old = r#"{"generation":1,"ranges":[],"labels":[],"decisions":["Old."]}"#;
+        let mut map: RangeMap = serde_json::from_str(old).unwrap();
+        record(&mut map, reason!("placement.draining", node = 1));
+        map.decisions.push("New.".into());
+        map.reasons.push(Reason::new("placement.unknown", &[]));
+        assert!(
+            map.localized_decisions()
+                .eq(["New.", "S1 is being drained.", "Old."])
+        );
+        for node in 0..100 {
+            record(&mut map, reason!("placement.draining", node));
+        }
+        assert_eq!((map.reasons.len(), map.decisions.len()), (24, 24));
+    }
+}
