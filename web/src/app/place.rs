@@ -30,7 +30,7 @@ impl App {
             mode: self.mode(),
             run: (self.router.page.has_run() && self.caps().replay && !self.router.ranges)
                 .then(recording),
-            time: shared.live.as_ref().and_then(|live| live.date()),
+            time: shared.cluster().link_time(),
             layout: (*self.stage.layout).clone(),
             // A link with a selection opens the inspector.
             selection: if self.is_overview() {
@@ -112,8 +112,9 @@ impl App {
         if let Some(link) = &place.ranges {
             said = said.or(self.open_ranges(link, plays));
         }
-        let live = self.shared.borrow().live.clone();
-        let arrival = live.zip(place.time).map(|(live, time)| live.go_to(time));
+        let arrival = place
+            .time
+            .map(|time| self.shared.borrow().cluster().seek_link_time(time));
         let missing = match arrival {
             Some(Arrival::Nowhere(why)) => Some(why.to_string()),
             _ => None,
@@ -199,11 +200,7 @@ impl App {
 
     /// Whether a recording is shown.
     pub(super) fn is_recorded(&self) -> bool {
-        let shared = self.shared.borrow();
-        shared
-            .live
-            .as_ref()
-            .is_some_and(|live| live.taken().is_some())
+        self.shared.borrow().cluster().is_recording()
     }
 
     /// Opens or closes the panel. A link is about a moment, so time stands still.

@@ -44,12 +44,13 @@ impl App {
 
     /// What happened last among the ranges, if they are shown.
     pub(super) fn newest_of_ranges(&self) -> Option<String> {
-        let newest = match &self.shared.borrow().live {
-            _ if !self.router.ranges => return None,
-            Some(live) => self.source.remote.scene(live).newest(),
-            None => self.source.run().newest(),
+        let newest = || {
+            self.shared
+                .borrow()
+                .cluster()
+                .latest_range_event(&self.source)
         };
-        Some(newest.unwrap_or_default())
+        self.router.ranges.then(|| newest().unwrap_or_default())
     }
 
     /// Tells the frame loop and the stage which range is shown. Returns whether the feed now shows the
@@ -57,12 +58,9 @@ impl App {
     pub(super) fn refresh_ranges(&mut self) -> bool {
         let mut shared = self.shared.borrow_mut();
         self.source.is_open.set(self.router.ranges);
-        if let Some(live) = &shared.live {
-            replicas::show(&self.source.remote.replicas(live.range()));
-            return false;
-        }
-        replicas::show(&shared.driver.replicas);
-        if self.router.ranges {
+        replicas::show(&shared.cluster().replicas(&self.source));
+        let is_simulated = self.router.ranges && shared.cluster().capabilities().replay;
+        if is_simulated {
             let mut run = self.source.run();
             self.feed.refresh_ranges(&mut shared, &run);
             if let Some(why) = run.refusal.take() {
@@ -71,7 +69,7 @@ impl App {
                     .emit(Action::Toast(t!("ranges.rejected", why)));
             }
         }
-        self.router.ranges
+        is_simulated
     }
 
     /// Opens or closes the screen. The run of the playground waits behind it.

@@ -4,6 +4,8 @@ use super::{Capabilities, Cluster};
 use crate::action::{Action, Faults};
 use crate::driver::Undo;
 use crate::live::{Arrival, Live, is_routine};
+use crate::ranges::{Scene, Source};
+use crate::replicas::Replicas;
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -15,7 +17,7 @@ impl Cluster for Live {
 
     fn supported_faults(&self) -> Faults {
         let status = self.status();
-        if !status.chaos_allowed || self.range().is_some() || self.taken().is_some() {
+        if !status.chaos_allowed || self.range().is_some() || self.is_recording() {
             Faults::None
         } else if status.supervisor {
             Faults::All
@@ -34,6 +36,30 @@ impl Cluster for Live {
 
     fn is_past(&self) -> bool {
         !self.following()
+    }
+
+    fn is_recording(&self) -> bool {
+        self.taken().is_some()
+    }
+
+    fn link_time(&self) -> Option<u64> {
+        self.date()
+    }
+
+    fn seek_link_time(&self, time: u64) -> Arrival {
+        self.go_to(time)
+    }
+
+    fn ranges(&self, source: &Source) -> Scene {
+        source.remote.scene(self)
+    }
+
+    fn latest_range_event(&self, source: &Source) -> Option<String> {
+        self.ranges(source).newest()
+    }
+
+    fn replicas(&self, source: &Source) -> Replicas {
+        source.remote.replicas(self.range())
     }
 
     fn stage_view(&self) -> Rc<ClusterView> {

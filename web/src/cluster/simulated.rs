@@ -4,7 +4,8 @@ use super::{Capabilities, Cluster};
 use crate::action::{Action, Faults};
 use crate::driver::{Driver, Undo};
 use crate::live::Arrival;
-use crate::replicas;
+use crate::ranges::{Scene, Source};
+use crate::replicas::{self, Replicas};
 use crate::text::t;
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
@@ -33,6 +34,30 @@ impl Cluster for Driver {
 
     fn is_past(&self) -> bool {
         false
+    }
+
+    fn is_recording(&self) -> bool {
+        false
+    }
+
+    fn link_time(&self) -> Option<u64> {
+        None
+    }
+
+    fn seek_link_time(&self, _: u64) -> Arrival {
+        Arrival::NotTime
+    }
+
+    fn ranges(&self, source: &Source) -> Scene {
+        source.run().scene()
+    }
+
+    fn latest_range_event(&self, source: &Source) -> Option<String> {
+        source.run().newest()
+    }
+
+    fn replicas(&self, _: &Source) -> Replicas {
+        self.replicas.clone()
     }
 
     fn stage_view(&self) -> Rc<ClusterView> {

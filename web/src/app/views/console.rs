@@ -43,7 +43,7 @@ impl App {
 
     /// The row of tabs. The playground has none.
     pub(super) fn pages(&self) -> Html {
-        if self.shared.borrow().live.is_none() {
+        if !self.caps().reported {
             return html! {};
         }
         let shown = match (self.router.ranges, self.console.data) {

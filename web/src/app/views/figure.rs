@@ -94,10 +94,9 @@ impl App {
 
     fn controls(&self) -> Html {
         let (act, shared) = (&self.wires.act, self.shared.borrow());
-        let playing = match &shared.live {
-            Some(live) => live.runs(),
-            None => self.playing(),
-        };
+        let playing = self
+            .run()
+            .map_or(shared.cluster().is_running(), |run| run.playing);
         let labels = Labels::of_run(playing);
         let end = act.reform(|_: MouseEvent| Action::Show(Screen::Desk));
         html! {

@@ -18,10 +18,7 @@ impl App {
 
     /// The screen itself, or what a figure needs of it.
     pub(super) fn ranges_part(&self, portion: Portion) -> Html {
-        let scene = match &self.shared.borrow().live {
-            Some(live) => self.source.remote.scene(live),
-            None => self.source.run().scene(),
-        };
+        let scene = self.shared.borrow().cluster().ranges(&self.source);
         let is_open = self
             .caps()
             .lock_reason(self.lock.unlocked, self.is_past())
