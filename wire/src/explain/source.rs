@@ -3,8 +3,9 @@
 use super::words::all_of;
 use crate::text::t;
 use raftwerk_core::trace::{
-    FallBack, FollowerReason, IgnoreReason, Kind, TransferReason, VoteRefusal,
+    FallBack, FollowerReason, IgnoreReason, Kind, Pace, TransferReason, VoteRefusal,
 };
+use raftwerk_core::{Fence, ReadPath};
 
 /// The citation for an event's rule.
 pub(super) fn of(kind: &Kind) -> String {
@@ -12,7 +13,15 @@ pub(super) fn of(kind: &Kind) -> String {
     match kind {
         _ if is_our_own(kind) => section(&format!("Raftwerk, {sections}")),
         // Waiting for an entry of the leader's term is a later correction to the thesis.
-        Kind::ChangeStarted { .. } => section(&format!("{sections}, raft-dev 2015")),
+        Kind::ChangeStarted { .. } => section("T4.1, raft-dev 2015"),
+        // The paper does not state that changes happen one at a time.
+        Kind::MembershipCommitted { .. } => section("T4.1"),
+        // A lease relies on voters denying votes, which the thesis introduces for another purpose.
+        Kind::LeaseTaken { .. }
+        | Kind::ReadQueued {
+            path: ReadPath::Lease,
+            ..
+        } => section(&format!("T4.2.3, {sections}")),
         _ => section(sections),
     }
 }
@@ -34,11 +43,14 @@ fn is_our_own(kind: &Kind) -> bool {
         Kind::Ignored { reason, .. } => !matches!(reason, IgnoreReason::StaleTerm { .. }),
         Kind::TransferStarted { why, .. } => *why == TransferReason::DiskStalled,
         Kind::ReadFellBack { why, .. } => *why != FallBack::NoLease,
-        Kind::ElectionPutOff { .. }
+        Kind::Fenced { why } => !matches!(why, Fence::Forgot),
+        Kind::ChangedPace {
+            pace: Pace::Probe, ..
+        }
+        | Kind::ElectionPutOff { .. }
         | Kind::Decided { .. }
         | Kind::MetOutsider { .. }
         | Kind::Parted { .. }
-        | Kind::Fenced { .. }
         | Kind::SnapshotUnsent { .. }
         | Kind::FoundRot { .. }
         | Kind::ElectionForgone { .. }

@@ -128,6 +128,12 @@ fn our_own_rules_are_not_attributed_to_the_paper() {
     };
     assert!(rule(FollowerReason::VoteLost).contains("Specific to Raftwerk"));
     assert!(rule(FollowerReason::Started).ends_with("follower. Raft paper, section 5.2."));
+    let why = raftwerk_core::Fence::Forgot;
+    assert!(
+        explained(Kind::Fenced { why })
+            .rule
+            .ends_with("vote. Raft thesis, section 3.8.")
+    );
     assert_eq!(section("FAST 2018"), "Alagappan et al., FAST 2018");
 }
 
