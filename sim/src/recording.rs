@@ -21,6 +21,7 @@ use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use crate::intervention::Intervention;
 use crate::run::{Act, Claim, Run};
 use crate::setup::Setup;
+use crate::text::t;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use changes::PackedSetup;
 use raftwerk_core::StableHasher;
@@ -41,8 +42,6 @@ pub(crate) const MAX_REMARKS: usize = 100;
 /// The version of words and files; it is the first letter of a word.
 const VERSION: u8 = 2;
 /// Said of a picture, and of text in an older encoding.
-const NO_TEXT: &str = "This is not a run of Raftwerk, or it was saved in another encoding than UTF-8 \
-                       and UTF-16. Save it again as UTF-8.";
 /// Bytes of the checksum at the end of a word.
 const SUM: usize = 4;
 
@@ -184,7 +183,7 @@ impl Recording {
             Some('1') => first::from_word(&word[1..])?,
             Some('2') => Recording::unpack(&word[1..])?,
             Some('3'..='9') => return Err(newer()),
-            _ => return Err("This is not a run of Raftwerk.".to_string()),
+            _ => return Err(t!("run.invalid").to_string()),
         };
         recording.validate()?;
         Ok(recording)
@@ -214,17 +213,17 @@ impl Recording {
         if bytes.len() > MAX_FILE {
             return Err(too_large(bytes.len()));
         }
-        let text = text::decode(bytes).ok_or(NO_TEXT)?;
+        let text = text::decode(bytes).ok_or(t!("run.encoding"))?;
         let text = text::unfenced(&text);
         if text.is_empty() {
-            return Err("This file is empty.".to_string());
+            return Err(t!("run.empty").to_string());
         }
         // A remark may contain an address.
         let is_json = text.contains('{') && !text.contains(IN_ADDRESS);
         if !is_json && !text.starts_with('{') {
             return Recording::from_word(text);
         }
-        let wrong = |why: serde_json::Error| format!("This is not a run of Raftwerk: {why}.");
+        let wrong = |why: serde_json::Error| t!("run.malformed", why);
         let file: Value = serde_json::from_str(text).map_err(wrong)?;
         if file["version"].as_u64() > Some(VERSION.into()) {
             return Err(newer());
@@ -264,7 +263,7 @@ impl Recording {
             (
                 !(1..=MAX_BRANCHES).contains(&count)
                     || sum(|line| line.deeds.len() as u64) > MAX_DEEDS,
-                "it has too many branches or interventions",
+                "it has too many branches or actions",
             ),
             (sum(events) > MAX_POSITION, "it has too many events"),
             (
@@ -351,7 +350,7 @@ impl From<Run> for Recording {
 }
 
 fn newer() -> String {
-    "This run comes from a newer version of Raftwerk than this one.".to_string()
+    t!("run.newer").to_string()
 }
 
 /// Says that a file of this size is not accepted.
@@ -373,8 +372,7 @@ pub fn seal(mut bytes: Vec<u8>) -> String {
 /// # Errors
 /// The word is damaged.
 pub fn unseal(word: &str) -> Result<Vec<u8>, &'static str> {
-    let damaged = "This run is damaged: part of the link is missing or was changed. \
-                   Copy the whole link again.";
+    let damaged = t!("run.damaged");
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();
     let bytes = bytes.filter(|bytes| bytes.len() > SUM);
     let mut bytes = bytes.ok_or(damaged)?;

@@ -89,15 +89,15 @@ fn requests_and_answers_are_seen_on_their_way() {
     for pair in [[0, 1], [1, 2], [3, 4]] {
         assert_eq!(flights[pair[0]].due, Some(flights[pair[1]].sent));
     }
-    assert_eq!(said(&flights[4], "asks"), Some("put x=1"));
+    assert_eq!(said(&flights[4], "request"), Some("put x=1"));
     let named = format!("S{leader}");
     assert_eq!(
-        said(&flights[1], "names as leader"),
+        said(&flights[1], "leader hint"),
         Some(named.as_str()),
         "{:?}",
         flights[1]
     );
-    assert_eq!(said(&flights[5], "says"), Some("written as revision 2"));
+    assert_eq!(said(&flights[5], "response"), Some("written as revision 2"));
 }
 
 #[test]

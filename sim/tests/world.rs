@@ -139,7 +139,7 @@ fn a_busy_client_a_missing_node_and_an_empty_key_are_refused_in_words() {
     let hash = world.hash();
     assert_eq!(
         world.act(&what).unwrap_err(),
-        "C1 still waits for the answer to put x=1."
+        "C1 is still waiting for the response to put x=1."
     );
     let message = world.act(&Intervention::Crash(4)).unwrap_err();
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");

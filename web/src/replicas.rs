@@ -168,8 +168,7 @@ impl Replicas {
                 .filter(|_| is_word)
                 .map(|replica| self.node(replica))
             {
-                Some(0) => (named, rest) = (named + "(gone)", tail),
-
+                Some(0) => (named, rest) = (named + t!("ranges.gone"), tail),
                 Some(node) => (named, rest) = (format!("{named}S{node}"), tail),
                 None => (named, rest) = (named + "S", after),
             }

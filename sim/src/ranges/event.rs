@@ -59,7 +59,7 @@ impl Cluster {
             ..
         }) = &mut event
         {
-            let why = "This range has too few keys to be split. Write some first.";
+            let why = crate::text::t!("error.too_few_keys");
             *at = Some(self.middle(name).ok_or(why)?);
         }
         self.gather();

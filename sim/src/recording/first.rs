@@ -3,6 +3,7 @@
 
 use super::{Recording, changes};
 use crate::run::{Act, Claim, Run};
+use crate::text::t;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
@@ -33,7 +34,7 @@ struct File {
 pub fn from_word(word: &str) -> Result<Recording, String> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();
     let packed = bytes.and_then(|bytes| postcard::from_bytes::<Packed>(&bytes).ok());
-    let packed = packed.ok_or("This is not a run of Raftwerk, or it is damaged.")?;
+    let packed = packed.ok_or(t!("run.invalid"))?;
     let mut run = Run {
         setup: changes::unpack(&(packed.nodes, packed.seed, packed.changes))?,
         acts: packed.acts,
@@ -50,7 +51,7 @@ pub fn from_word(word: &str) -> Result<Recording, String> {
 
 /// Reads the content of a file.
 pub fn from_json(text: &str) -> Result<Recording, String> {
-    let wrong = |why| format!("This is not a run of Raftwerk: {why}.");
+    let wrong = |why: serde_json::Error| t!("run.malformed", why);
     let file: File = serde_json::from_str(text).map_err(wrong)?;
     let run = Run {
         setup: changes::from_json(&file.setup)?,

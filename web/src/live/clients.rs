@@ -170,7 +170,7 @@ impl Operation {
         flight.content.reply = true;
         flight.content.accepted = Some(outcome == Some("ok"));
         if let Some(answer) = &then.answer {
-            let field = ("answer".to_string(), answer.clone());
+            let field = ("response".to_string(), answer.clone());
             flight.content.fields.push(field);
         }
         Some(flight)
@@ -183,7 +183,7 @@ impl Operation {
             reply: false,
             accepted: None,
             entries: 0,
-            fields: vec![("asks".to_string(), self.view.text.clone())],
+            fields: vec![("request".to_string(), self.view.text.clone())],
         };
         ClientFlight {
             // No node has the number 0, so no message of a node has the same name.
