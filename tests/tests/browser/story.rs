@@ -349,7 +349,9 @@ async fn the_cover_survives_a_tap_on_its_leader() -> Result<()> {
 
 #[tokio::test]
 async fn every_stop_and_free_play_fit_a_low_screen() -> Result<()> {
-    for (width, height, mobile) in [(390, 664, true), (1366, 650, false)] {
+    let screens = [(390, 664, true), (1366, 650, false)];
+    let cases = ["en", "de"].map(|language| screens.map(|screen| (language, screen)));
+    for (language, (width, height, mobile)) in cases.concat() {
         let (browser, _server) = opened(
             Viewport {
                 width,
@@ -359,6 +361,10 @@ async fn every_stop_and_free_play_fit_a_low_screen() -> Result<()> {
             "",
         )
         .await?;
+        if language == "de" {
+            browser.click("#language").await?;
+        }
+        browser.find(&format!("html[lang={language}]")).await?;
         browser.click("#delete-line").await?;
         for id in CHAPTERS.into_iter().chain(["e5-no-check"]) {
             browser.find(&chapter(id)).await?;
@@ -373,7 +379,7 @@ async fn every_stop_and_free_play_fit_a_low_screen() -> Result<()> {
             let tallest = browser.wait_for(&tallest).await?;
             ensure!(
                 tallest.as_u64() <= Some(height.into()),
-                "{id} is {tallest} px high at {width}x{height}"
+                "{id} is {tallest} px high at {width}x{height} in {language}"
             );
         }
     }

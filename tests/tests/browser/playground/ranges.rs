@@ -36,10 +36,12 @@ async fn shows_hash(browser: &Browser, hash: &str) -> Result<()> {
 
 #[tokio::test]
 async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
-    let (mut browser, _server) = stopped().await?;
-    browser.click("#ranges-join").await?;
-    press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
+    let (mut browser, _server) = super::visit::loaded(Viewport::DESK, "?ranges=scaling").await?;
+    browser.click("#lesson-do").await?;
+    super::lessons::to_text(&browser, "S4 stays a learner").await?;
     browser.click("#language").await?;
+    browser.find("#lesson[lang=de]").await?;
+    browser.click("#workbench").await?;
     let german = "hat 4 Replikate, S4 dagegen 0";
     browser.wait_for_text("#decisions", german).await?;
     let timeline =
