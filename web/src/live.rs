@@ -41,11 +41,13 @@ use gloo_timers::callback::{Interval, Timeout};
 use others::Others;
 pub use past::is_routine;
 use raftwerk_sim::{Intervention, Landmark, Op};
+use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::{ClusterView, EventView};
 use reader::{Item, News};
 use recorded::Recorded;
 use socket::{Socket, SocketEvent};
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 pub use travel::Arrival;
 use travel::Cursor;
@@ -66,7 +68,7 @@ const OTHER_VERSION: &str = "The cluster runs a different version. Reload the pa
 const ONLY_MAIN: &str = "Requests and faults apply to whole nodes. Select main under Ranges.";
 /// How long a refusal stays in the top bar (microseconds).
 const REFUSAL_SHOWN: u64 = 6_000_000;
-/// Most faults asked for at once.
+/// Maximum faults in one action, and maximum queued actions.
 const MOST_FAULTS: usize = 64;
 /// The page's clock when the page begins (microseconds): more than a year, so that what nodes did
 /// long before has its place on it, and little enough to be exact in a float.
@@ -101,6 +103,8 @@ struct Inner {
     range: Option<String>,
     cursor: Cell<Cursor>,
     book: RefCell<Book>,
+    /// The faults of each unfinished action. The first is being sent.
+    pending_faults: RefCell<VecDeque<Vec<Chaos>>>,
     socket: RefCell<Option<Socket>>,
     /// The node that serves the page, if it is one.
     own: Cell<Option<u64>>,
@@ -370,20 +374,14 @@ impl Live {
             return Err("Not connected to the cluster.".to_string());
         }
         let faults = requests::faults(what, &self.0.fold.borrow().members())?;
-        if faults.len() > MOST_FAULTS {
+        let mut pending = self.0.pending_faults.borrow_mut();
+        if faults.len() > MOST_FAULTS || pending.len() >= MOST_FAULTS {
             return Err("Too many faults at once.".to_string());
         }
-        let inner = self.0.clone();
-        wasm_bindgen_futures::spawn_local(async move {
-            for fault in &faults {
-                if let Err(why) = http::fault(fault).await {
-                    inner.notice.emit(why.clone());
-                    *inner.refused.borrow_mut() = Some((page_now(), why));
-                    break;
-                }
-            }
-            inner.dirty.set(true);
-        });
+        pending.push_back(faults);
+        if pending.len() == 1 {
+            wasm_bindgen_futures::spawn_local(send_faults(self.0.clone()));
+        }
         Ok(())
     }
 
@@ -416,6 +414,7 @@ impl Inner {
             range: None,
             cursor: Cell::default(),
             book: RefCell::default(),
+            pending_faults: RefCell::default(),
             socket: RefCell::default(),
             own: Cell::default(),
             others: Others::default(),
@@ -447,6 +446,28 @@ fn page_began() -> u64 {
 #[must_use]
 pub fn page_now() -> u64 {
     BEGUN + (crate::driver::real_now() * 1_000.0) as u64
+}
+
+/// Sends one fault at a time, so that a heal cannot overtake the partition before it.
+async fn send_faults(inner: Rc<Inner>) {
+    let next = || {
+        inner
+            .pending_faults
+            .borrow_mut()
+            .front_mut()
+            .map(std::mem::take)
+    };
+    while let Some(faults) = next() {
+        for fault in &faults {
+            if let Err(why) = http::fault(fault).await {
+                inner.notice.emit(why.clone());
+                *inner.refused.borrow_mut() = Some((page_now(), why));
+                break;
+            }
+        }
+        inner.pending_faults.borrow_mut().pop_front();
+        inner.dirty.set(true);
+    }
 }
 
 fn open(inner: &Rc<Inner>) {

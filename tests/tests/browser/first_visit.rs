@@ -39,10 +39,11 @@ impl Visitor {
     }
 
     /// Presses the button whose label starts with `label`. It must be visible without scrolling.
+    /// The last match wins, because the health banner briefly offers Heal and Restart as well.
     async fn press(&self, label: &str) -> Result<()> {
         let find = format!(
             "document.querySelector('[data-found]')?.removeAttribute('data-found'); \
-             return [...document.querySelectorAll('button:enabled')].find(button => {{ \
+             return [...document.querySelectorAll('button:enabled')].findLast(button => {{ \
                 const {{x, y, width, height}} = button.getBoundingClientRect(); \
                 return button.innerText.startsWith('{label}') \
                     && button.contains(document.elementFromPoint(x + width / 2, y + height / 2)) \
@@ -94,14 +95,19 @@ async fn playground(viewport: Viewport) -> Result<()> {
     visitor.break_and_read("get x \u{2192} x=1").await
 }
 
-async fn live(viewport: Viewport) -> Result<()> {
+async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> {
     let port = free_port()?;
     let line = format!("play --no-open --nodes 5 --port {port} --data {{dir}}/data");
-    let _play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
+    let play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
     let url = format!("http://127.0.0.1:{port}");
     until("a leader", async || Ok(crate::late::leader(&url).ok())).await?;
-    let mut visitor = Visitor::arrive(&url, viewport, "Live").await?;
+    let visitor = Visitor::arrive(&url, viewport, "Live").await?;
     visitor.browser.wait_for_text("main", "healthy").await?;
+    Ok((play, url, visitor))
+}
+
+async fn live(viewport: Viewport) -> Result<()> {
+    let (_play, url, mut visitor) = arrive_live(viewport).await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
     visitor
@@ -129,6 +135,26 @@ async fn live_on_a_desktop() -> Result<()> {
 #[tokio::test]
 async fn live_on_a_phone() -> Result<()> {
     live(PHONE).await
+}
+
+#[tokio::test]
+async fn a_heal_waits_for_the_partition_before_it() -> Result<()> {
+    let (_play, _, visitor) = arrive_live(Viewport::DESK).await?;
+    let browser = &visitor.browser;
+    let hold = "const send = fetch, held = new Promise(done => window.release = done); \
+        window.faults = 0; \
+        window.fetch = async (to, options) => { \
+            const first = (to.url ?? to).includes('chaos') && ++faults === 1; \
+            const response = await send(to, options); \
+            if (first) await held; \
+            return response }";
+    browser.script(hold).await?;
+    for label in ["Unlock changes", "Partition", "Cut off", "Heal"] {
+        visitor.press(label).await?;
+    }
+    ensure!(browser.script("return faults").await? == 1);
+    browser.script("release()").await?;
+    browser.wait_for(HEALED).await.map(drop)
 }
 
 #[tokio::test]
