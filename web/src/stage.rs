@@ -17,6 +17,7 @@ pub mod layout;
 pub mod links;
 pub mod node;
 pub mod offers;
+mod outage;
 mod outlines;
 pub mod partition;
 pub mod patterns;

@@ -197,7 +197,7 @@ fn tools(props: &TopBarProps) -> Html {
         <>
             <h1 class="visually-hidden">{ "Raftwerk" }</h1>
             if let Some(connection) = &props.connection {
-                if !props.live.recorded { <Identity live={connection.clone()} /> }
+                if !props.live.recorded { <Identity live={connection.clone()} view={Picture(props.view.0.clone())} /> }
                 { live(props) }
             } else {
                 <button id="settings-open" class="setup" aria-expanded={open.to_string()}
@@ -306,7 +306,7 @@ fn live(props: &TopBarProps) -> Html {
                 <span class="word">{ " nodes connected" }</span></span>
         }
         if total > 0 {
-            <button id="arm" class={classes!(unlocked.then_some("primary"))} onclick={toggle}>
+            <button id="arm" class={classes!(unlocked.then_some("unlocked"))} onclick={toggle}>
                 { if unlocked { "Lock changes" } else { "Unlock changes" } }</button>
         }
     </> }

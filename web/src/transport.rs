@@ -154,11 +154,11 @@ fn speed(notch: i32, props: &TransportProps) -> Html {
 pub fn ratio(notch: i32) -> String {
     let rate = rate(notch);
     if rate >= 0.999 {
-        return format!("{rate:.1}:1").replace(".0:", ":");
+        return format!("{rate:.1}×").replace(".0", "");
     }
     let slower = 1.0 / rate;
     let digits = if slower < 10.0 { 1 } else { 0 };
-    format!("1:{slower:.digits$}").replace(".0", "")
+    format!("1/{slower:.digits$}×").replace(".0", "")
 }
 
 /// A length of time in its natural unit.
@@ -178,9 +178,9 @@ mod tests {
 
     #[test]
     fn speed_reads_as_a_ratio() {
-        assert_eq!(ratio(0), "1:40");
-        assert_eq!(ratio(SLOWEST), "1:2000");
-        assert_eq!(ratio(FASTEST), "4:1");
-        assert_eq!(ratio(3), "1:20");
+        assert_eq!(ratio(0), "1/40×");
+        assert_eq!(ratio(SLOWEST), "1/2000×");
+        assert_eq!(ratio(FASTEST), "4×");
+        assert_eq!(ratio(3), "1/20×");
     }
 }

@@ -62,12 +62,15 @@ impl Visitor {
         self.sees("=1 \u{2192} committed").await?;
         self.press("Crash").await?;
         self.sees("crashed").await?;
+        self.sees("is down.").await?;
         self.browser.find(LEADER).await?;
         self.press("Partition").await?;
         self.press("Cut off").await?;
         self.sees("no majority").await?;
+        self.sees("Network partitioned.").await?;
         self.press("Heal").await?;
         self.browser.wait_for(HEALED).await?;
+        self.sees("Network healed.").await?;
         self.sees("Read the value back").await?;
         self.press("Read").await?;
         self.sees(value).await?;
@@ -114,7 +117,12 @@ async fn live(viewport: Viewport) -> Result<()> {
         .break_and_read("get raftwerk-demo \u{2192} 1")
         .await?;
     ensure!(crate::late::cli(&url, &["get", "raftwerk-demo"])? == "1");
-    Ok(())
+    // The next visitor writes a different value, or reading it back would prove nothing.
+    visitor.browser.goto(&format!("{url}/?mode=live")).await?;
+    visitor.browser.wait_for_text("main", "healthy").await?;
+    visitor.press("Write").await?;
+    visitor.press("Unlock and continue").await?;
+    visitor.sees("put raftwerk-demo=2").await
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use crate::ranges::Run;
 use crate::{hooks, replicas, timeline};
 use raftwerk_sim::{BranchInfo, Landmark, Timeline};
 use raftwerk_wire::explain::explain;
-use raftwerk_wire::view::{ClusterView, EventView};
+use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
 use yew::AttrValue;
 
@@ -97,7 +97,9 @@ impl Feed {
         let (replicas, cluster, now) = (replicas::shown(), shared.cluster(), real_now());
         self.view = replicas.view(cluster.stage_view());
         let reported = cluster.capabilities().reported;
-        let all = !cluster.is_running() || self.slow_at < 0.0;
+        // The header must not contradict the stage after a fault.
+        let is_outdated = reported && !same_health(&self.view, &self.slow.view);
+        let all = !cluster.is_running() || self.slow_at < 0.0 || is_outdated;
         if !all && self.caught_up < PANES {
             self.panes[self.caught_up] = self.slow.clone();
             self.caught_up += 1;
@@ -162,4 +164,14 @@ impl Feed {
             self.announce = explain(&newest.event).what.into();
         }
     }
+}
+
+fn same_health(one: &ClusterView, other: &ClusterView) -> bool {
+    let state = |card: &NodeCard| (card.condition, card.view.as_ref().map(|node| node.role));
+    one.cuts.is_empty() == other.cuts.is_empty()
+        && one
+            .nodes
+            .iter()
+            .map(state)
+            .eq(other.nodes.iter().map(state))
 }

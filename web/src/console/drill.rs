@@ -183,7 +183,7 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
             "Authentication is enabled. Sign in to start the load.".to_string()
         }
         (Phase::Idle, _) => format!(
-            "Measure a failover. The console writes up to 50 keys per second under {PREFIX}, verifies them, and deletes them.{}",
+            "To measure a failover, start the load first. The console writes up to 50 keys per second under {PREFIX}, verifies them, and deletes them.{}",
             if props.can_kill {
                 ""
             } else {

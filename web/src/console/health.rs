@@ -181,15 +181,24 @@ impl<'a> Members<'a> {
         }
         let mut all = Vec::from_iter(self.absent(whose));
         if !self.view.cuts.is_empty() {
-            let cuts = "Links between nodes are cut";
+            let cuts = if self.view.groups.len() > 1 {
+                "The network is partitioned"
+            } else {
+                "Links between nodes are cut"
+            };
             let (what, grave) = match self.leader() {
                 Some(_) => (format!("{cuts} by an injected fault."), false),
                 None => (format!("{cuts}, and no leader is known."), true),
             };
-            all.push(Finding {
-                button: Some(("Heal".to_string(), Intervention::Heal)),
-                ..finding(grave, what, "Heal the network.")
-            });
+            // The failure tolerance that `absent` reports does not hold during a partition.
+            let rank = all.iter().filter(|one| one.grave).count();
+            all.insert(
+                rank,
+                Finding {
+                    button: Some(("Heal".to_string(), Intervention::Heal)),
+                    ..finding(grave, what, "Heal the network.")
+                },
+            );
         } else if self.leader().is_none() && !all.iter().any(|one| one.grave) {
             let remedy =
                 "If the election does not finish soon, check the network between the nodes.";

@@ -3,6 +3,7 @@
 use super::figures;
 use super::health::{Members, findings};
 use crate::live::Live;
+use crate::picture::Picture;
 use gloo_timers::callback::Interval;
 use web_sys::Document;
 use yew::prelude::*;
@@ -15,9 +16,10 @@ const NAME_DIGITS: usize = 8;
 #[derive(Properties, PartialEq)]
 pub struct IdentityProps {
     pub live: Live,
+    /// A new view updates the health without waiting for the timer.
+    pub view: Picture,
 }
 
-#[derive(PartialEq)]
 struct Summary {
     cluster: Option<String>,
     user: Option<String>,
@@ -73,11 +75,10 @@ fn document() -> Option<Document> {
 
 #[function_component]
 pub fn Identity(props: &IdentityProps) -> Html {
-    let summary = use_state_eq(|| Summary::of(&props.live));
-    let setter = summary.setter();
-    use_effect_with(props.live.clone(), |live| {
-        let live = live.clone();
-        let timer = Interval::new(INTERVAL, move || setter.set(Summary::of(&live)));
+    let summary = Summary::of(&props.live);
+    let redraw = use_force_update();
+    use_effect_with((), |()| {
+        let timer = Interval::new(INTERVAL, move || redraw.force_update());
         || drop(timer)
     });
     use_effect_with(summary.title(), |title| {

@@ -1,6 +1,7 @@
 //! The buttons below the cluster (Write, Read, Crash, Partition, Heal), the latest result and a hint.
 
 use super::offers::Target;
+use super::outage::Outage;
 use super::{offers, partition};
 use crate::action::{Action, Faults, Selection};
 use crate::cluster::Capabilities;
@@ -56,6 +57,8 @@ pub struct ActionBar {
     saw_crash: bool,
     saw_partition: bool,
     was_picking: bool,
+    /// The cluster before the latest fault or repair, until a request starts or ends.
+    before_fault: Option<Outage>,
 }
 
 impl Component for ActionBar {
@@ -73,7 +76,12 @@ impl Component for ActionBar {
         let crash = |node| Action::Do(Intervention::Crash(node));
         let actions = match button {
             Button::Write => {
-                self.last_value = self.last_value.max(stored(view, &key)).saturating_add(1);
+                let used = if props.caps.reported {
+                    writes(view)
+                } else {
+                    stored(view, &key)
+                };
+                self.last_value = self.last_value.max(used).saturating_add(1);
                 let value = self.last_value.to_string();
                 vec![request(props, Op::Put { key, value })]
             }
@@ -99,6 +107,17 @@ impl Component for ActionBar {
             props.act.emit(action);
         }
         false
+    }
+
+    fn changed(&mut self, ctx: &Context<Self>, old: &ActionBarProps) -> bool {
+        let (view, before) = (&*ctx.props().view, Outage::of(&old.view));
+        let progress = |view: &ClusterView| latest_operation(view).map(|op| (op.started, op.ended));
+        if view.now < old.view.now || progress(view) != progress(&old.view) {
+            self.before_fault = None;
+        } else if before != Outage::of(view) {
+            self.before_fault = Some(before);
+        }
+        true
     }
 
     fn view(&self, ctx: &Context<Self>) -> Html {
@@ -134,11 +153,15 @@ impl Component for ActionBar {
                 { button("heal", t!("stage.heal"), Button::Heal, !view.cuts.is_empty() || !view.clogs.is_empty()) }
             </> },
         };
-        let latest = latest_operation(view);
+        let fault = self
+            .before_fault
+            .as_ref()
+            .map(|before| Outage::of(view).describe(before));
+        let latest = latest_operation(view).filter(|_| fault.is_none());
         html! {
             <div ref={&self.root} class={classes!("action-bar", props.picked.is_some().then_some("picking"))}>
                 <p class="result" role="status" translate="no" data-outcome={latest.and_then(|op| op.outcome.clone())}>
-                    { latest.map(result).unwrap_or_default() }</p>
+                    { latest.map(result).or(fault).unwrap_or_default() }</p>
                 <div role="group" aria-label={t!("stage.actions")}>{ buttons }</div>
                 <p class="suggestion">{ hint }</p>
             </div>
@@ -227,6 +250,13 @@ fn stored(view: &ClusterView, key: &str) -> u64 {
         .unwrap_or(0)
 }
 
+/// The number of writes so far. It stands in for [`stored`] where the view has no keys.
+fn writes(view: &ClusterView) -> u64 {
+    let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
+    let revision = nodes.map(|node| node.store.revision).max();
+    revision.unwrap_or(0).saturating_sub(1)
+}
+
 /// Sends `op` to the leader from an idle client.
 fn request(props: &ActionBarProps, op: Op) -> Action {
     let view = &*props.view;
@@ -257,7 +287,7 @@ fn result(op: &OperationView) -> String {
     let response = match (&op.answer, op.outcome.as_deref(), &op.mode) {
         (None, ..) => t!("stage.waiting", node = op.node),
         (_, Some("ok"), None) => t!("inspector.committed").to_string(),
-        (Some(answer), ..) => answer.clone(),
+        (Some(answer), ..) => op.read.as_ref().unwrap_or(answer).clone(),
     };
     cut(&format!("{} \u{2192} {response}", op.text), MAX_RESULT)
 }

@@ -4,6 +4,7 @@
 use super::captions::Area;
 use super::geometry::{Geometry, Point};
 use super::hull;
+use super::partition::dividing_line;
 use crate::membership::Half;
 use crate::text::t;
 use raftwerk_wire::view::Group;
@@ -23,6 +24,9 @@ const DOUBT: f64 = 4.0;
 const FARTHER: [f64; 3] = [0.0, 14.0, 28.0];
 /// So far inside the outline of the old members lies that of the new ones.
 const INSIDE: f64 = 7.0;
+
+/// On a stage narrower and lower than this, a group's label omits the count.
+const CRAMPED: (f64, f64) = (480.0, 260.0);
 
 /// Props of [`Outlines`].
 #[derive(Properties, PartialEq)]
@@ -68,16 +72,21 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
         } else {
             t!("stage.no_majority")
         };
+        let (geometry, count, all) = (&props.geometry, group.voters, group.of);
+        let sum = if props.tools && geometry.width < CRAMPED.0 && geometry.height < CRAMPED.1 {
+            word.to_string()
+        } else if (1..group.nodes.len()).contains(&count) {
+            t!("stage.group_running", count, all, word)
+        } else {
+            t!("stage.group_size", count, all, word)
+        };
+        // Keeps the outline on its own side of the cut.
+        let room = dividing_line(geometry, &group.nodes).map_or(margin, |(gap, _)| gap / 2.0 - 5.0);
         Outline {
             nodes: group.nodes.clone(),
-            sum: t!(
-                "stage.group_size",
-                count = group.voters,
-                all = group.of,
-                word
-            ),
+            sum,
             quorum: group.quorum,
-            margin,
+            margin: margin.min(room).max(geometry.node + 3.0),
             half: None,
         }
     });

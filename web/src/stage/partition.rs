@@ -54,7 +54,7 @@ pub struct CutsProps {
 pub fn Cuts(props: &CutsProps) -> Html {
     let groups = props.groups.iter().skip(1);
     let lines = groups.filter_map(|group| dividing_line(&props.geometry, &group.nodes));
-    let draw = |[from, to]: [Point; 2]| {
+    let draw = |(_, [from, to]): (f64, [Point; 2])| {
         let d = format!("M{:.0} {:.0} {:.0} {:.0}", from.x, from.y, to.x, to.y);
         html! {
             <g class="divide" data-cut="">
@@ -66,8 +66,8 @@ pub fn Cuts(props: &CutsProps) -> Html {
     lines.map(draw).collect()
 }
 
-/// The line through the widest gap between `side` and the other nodes, if a straight one fits.
-fn dividing_line(geometry: &Geometry, side: &[u64]) -> Option<[Point; 2]> {
+/// The widest gap between `side` and the other nodes, and the line through it, if a straight one fits.
+pub fn dividing_line(geometry: &Geometry, side: &[u64]) -> Option<(f64, [Point; 2])> {
     let center = geometry.center;
     let candidate = |degrees: i32| {
         let (sin, cos) = f64::from(degrees).to_radians().sin_cos();
@@ -85,11 +85,13 @@ fn dividing_line(geometry: &Geometry, side: &[u64]) -> Option<[Point; 2]> {
             x: center.x + offset * cos - along * sin,
             y: center.y + offset * sin + along * cos,
         };
-        (near - far, [end(-geometry.ring), end(geometry.ring)])
+        // It reaches past the nodes, so that it does not look like a link between two of them.
+        let reach = f64::hypot(geometry.wide * sin, geometry.ring * cos) + 2.0 * geometry.node;
+        (near - far, [end(-reach), end(reach)])
     };
     let candidates = (0..360).step_by(5).map(candidate);
     let (gap, line) = candidates.max_by(|a, b| a.0.total_cmp(&b.0))?;
-    (gap.is_finite() && gap > 2.0 * geometry.node).then_some(line)
+    (gap.is_finite() && gap > 1.2 * geometry.node).then_some((gap, line))
 }
 
 #[cfg(test)]

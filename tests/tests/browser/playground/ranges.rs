@@ -191,7 +191,7 @@ async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Res
 async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.press("=").await?;
-    browser.wait_for_text(".ratio", "1:4").await?;
+    browser.wait_for_text(".ratio", "1/4").await?;
     browser.press("?").await?;
     browser
         .wait_for_text(".dialog", "all keys in order")
