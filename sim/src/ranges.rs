@@ -233,6 +233,19 @@ impl Cluster {
         self.maps.at(u64::MAX)
     }
 
+    /// A copy of a map with its [`RangeMap::reasons`], which simulated nodes do not replicate.
+    #[must_use]
+    pub fn with_reasons(&self, map: &RangeMap) -> RangeMap {
+        let newest_first = map.decisions.iter().rev();
+        let mut reasons =
+            Vec::from_iter(newest_first.map_while(|it| self.maps.reasons.get(it).cloned()));
+        reasons.reverse();
+        RangeMap {
+            reasons,
+            ..map.clone()
+        }
+    }
+
     /// The map of a node that has applied the log of `main` up to an index.
     #[must_use]
     pub fn map_at(&self, index: u64) -> &RangeMap {

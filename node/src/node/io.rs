@@ -52,6 +52,9 @@ pub trait Environment {
     fn has_ids_for(&self, _map: &RangeMap) -> bool {
         true
     }
+
+    /// Lets the simulator keep [`RangeMap::reasons`] out of the log, which released links hash.
+    fn take_reasons(&self, _map: &mut RangeMap) {}
 }
 
 /// A world in which all is well.

@@ -182,7 +182,8 @@ impl<C: Caller> Node<C> {
                 self.placement.ended(now, job, Ending::Failed);
             }
             // The job has just had the map confirmed.
-            Task::Propose(map) => {
+            Task::Propose(mut map) => {
+                world.take_reasons(&mut map);
                 let id = self.add_task(purpose, proposal(now, map));
                 self.propose(now, id);
             }

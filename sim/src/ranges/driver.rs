@@ -12,19 +12,25 @@ use raftwerk_node::Request;
 use raftwerk_node::forward::Outcome;
 use raftwerk_node::node::{Attempt, ChangeError, Environment, MAIN, Output, Work};
 use raftwerk_node::placement::ReplicaStep;
-use raftwerk_wire::ranges::{LeaderReport, RangeMap};
+use raftwerk_wire::ranges::{LeaderReport, RangeMap, Reason};
 use raftwerk_wire::record::Replica;
+use std::cell::RefCell;
 
 /// The cluster, as one process sees it.
 struct Around {
     now: u64,
     contacts: [u64; MAX_NODES as usize],
     ids: u64,
+    reasons: RefCell<Vec<Reason>>,
 }
 
 impl Environment for Around {
     fn answers(&self, node: u64) -> bool {
         self.now < self.contacts[node as usize - 1]
+    }
+
+    fn take_reasons(&self, map: &mut RangeMap) {
+        self.reasons.borrow_mut().append(&mut map.reasons);
     }
 
     fn has_ids_for(&self, map: &RangeMap) -> bool {
@@ -78,6 +84,7 @@ impl Cluster {
             now,
             contacts: machine.contacts,
             ids: self.ids,
+            reasons: RefCell::default(),
         };
         if std::mem::take(&mut machine.has_forgotten_log) {
             for (group, replica) in machine.log.clone() {
@@ -96,6 +103,7 @@ impl Cluster {
             }
         }
         self.groups[0].world.nodes[at].has_read = false;
+        self.maps.add_reasons(around.reasons.take());
         self.send_frames(at, &reports);
     }
 

@@ -3,12 +3,16 @@
 use super::writers::Writers;
 use crate::World;
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::ranges::{Phase, RangeMap};
+use raftwerk_wire::ranges::{Phase, RangeMap, Reason};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 #[derive(Clone)]
 pub(super) struct Maps {
     /// The map of each revision of the settings, behind its index in the log.
     all: Vec<(u64, RangeMap)>,
+    /// The structured form of each proposed decision, by its stored sentence.
+    pub reasons: Arc<BTreeMap<String, Reason>>,
     /// Moves that began, and hand-overs that switched or were aborted.
     pub moves: u64,
     pub switches: u64,
@@ -19,9 +23,16 @@ impl Maps {
     pub fn new() -> Maps {
         Maps {
             all: vec![(0, RangeMap::default())],
+            reasons: Arc::default(),
             moves: 0,
             switches: 0,
             aborts: 0,
+        }
+    }
+
+    pub fn add_reasons(&mut self, reasons: Vec<Reason>) {
+        for reason in reasons {
+            Arc::make_mut(&mut self.reasons).insert(reason.to_string(), reason);
         }
     }
 

@@ -293,6 +293,15 @@ mod tests {
     }
 
     #[test]
+    fn a_released_link_replays_to_the_same_hash() {
+        let word = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
+        let (run, same) = Run::open(&Link::read(word).unwrap());
+        assert!(same);
+        let ended = "The migration of a4..g from carts to carts-2 has ended.";
+        assert_eq!(run.scene().newest().unwrap(), ended);
+    }
+
+    #[test]
     fn every_way_to_a_moment_gives_the_same_state() {
         let mut run = played();
         let last = run.hash();

@@ -64,8 +64,9 @@ impl Track {
             let text = move || t!("ranges.joined", newest);
             self.mark(LandmarkKind::Commit, text);
         }
-        if let Some(reason) = map.reasons.last().filter(|_| map.generation > generation) {
-            let reason = reason.clone();
+        if map.generation > generation
+            && let Some(reason) = cluster.with_reasons(map).reasons.pop()
+        {
             let text = move || reason.localized().unwrap_or_default();
             self.mark(LandmarkKind::Commit, text);
         }

@@ -19,6 +19,31 @@ macro_rules! reason {
     };
 }
 
+/// The stored wording, where it differs from the catalog. Released Ranges links hash these sentences.
+fn stored_template(key: &str) -> Option<&'static str> {
+    Some(match key {
+        "placement.move_canceled" => "The move of {name} is called off: {node} is gone",
+        "placement.migration_started" => {
+            "The hand-over of {interval} from {source} to {target} begins"
+        }
+        "placement.migration_copied" => {
+            "The hand-over of {interval} from {source} to {target} has copied {copied} of {keys} keys"
+        }
+        "placement.migration_switched" => {
+            "The hand-over of {interval} from {source} to {target} changes the map: all {keys} keys are copied"
+        }
+        "placement.migration_aborted" => {
+            "The hand-over of {interval} from {source} to {target} is aborted"
+        }
+        "placement.migration_ended" => {
+            "The hand-over of {interval} from {source} to {target} has ended"
+        }
+        _ => return text::in_english(|| text::find(key)),
+    })
+}
+
+type Templates = fn(&str) -> Option<&'static str>;
+
 /// What was decided, optionally followed by its cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reason {
@@ -56,11 +81,14 @@ impl Reason {
     /// The sentence for the web UI, or `None` if it uses a message that this version lacks.
     #[must_use]
     pub fn localized(&self) -> Option<String> {
-        self.render("S")
+        self.render(text::find, "S")
     }
 
-    fn render(&self, node_prefix: &str) -> Option<String> {
-        let clauses = self.clauses.iter().map(|clause| clause.render(node_prefix));
+    fn render(&self, templates: Templates, node_prefix: &str) -> Option<String> {
+        let clauses = self
+            .clauses
+            .iter()
+            .map(|clause| clause.render(templates, node_prefix));
         let mut sentence = clauses.collect::<Option<Vec<_>>>()?.join(": ");
         if let Some(first) = sentence.get_mut(..1) {
             first.make_ascii_uppercase();
@@ -70,7 +98,7 @@ impl Reason {
 }
 
 impl Clause {
-    fn render(&self, node_prefix: &str) -> Option<String> {
+    fn render(&self, templates: Templates, node_prefix: &str) -> Option<String> {
         let shown = Vec::from_iter(self.values.iter().map(|(name, value)| {
             let prefix = if name.ends_with("node") {
                 node_prefix
@@ -82,7 +110,7 @@ impl Clause {
         let values = shown
             .iter()
             .map(|(name, value)| (*name, value as &dyn Display));
-        Some(text::fill(text::find(&self.key)?, &Vec::from_iter(values)))
+        Some(text::fill(templates(&self.key)?, &Vec::from_iter(values)))
     }
 }
 
@@ -96,7 +124,7 @@ impl From<String> for Reason {
 /// Always English, because the sentence is replicated in the range map.
 impl Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match text::in_english(|| self.render("node ")) {
+        match self.render(stored_template, "node ") {
             Some(sentence) => f.write_str(&sentence),
             None => write!(f, "{:?}", self.clauses),
         }

@@ -18,13 +18,20 @@ impl Run {
 
     /// What happened last that matters.
     pub fn newest(&self) -> Option<String> {
-        let decided = || self.now.cluster.map().localized_decisions().next();
+        let cluster = &self.now.cluster;
+        let decided = || {
+            cluster
+                .with_reasons(cluster.map())
+                .localized_decisions()
+                .next()
+        };
         self.track.newest(self.now.tick).or_else(decided)
     }
 
     pub fn scene(&self) -> Scene {
         let cluster = &self.now.cluster;
         let mut view = cluster.view().clone();
+        view.map = cluster.with_reasons(&view.map);
         // The map records the progress only now and then.
         if let Some((state, copying)) = view.map.hand_over.as_mut().zip(cluster.copying()) {
             (state.copied, state.keys) = (copying.copied, copying.keys);
