@@ -25,8 +25,10 @@ const FARTHER: [f64; 3] = [0.0, 14.0, 28.0];
 /// So far inside the outline of the old members lies that of the new ones.
 const INSIDE: f64 = 7.0;
 
-/// On a stage narrower and lower than this, a group's label omits the count.
-const CRAMPED: (f64, f64) = (480.0, 260.0);
+/// Half the size of the room kept for a crown above each node.
+const CROWN: f64 = 12.0;
+/// On a narrower stage, group labels are abbreviated.
+const NARROW: f64 = 400.0;
 
 /// Props of [`Outlines`].
 #[derive(Properties, PartialEq)]
@@ -73,8 +75,8 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
             t!("stage.no_majority")
         };
         let (geometry, count, all) = (&props.geometry, group.voters, group.of);
-        let sum = if props.tools && geometry.width < CRAMPED.0 && geometry.height < CRAMPED.1 {
-            word.to_string()
+        let sum = if geometry.width < NARROW {
+            format!("{count}/{all} {word}")
         } else if (1..group.nodes.len()).contains(&count) {
             t!("stage.group_running", count, all, word)
         } else {
@@ -147,7 +149,8 @@ fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
     let sum = &outline.sum;
     let bold = if outline.quorum { BOLD } else { 0.0 };
     let (width, height) = (pill_width(sum) + bold, PILL);
-    let at = label_place(geometry, (&points, &others), outline.margin, width, sums);
+    let clearance = outline.margin.max(geometry.node + 14.0);
+    let at = label_place(geometry, (&points, &others), clearance, width, sums);
     sums.push(sum_area(at, width));
     let class = classes!(
         "hull",
@@ -233,7 +236,11 @@ fn label_place(
         let words = geometry.captions().chain(sums.iter().copied());
         let discs = geometry.places().iter();
         let discs = discs.map(|(_, node)| Area::around(*node, geometry.node, geometry.node));
-        let others = words.chain(discs);
+        let crowns = geometry.places().iter().map(|(_, node)| {
+            let y = node.y - geometry.node - CROWN;
+            Area::around(Point { y, ..*node }, CROWN, CROWN)
+        });
+        let others = words.chain(discs).chain(crowns);
         let covered: f64 = others.map(|area| area.shared(sum_area(at, width))).sum();
         nearest.min(2.0 * geometry.node) - covered
     };
