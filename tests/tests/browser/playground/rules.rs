@@ -2,7 +2,7 @@
 
 use super::lessons::{to_text, to_the_end};
 use super::visit::{loaded, text};
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
 /// What the page says, but for its source code.
@@ -73,7 +73,11 @@ async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
         let there = format!("return location.search === '{query}'");
         browser.wait_for(&there).await?;
         browser.find("#lesson .source :is(del, ins)").await?;
-        ensure!(browser.script(FITS).await? == true, "{query} is too wide");
+        // The stage and logs are sized a frame after they appear.
+        browser
+            .wait_for(FITS)
+            .await
+            .context(format!("{query} is too wide"))?;
         to_the_end(&browser).await?;
         // Only a check that the page can put into words has a sentence.
         browser
@@ -82,7 +86,9 @@ async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
         let words = text(&browser, WORDS).await?;
         let name = query.trim_start_matches("?break=");
         ensure!(!words.contains(name), "an internal name: {words}");
-        browser.script("history.back()").await?;
+        browser
+            .script("return new Promise(done => { onpopstate = () => done(); history.back() })")
+            .await?;
     }
     browser.must_be_quiet().await
 }
