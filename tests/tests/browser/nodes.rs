@@ -98,7 +98,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     browser.click("#range-add").await?;
     browser.click("#confirm").await?;
     browser
-        .wait_for_text("#decisions", "Range users begins")
+        .wait_for_text("#decisions", "from main to users has ended")
         .await?;
     browser.find("[data-row='users'] .is-leader").await?;
     browser.screenshot(&artifact("live-ranges.png")).await?;
