@@ -50,11 +50,15 @@ fn state(age: u64, node: u64, role: Role, term: u64, leader: Option<u64>) -> Pas
 }
 
 fn happened(age: u64, node: u64, term: u64, kind: Kind) -> PastItem {
+    caused(age, node, term, Cause::Boot, kind)
+}
+
+fn caused(age: u64, node: u64, term: u64, cause: Cause, kind: Kind) -> PastItem {
     let event = Event {
         node: NodeId(node),
         at: Time(5_000 * SECOND - age * SECOND),
         term: Term(term),
-        cause: Cause::Boot,
+        cause,
         kind,
     };
     let event = EventView {
@@ -217,4 +221,19 @@ fn an_election_that_the_page_has_missed_is_filled_in() {
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
     let silence = "S2, the leader, is unreachable from S1";
     assert_eq!(marks, [silence, "S1 leads in term 2"]);
+}
+
+#[test]
+fn a_failover_without_a_timeout_marks_the_lost_leader() {
+    let pre_vote = Kind::StartedPreVote {
+        proposed: Term(2),
+        last: raftwerk_core::LogId::default(),
+    };
+    let early = caused(31, 1, 1, Cause::Link(NodeId(2)), pre_vote);
+    let fold = recall(
+        past(vec![state(50, 1, Role::Follower, 1, Some(2)), early]),
+        NOW,
+    );
+    let marks = strip(fold.past(), NOW).marks;
+    assert_eq!(marks[0].text, "S2, the leader, is unreachable from S1");
 }

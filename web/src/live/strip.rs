@@ -3,7 +3,7 @@
 
 use super::node::SILENCE;
 use super::past::{LONGEST, Past, State, Track};
-use raftwerk_core::trace::{Kind, Role};
+use raftwerk_core::trace::{Cause, Kind, Role};
 use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
@@ -161,10 +161,15 @@ fn silences(past: &Past) -> Vec<Landmark> {
         .flat_map(|(_, track)| track.events().matters())
     {
         let (at, event) = (record.at, &record.event.event);
-        let Kind::ElectionTimedOut {
-            leader: Some(leader),
-            ..
-        } = event.kind
+        // If the leader's connection closes, followers start a pre-vote without a timeout.
+        let ((
+            &Kind::ElectionTimedOut {
+                leader: Some(leader),
+                ..
+            },
+            _,
+        )
+        | (&Kind::StartedPreVote { .. }, &Cause::Link(leader))) = (&event.kind, &event.cause)
         else {
             continue;
         };
