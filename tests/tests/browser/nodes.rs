@@ -98,7 +98,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     browser.click("#range-add").await?;
     browser.click("#confirm").await?;
     browser
-        .wait_for_text("#decisions", "Range users begins")
+        .wait_for_text("#decisions", "from main to users has ended")
         .await?;
     browser.find("[data-row='users'] .is-leader").await?;
     browser.screenshot(&artifact("live-ranges.png")).await?;
@@ -184,7 +184,7 @@ async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<
     browser.click("#drain-1").await?;
     browser.click("#confirm").await?;
     browser
-        .wait_for_text("#decisions", "Node 1 is being drained")
+        .wait_for_text("#decisions", "S1 is being drained")
         .await?;
     browser.wait_for("return document.querySelectorAll('.holder:not(.down)').length === 3 && document.querySelector('[data-row=main] [data-on=\"1\"] .is-follower')").await?;
     let add = "const all = document.querySelectorAll('#ranges input'); \

@@ -35,6 +35,22 @@ async fn shows_hash(browser: &Browser, hash: &str) -> Result<()> {
 }
 
 #[tokio::test]
+async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
+    let (mut browser, _server) = super::visit::loaded(Viewport::DESK, "?ranges=scaling").await?;
+    browser.click("#lesson-do").await?;
+    super::lessons::to_text(&browser, "S4 stays a learner").await?;
+    browser.click("#language").await?;
+    browser.find("#lesson[lang=de]").await?;
+    browser.click("#workbench").await?;
+    let german = "hat 4 Replikate, S4 dagegen 0";
+    browser.wait_for_text("#decisions", german).await?;
+    let timeline =
+        format!("return document.querySelector('#app footer').innerHTML.includes('{german}')");
+    browser.wait_for(&timeline).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
 async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.click("#ranges-join").await?;
@@ -43,7 +59,7 @@ async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
     browser
-        .wait_for_text("#decisions", "has 4 replicas, while node 4 has 0")
+        .wait_for_text("#decisions", "has 4 replicas, while S4 has 0")
         .await?;
     let moving = hash(&browser).await?;
     browser.click("#share-open").await?;
@@ -175,7 +191,7 @@ async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Res
 async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.press("=").await?;
-    browser.wait_for_text(".ratio", "1:4").await?;
+    browser.wait_for_text(".ratio", "1/4").await?;
     browser.press("?").await?;
     browser
         .wait_for_text(".dialog", "all keys in order")
