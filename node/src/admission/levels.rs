@@ -232,8 +232,8 @@ mod tests {
             (4, &put, 0, Ok(2)),
             (4, &long, 0, Err(2)),
             (5, &long, 0, Ok(5)),
-            (6, &put, 0, Ok(6)),
             (5, &put, 5, Ok(2)),
+            (6, &put, 0, Ok(6)),
             (6, &put, 5, Ok(6)),
             (6, &put, 6, Ok(2)),
         ] {
