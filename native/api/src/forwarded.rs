@@ -232,7 +232,7 @@ fn too_large() -> ApiError {
     ApiError::outcome_unknown("the response is too large to forward")
 }
 
-/// The sender has counted the memory of a long answer, and so bounds those that are here at a time.
+/// The sender has reserved memory for a large response, which also bounds how many exist here.
 fn written(applied: &AppliedWrite) -> Result<Reply, ApiError> {
     if applied.answer.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
         return Err(too_large());

@@ -55,11 +55,11 @@ pub(super) struct Group {
     pub leader: Leaderships,
     /// Without one, every request is forwarded.
     replica: Option<Replica>,
-    /// The last entry that this node has acknowledged on the leader's word.
+    /// The log index of the last forwarded write that this node has acknowledged.
     acknowledged: AtomicU64,
-    /// For the writes of this node's clients. Their time limits begin when they have their part.
+    /// Limits large writes from this node's clients. Their timeouts start once they are admitted.
     begun: Budget,
-    /// For the writes of all nodes that are in the log of this one.
+    /// At the leader: limits the large writes in the log, whichever node they came from.
     uncommitted: Budget,
 }
 

@@ -1,7 +1,6 @@
-//! Finds the group of a request: the one that it names, or else the one that has its keys.
+//! Finds a request's group: the one that it selects, or else the one that owns its keys.
 //!
-//! A node with an old map sends the request to a group that has given the keys away, and answers `old_map`.
-//! The node then catches up with the map, and routes once more.
+//! With an outdated range map the request fails with `old_map`, and `service` routes it again.
 
 use super::group::Group;
 use super::local_node::LocalNode;

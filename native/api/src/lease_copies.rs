@@ -10,9 +10,8 @@ use super::group::{Group, Origin};
 use super::groups::{Groups, leases_of, old_map};
 use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::{Payload, ReadPath};
-use raftwerk_kv::{Answer, Command, LeaseStep, Request, SharedLease};
+use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
@@ -250,9 +249,11 @@ impl Groups {
             if found.is_none() && matches!(reach, Reach::AnyReplica(_)) {
                 Box::pin(group.read_checked(origin, None, query.clone())).await?;
             }
-            match found.transpose()?.map(|found| found.result) {
-                Some(QueryResult::Kept(lease)) => search.hear(&map, lease.as_ref()),
-                Some(_) => return Err(ApiError::wrong_result()),
+            match found
+                .transpose()?
+                .map(|found| found.typed::<Option<Lease>>().result)
+            {
+                Some(lease) => search.hear(&map, lease.as_ref()),
                 None => search.skip(&map),
             }
         }

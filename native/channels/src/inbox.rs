@@ -1,7 +1,7 @@
-//! The queue of one replica in front of the event loop: bounded, with peers and disk before clients (trap C9).
+//! A replica's bounded input queue. Peer and disk events take priority over client requests (trap C9).
 //!
-//! Any thread may add to it; only the loop takes from it. A request of a client waits for room, in
-//! turn. Nothing else ever waits: a message that does not fit is lost, as on a network.
+//! Requests for all groups use the inbox of `main`, and wait in order when it is full. Nothing else
+//! waits: a peer message that does not fit is dropped, as on a network.
 
 pub mod answer;
 

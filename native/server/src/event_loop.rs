@@ -1,19 +1,18 @@
-//! The event loop: the one task that owns the machine `Node`, and connects it to the world.
+//! The event loop: the one task that owns the [`Node`] and performs its I/O.
 //!
-//! Each round gives the node what was sent to it as a whole, and then gives a turn to each replica that has
-//! input or is due. Then the loop sleeps until there is new input, or until the next deadline. Nothing here
-//! blocks, and the rules are all in `raftwerk_node`.
+//! Each iteration passes queued input to the node, then runs every replica that has input or is due. The
+//! loop then sleeps until new input or the next deadline. It never blocks.
 //!
-//! It shares the threads of the connections: handing a request to another thread and back costs more
-//! than Raft's work on it.
+//! It shares its threads with the client connections, because a thread handoff would cost more than
+//! Raft's work on a request.
 //!
-//! | file                        | content                                                    |
-//! |-----------------------------|------------------------------------------------------------|
-//! | `node`                      | the inputs and outputs of the node as a whole              |
-//! | `group`, `host`             | what the loop keeps for each replica                       |
-//! | `turn`                      | the turn of a replica                                      |
-//! | `callers`, `changes`        | in it: requests and replies; leaders, members and the disk |
-//! | `snapshots`, `long_command` | what is done beside the loop                               |
+//! | file                        | content                                                |
+//! |-----------------------------|--------------------------------------------------------|
+//! | `node`                      | the node's inputs and outputs, including forwarding    |
+//! | `group`, `host`             | per-replica state                                      |
+//! | `turn`                      | runs one replica                                       |
+//! | `callers`, `changes`        | replies and reads; leader, membership and disk changes |
+//! | `snapshots`, `long_command` | work on other threads                                  |
 
 mod callers;
 mod changes;

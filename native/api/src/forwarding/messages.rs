@@ -1,5 +1,5 @@
-//! What a node asks another to do for its clients, and what it gets back. The node that a client asks
-//! has parsed the request and will word the answer, so these messages are the same for every protocol.
+//! The JSON heads of forwarded requests. The client's node parses the request and encodes the response,
+//! so these are the same for every client protocol.
 
 use crate::backup::pins::Step;
 use crate::browse::{Browse, Versions};

@@ -131,7 +131,7 @@ pub fn stale_settings() -> ApiError {
     )
 }
 
-/// Why a read is not served.
+/// The API error for a rejected read.
 fn read_error(why: ReadRefusal) -> ApiError {
     match why {
         // The request is not at fault, so the client must be free to ask another node.

@@ -1,4 +1,4 @@
-//! Where a request comes from, and where its answer comes from, whatever the protocol.
+//! The protocol-independent context of a request, and of its result.
 
 use super::Kind;
 use crate::ApiCall;
@@ -13,13 +13,13 @@ use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a group has to know about the sender of a request.
+/// The caller, deadline and routing context of a request.
 #[derive(Clone, Copy)]
 pub struct Origin<'a> {
     pub caller: &'a Caller,
     /// Another node has forwarded the request, so this one must not.
     pub forwarded: bool,
-    /// It has chosen the group itself. Otherwise its keys did, by a map that may be old.
+    /// The client selected the group. Otherwise it was routed by key, with a map that may be outdated.
     pub names_range: bool,
     /// A write has a session and a sequence number.
     pub has_session: bool,
@@ -31,7 +31,7 @@ pub struct Origin<'a> {
 }
 
 impl Origin<'static> {
-    /// This node itself, which has all rights.
+    /// This node itself, which has all permissions.
     pub const NODE: Origin<'static> = Origin {
         caller: &Caller::Supervisor,
         forwarded: false,

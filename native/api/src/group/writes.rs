@@ -113,7 +113,7 @@ impl Group {
         envelope
     }
 
-    /// Without the store, this node can check neither the quota nor the rights for the keys of a lease.
+    /// Without the store, this node can check neither the quota nor the permissions for a lease's keys.
     fn has_checked(&self, origin: Origin) -> bool {
         let is_root = || self.node.authorize(origin.caller, |rights| rights.root());
         self.has_store() || (self.node.quota_bytes.is_none() && is_root().is_ok())

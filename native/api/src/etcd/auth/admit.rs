@@ -1,5 +1,4 @@
-//! Who may call which method while users are enabled, by the rules of `crate::checks`.
-//! Whatever is not listed in [`need`] is for root.
+//! Authenticates etcd calls by the rules in `crate::checks`. Methods not listed in [`need`] require root.
 
 use crate::checks::Need;
 use crate::etcd::Call;
