@@ -226,6 +226,12 @@ impl Call {
         Ok(result.map_err(|error| self.error(error))?.1)
     }
 
+    /// See [`Group::confirm`].
+    async fn confirm(&self) -> Result<(), RequestError> {
+        let confirmed = self.group.confirm(self.origin()).await;
+        confirmed.map(drop).map_err(|error| self.error(error))
+    }
+
     /// Executes a command. A rejection by the store is an error.
     async fn write(&self, command: Command) -> Result<Answer, RequestError> {
         command
@@ -308,6 +314,9 @@ impl Call {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         let keys = keys_of(&Command::Transaction(transaction.clone()));
+        if !fresh {
+            self.confirm().await?;
+        }
         let store = self.scan(keys, fresh).await?;
         memory::reserve_for_reads(&transaction, &store).await?;
         background::run(move || store.look(transaction))
@@ -323,6 +332,8 @@ impl Call {
     ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
         let keys = watch.keys.clone();
         keys.validate().map_err(errors::invalid)?;
+        // The stream was admitted even without valid credentials.
+        self.may_read(&keys)?;
         self.check_range(&keys)?;
         if self.group.range.is_some() || self.group.node.settings().ranges.hand_overs > 0 {
             self.scan(vec![keys], false).await?;

@@ -265,7 +265,7 @@ impl Groups {
         group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
     }
 
-    fn is_root(&self, caller: &Caller) -> bool {
+    pub fn is_root(&self, caller: &Caller) -> bool {
         self.node.authorize(caller, |rights| rights.root()).is_ok()
     }
 

@@ -42,7 +42,8 @@ pub(crate) trait Operation: Sync {
         Vec::new()
     }
 
-    /// Checks and executes it. It must be safe to repeat after a permission error or `old_map`.
+    /// Checks and executes it. It is repeated after a permission error, `old_map` or `precondition_failed`
+    /// (stale settings), so a failed user condition belongs in the reply instead.
     fn execute<'a>(
         &'a self,
         groups: &'a Groups,

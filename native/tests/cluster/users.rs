@@ -290,14 +290,15 @@ async fn authorization_needs_no_extra_read() {
             for _ in 0..REQUESTS {
                 done(&cluster, node, ADA, request).await;
             }
-            // Rounds down: the first login and background tasks also read.
-            assert_eq!((reads().await - before) / REQUESTS, own_reads, "{request}");
+            // The first login and background tasks also read.
+            let extra = reads().await - before - own_reads * REQUESTS;
+            assert!(extra <= 5, "{request}: {extra} extra reads");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lagging_follower_honors_a_revocation_and_a_grant() {
+async fn a_lagging_follower_honors_current_permissions() {
     // Node 3 keeps believing in its leader while it is cut off.
     let mut cluster = Cluster::new(3);
     for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
@@ -308,23 +309,47 @@ async fn a_lagging_follower_honors_a_revocation_and_a_grant() {
     let (leader, behind) = (cluster.leader().await, 3);
     enable(&cluster, leader).await;
     done(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
-    for (change, status) in [("revoke", 403), ("grant", 200)] {
+    done(
+        &cluster,
+        leader,
+        ROOT,
+        r#"POST /v1/leases {"seconds":600,"id":7}"#,
+    )
+    .await;
+    let revoke = r#"POST /v1/access {"do":"revoke","user":"ada","role":"a"}"#;
+    let grant = revoke.replace("revoke", "grant");
+    let with_lease = [
+        "PUT /v1/kv/a/1?lease=7",
+        r#"POST /v3/kv/put {"key":"YS8x","lease":7}"#,
+    ];
+    let serializable =
+        [r#"POST /v3/kv/txn {"success":[{"request_range":{"key":"YS8x","serializable":true}}]}"#];
+    let plain = [&KEY_REQUESTS[..], &serializable[..]].concat();
+    for (change, requests, status) in [
+        (revoke, &plain[..], 403),
+        (grant.as_str(), &plain[..], 200),
+        ("PUT /v1/kv/b?lease=7", &with_lease[..], 403),
+    ] {
         let cut = json!({"fault": "cut", "from": leader, "to": behind});
         done(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
-        let change = json!({"do": change, "user": "ada", "role": "a"});
-        done(&cluster, leader, ROOT, &format!("POST /v1/access {change}")).await;
+        done(&cluster, leader, ROOT, change).await;
         let answered = Cell::new(0);
-        let statuses = futures_util::future::join_all(KEY_REQUESTS.map(async |request| {
-            let response = ask(&cluster, behind, ADA, request).await;
-            answered.set(answered.get() + 1);
-            response.status.as_u16()
-        }));
+        let statuses =
+            futures_util::future::join_all(requests.iter().copied().map(async |request| {
+                let response = ask(&cluster, behind, ADA, request).await;
+                answered.set(answered.get() + 1);
+                response.status.as_u16()
+            }));
         // Heal only after every request has been checked against the old settings.
         let heal = async {
-            let all = KEY_REQUESTS.len() as u64;
+            let all = requests.len() as u64;
             while answered.get() + cluster.metric(behind, "open_requests").await < all {}
             done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
         };
-        assert_eq!(tokio::join!(statuses, heal).0, [status; 4], "{change}");
+        assert_eq!(
+            tokio::join!(statuses, heal).0,
+            vec![status; requests.len()],
+            "{change}"
+        );
     }
 }

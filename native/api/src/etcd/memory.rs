@@ -2,7 +2,7 @@
 
 use super::errors::RequestError;
 use super::{Call, write_size};
-use raftwerk_kv::{Keys, MAX_OPERATIONS, Operation, Range, Store, Transaction};
+use raftwerk_kv::{Command, Keys, MAX_OPERATIONS, Operation, Range, Store, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Code, Status};
@@ -50,17 +50,16 @@ async fn of_large_write(
     let found = call.group.copy(call.origin(), None).await;
     let store = found.map_err(|error| call.error(error))?.result;
     // Measuring can be expensive, and its errors reveal how many keys there are.
-    let authorize = || {
-        call.group.node.authorize(&call.caller, |rights| {
-            rights.transaction(transaction, &store)
-        })
-    };
-    if authorize().is_err() {
+    let allowed = call.group.node.authorize(&call.caller, |rights| {
+        rights.transaction(transaction, &store)
+    });
+    if allowed.is_err() {
+        call.confirm().await?;
+        let command = Command::Transaction(transaction.clone());
         call.group
-            .confirm(call.origin())
+            .check_command(&call.caller, &command)
             .await
             .map_err(|error| call.error(error))?;
-        authorize()?;
     }
     write_size::check_work(transaction, &store)?;
     let (bytes, most) = (

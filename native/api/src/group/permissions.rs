@@ -5,7 +5,7 @@ use crate::groups::leases_of;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Store};
+use raftwerk_kv::{Command, Keys, Store};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Caller, Rights};
@@ -44,6 +44,14 @@ impl Group {
                 rights.lease(Right::Write, id, store)
             })
             .await?;
+        }
+        // A denied list should cost the event loop nothing.
+        if let Query::Range(range) = &query
+            && !matches!(range.keys, Keys::One(_))
+        {
+            self.node.authorize(origin.caller, |rights| {
+                rights.keys(Right::Read, &range.keys)
+            })?;
         }
         let found = self.read(origin, path, &query).await?;
         // Another node has made these checks itself.

@@ -37,6 +37,10 @@ impl Write {
         }
     }
 
+    fn uses_leases(&self) -> bool {
+        matches!(&self.request.command, Command::Transaction(all) if !leases_of(all).is_empty())
+    }
+
     async fn authorize(&self, group: &Group, origin: Origin<'_>) -> Result<(), ApiError> {
         group
             .check_command(origin.caller, &self.request.command)
@@ -54,10 +58,7 @@ impl Write {
     /// Each group numbers its own sessions and leases, so a client that uses one must select the range.
     fn check_scope(&self, group: &Group, origin: Origin) -> Result<(), ApiError> {
         let Request { session, command } = &self.request;
-        let has_ids = || {
-            session.is_some()
-                || matches!(command, Command::Transaction(all) if !leases_of(all).is_empty())
-        };
+        let has_ids = || session.is_some() || self.uses_leases();
         match &group.range {
             None if origin.names_range => group.check_claims(|| keys_of(command)),
             Some(range) if !origin.names_range && has_ids() => Err(wrong_range(&range.name)),
@@ -100,7 +101,7 @@ impl Operation for Write {
         &'a self,
         groups: &'a Groups,
         group: &'a Arc<Group>,
-        origin: Origin<'a>,
+        mut origin: Origin<'a>,
     ) -> Execution<'a, Self::Reply> {
         Box::pin(async move {
             let command = &self.request.command;
@@ -108,8 +109,16 @@ impl Operation for Write {
                 Box::pin(self.void_sequence(&groups.main)).await?;
                 return Err(error);
             }
-            // Before the permission check, because it may wait for long.
-            response::reserve(self.response_bytes).await?;
+            // Permission to use a lease depends on its keys, which the settings revision does not cover.
+            if origin.unconfirmed.is_some() && self.uses_leases() && !groups.is_root(origin.caller)
+            {
+                origin = Box::pin(group.confirm(origin)).await?;
+            }
+            // This wait can be long, so permissions are checked both before and after it.
+            if self.response_bytes > BUDGET_SMALL {
+                self.authorize(group, origin).await?;
+                response::reserve(self.response_bytes).await?;
+            }
             response::mark_write();
             self.authorize(group, origin).await?;
             if let Err(error) = group.check_sibling_write(command).await {
