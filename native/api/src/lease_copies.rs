@@ -35,7 +35,7 @@ enum Reach {
     All,
     /// Those that respond in this time.
     Within(Duration),
-    /// The same, but any replica of each other group has to confirm the permissions.
+    /// The same, but a surviving replica of each leaderless range has to confirm the permissions.
     AnyReplica(Duration),
 }
 
@@ -230,6 +230,10 @@ impl Groups {
             ..Origin::NODE
         };
         let mut search = CopySearch::new(first.number());
+        // The groups that should have a copy, and those whose surviving replica has none.
+        let (mut anchored, mut lacking) = (Vec::<u32>::new(), Vec::<u32>::new());
+        let mut note =
+            |lease: &Lease| anchored.extend(lease.anchors().iter().map(|key| map.group_of(key)));
         while let Some(number) = search.due() {
             if map.is_retired(number) {
                 return Err(old_map());
@@ -247,7 +251,16 @@ impl Groups {
                 _ => Some(read.await),
             };
             if found.is_none() && matches!(reach, Reach::AnyReplica(_)) {
-                Box::pin(group.read_checked(origin, None, query.clone())).await?;
+                if !self.is_leaderless(&group) {
+                    return Err(ApiError::no_leader());
+                }
+                let stale = Box::pin(group.read_checked(origin, None, query.clone())).await?;
+                match stale.result {
+                    QueryResult::Kept(Some(lease)) if lease.shared() == search.lease() => {
+                        note(&lease)
+                    }
+                    _ => lacking.push(number),
+                }
             }
             match found
                 .transpose()?
@@ -256,6 +269,10 @@ impl Groups {
                 Some(lease) => search.hear(&map, lease.as_ref()),
                 None => search.skip(&map),
             }
+        }
+        // A replica that missed the migration knows nothing about the lease's keys.
+        if lacking.iter().any(|group| anchored.contains(group)) {
+            return Err(ApiError::no_leader());
         }
         Ok((search, map))
     }
