@@ -2,9 +2,9 @@
 
 use super::leases::LeaseCopies;
 use super::plan::{Planner, Role, complete_keys};
-use raftwerk_kv::{Keys, Store, StoreError};
+use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
 use raftwerk_wire::ranges::{Phase, Progress, RangeMap};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The surviving stores, by their groups.
 pub type Stores = BTreeMap<u32, Store>;
@@ -89,7 +89,7 @@ fn rebuild(
     };
     store.clone_from(&own);
     if let Some(state) = arriving {
-        let (parts, mut items) = (state.parts(), Vec::new());
+        let (parts, mut items) = (state.parts(), Vec::<KeyValue>::new());
         let scanned = plan.scan(&mut |item| {
             items.extend(
                 parts
@@ -99,6 +99,17 @@ fn rebuild(
             );
             Ok(())
         });
+        // Keys from before the migration do not show how far its copy got, so the donor fills every gap.
+        if let Some((Role::Partial, source)) = donor
+            && !is_copied
+            && staged(store, state.id).is_none()
+        {
+            let planned = BTreeSet::from_iter(items.iter().map(|item| item.key.clone()));
+            let all = source.range(b"", None, usize::MAX).items.into_iter();
+            items.extend(all.filter(|item| {
+                parts.iter().any(|it| it.contains(&item.key)) && !planned.contains(&item.key)
+            }));
+        }
         let leases = scanned.and_then(|()| plan.leases(&LeaseCopies::default()));
         store.discard(&parts);
         store.skip_to(plan.revision().max(state.revision) + 1);

@@ -266,3 +266,13 @@ fn a_survivor_gets_the_copies_of_only_the_migrations_that_it_missed() {
         assert_eq!(source.lease(7).unwrap().mark(), mark);
     }
 }
+
+#[test]
+fn an_old_key_in_the_target_does_not_hide_the_keys_of_an_unsealed_source() {
+    let (mut source, mut target) = (after(&leased()), after(&[Command::put("z", "old")]));
+    settle(
+        &mut map(Some(Phase::Switched)),
+        [(1, &mut source), (2, &mut target)],
+    );
+    assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));
+}
