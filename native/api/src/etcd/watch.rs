@@ -422,7 +422,9 @@ async fn resume(call: &Call, mut watch: Watch) -> Result<Option<(Watch, Vec<Even
     }
     let resumed = background::run(move || {
         let events = watch.resume(&store, ETCD_WATCH_EVENTS)?;
-        Some((watch, events))
+        // They are sent as one response, without fragments.
+        let bytes: usize = events.iter().skip(1).map(Event::bytes).sum();
+        (bytes <= ETCD_WATCH_BYTES).then_some((watch, events))
     });
     Ok(resumed.await?)
 }

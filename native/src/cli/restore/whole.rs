@@ -32,8 +32,8 @@ const LONG_REVISIONS: &str = "warning: revisions continue above 10^14, because a
     already have restored this data at such a revision. Lua clients round these numbers; see \
     --revision in `raftwerk restore --help`";
 
-const AHEAD_OF_CLOCK: &str = "warning: the revisions are ahead of this host's clock, so restoring this \
-    data a second time would reuse them. Take a new backup now";
+const AHEAD_OF_CLOCK: &str = "warning: the revisions are ahead of this host's clock, so a later restore \
+    from an existing backup could reuse them. Take a new backup now";
 
 /// Where the revisions of a restored store continue.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -164,9 +164,7 @@ impl Restore {
             ),
         );
         let warning = match start {
-            NextRevision::Clock if by_clock - highest == backup::LOST_REVISIONS => {
-                Some(AHEAD_OF_CLOCK)
-            }
+            NextRevision::Clock if by_clock > clock.after_loss(0) => Some(AHEAD_OF_CLOCK),
             NextRevision::Clock if clock > RevisionClock::covering(head.revision) => {
                 Some(LONG_REVISIONS)
             }
