@@ -173,9 +173,9 @@ impl Storm {
         let host = self.c.nodes.get_mut(&node).expect("known node");
         if host.raft.view().needs_snapshot() {
             self.seen[9] += 1;
-        } else if self.evicts && self.chance.below(10) > 0 {
-            return;
-        } else if std::mem::take(&mut host.asked).is_empty() {
+        } else if (self.evicts && self.chance.below(10) > 0)
+            || std::mem::take(&mut host.asked).is_empty()
+        {
             return;
         }
         let at = host.raft.view().applied();

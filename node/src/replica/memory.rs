@@ -51,7 +51,8 @@ impl<C> Replica<C> {
         let bytes = bytes.min(self.configured_snapshot_bytes);
         // A large store postpones its snapshots, but its whole log must fit in memory: a restart loads
         // it, and a leader keeps it for a lagging peer.
-        self.snapshots.wanted |= self.snapshots.logged > usage.headroom.max(bytes);
+        let is_too_long = self.snapshots.logged > usage.headroom.max(bytes);
+        self.snapshots.wanted |= is_too_long && now >= self.snapshots.retry_at;
         let is_changed = bytes != self.raft.view().config().limits.snapshot_bytes;
         if is_changed && self.halted.is_none() {
             self.raft.set_snapshot_bytes(now, bytes);

@@ -13,7 +13,7 @@ use raftwerk_kv::Store;
 /// While a snapshot is postponed, applied entries are evicted each time the log grows by this much.
 const EVICTION_INTERVAL_BYTES: u64 = 4 << 20;
 
-/// The delay before retrying a failed snapshot that a peer is waiting for.
+/// The delay before retrying a failed snapshot that is urgently needed.
 const RETRY_DELAY: Span = Span::millis(10_000);
 
 /// The snapshots that are due or in progress.
@@ -25,19 +25,22 @@ pub(super) struct SnapshotWork {
     schedule: Option<Schedule>,
     /// Bytes of the entries that were applied since the last snapshot began.
     pub logged: u64,
+    /// The bytes before those, which the snapshot in progress will cover unless it fails.
+    covering: u64,
     /// A snapshot is being written.
     pub taking: bool,
     /// The last entry of the snapshot that has to replace the store next.
     pub installing: Option<LogId>,
     /// While a snapshot is postponed: the value of `logged` at which to evict next.
     evict_at: Option<u64>,
-    /// The earliest time to begin a snapshot for a peer.
-    retry_at: Time,
+    /// The earliest time to begin a snapshot for a peer, or to free memory.
+    pub retry_at: Time,
 }
 
 impl SnapshotWork {
     pub fn failed(&mut self, now: Time) {
         (self.taking, self.retry_at) = (false, now + RETRY_DELAY);
+        self.logged += self.covering;
     }
 }
 
@@ -56,7 +59,7 @@ impl<C> Replica<C> {
         // `None` while a received snapshot is being installed.
         let meta = self.raft.snapshot_meta(self.applied)?;
         (work.wanted, work.schedule, work.taking) = (false, None, true);
-        (work.logged, work.evict_at) = (0, None);
+        (work.covering, work.evict_at) = (std::mem::take(&mut work.logged), None);
         Some(meta)
     }
 

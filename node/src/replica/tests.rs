@@ -703,6 +703,17 @@ fn a_lower_memory_limit_trims_the_log_and_a_higher_one_restores_the_threshold() 
 }
 
 #[test]
+fn the_log_before_a_failed_snapshot_still_counts() {
+    let mut rig = Rig::with_lease();
+    let logged = rig.replica.snapshots.logged;
+    assert!(logged > 0);
+    rig.replica.input(rig.now, Input::SnapshotDamaged);
+    assert!(rig.replica.begin_snapshot(rig.now).is_some());
+    rig.replica.input(rig.now, Input::SnapshotFailed);
+    assert_eq!(rig.replica.snapshots.logged, logged);
+}
+
+#[test]
 fn histories_share_half_the_headroom() {
     let usage = MemoryUsage {
         headroom: 200,
