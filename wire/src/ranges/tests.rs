@@ -277,7 +277,7 @@ fn a_move_that_is_called_off_twice_leaves_no_fourth_replica() {
             to: 4,
         },
     );
-    let call_off = Action::CallOff(1).because(String::new()).unwrap();
+    let call_off = Action::CallOff(1).because(String::new().into()).unwrap();
     (0..2).for_each(|_| view.map.apply(&call_off));
     view.nodes[1].health = Health::Silent;
     settle(&mut view);
