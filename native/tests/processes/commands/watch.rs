@@ -73,7 +73,7 @@ async fn watches_have_a_limit_leave_room_for_writes_and_end_with_their_clients()
     let client = cluster.client(1);
     let open = async || client.try_watch("key=a").await.unwrap();
     let mut watches = Vec::new();
-    for _ in 0..32 {
+    for _ in 0..40 {
         watches.push(open().await.unwrap());
     }
     assert_eq!(problem(&open().await.err().unwrap()).kind, "overloaded");
