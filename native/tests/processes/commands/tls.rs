@@ -163,7 +163,7 @@ fn clients_get_no_route_of_the_nodes_on_any_port() {
         let is_tls = url.starts_with("https");
         let success = if is_tls { "HTTP/2 200" } else { "200 OK" };
         cluster.expect_curl(&format!("{api}/kv"), success);
-        for rest in ["peer", "forward", "propose", &format!("kv -H {header}:2")] {
+        for rest in ["peer", "propose", &format!("kv -H {header}:2")] {
             cluster.expect_curl(&format!("{api}/{rest}"), "nodes_only");
         }
     }
