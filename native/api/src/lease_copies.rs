@@ -255,10 +255,8 @@ impl Groups {
                     return Err(ApiError::no_leader());
                 }
                 let stale = Box::pin(group.read_checked(origin, None, query.clone())).await?;
-                match stale.result {
-                    QueryResult::Kept(Some(lease)) if lease.shared() == search.lease() => {
-                        note(&lease)
-                    }
+                match stale.typed::<Option<Lease>>().result {
+                    Some(lease) if lease.shared() == search.lease() => note(&lease),
                     _ => lacking.push(number),
                 }
             }
@@ -266,7 +264,10 @@ impl Groups {
                 .transpose()?
                 .map(|found| found.typed::<Option<Lease>>().result)
             {
-                Some(lease) => search.hear(&map, lease.as_ref()),
+                Some(lease) => {
+                    lease.iter().for_each(&mut note);
+                    search.hear(&map, lease.as_ref());
+                }
                 None => search.skip(&map),
             }
         }
