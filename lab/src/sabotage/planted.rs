@@ -268,7 +268,7 @@ pub const JOINING: [(Planted, Check, u64); 5] = [
             "A first member with an empty disk takes part before the others have greeted it.",
         ),
         Check::NoVoteAfterLoss,
-        10,
+        6,
     ),
     (
         planted(

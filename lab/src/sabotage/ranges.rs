@@ -139,7 +139,7 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-lease-copy",
         what: "A lease is handed over only if it has keys in the interval.",
         noticed: "has lost a copy",
-        seed: 137,
+        seed: 97,
     },
     Planted {
         fault: Fault::RevocationMissesCopy,
@@ -254,7 +254,7 @@ const IN_RESCUES: [Planted; 13] = [
         name: "recover-old-revision",
         what: "The new group goes on at the revision of the keys that it has got.",
         noticed: "but clients have seen",
-        seed: 3,
+        seed: 15,
     },
     Planted {
         fault: Fault::RecoveryWithoutFence,
