@@ -110,6 +110,9 @@ pub enum Executor {
     Here,
     /// Any replica on another node, since this one has none. It is tried like a leader.
     Any,
+    /// The replica on this node, as in the Raft paper: one attempt without a timeout, admission or
+    /// membership safety checks. The caller gets rejections, too, and finds the leader itself.
+    Direct,
 }
 
 /// What the rule has to know about a request.
@@ -226,6 +229,7 @@ impl<E> Retry<E> {
         }
         self.is_elsewhere = false;
         let time = match self.policy.executor {
+            Executor::Direct => return Step::Here { until: Time::NEVER },
             Executor::Here => FORWARD,
             Executor::Leader | Executor::LeaderHere | Executor::Any => REQUEST,
         };
@@ -248,6 +252,7 @@ impl<E> Retry<E> {
         } = self.policy;
         let error = End::Failed(error);
         match outcome {
+            _ if executor == Executor::Direct => Step::End(error),
             Outcome::Unready if patience != Patience::Short && !self.may_be_executed => {
                 self.remember(error);
                 self.wait(now, known, MOMENT, u64::MAX)

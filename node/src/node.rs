@@ -72,7 +72,7 @@ pub const MAIN: u32 = 0;
 pub struct Node<C> {
     id: u64,
     /// By their numbers, `main` first.
-    groups: Vec<Group<C>>,
+    groups: Vec<Group>,
     calls: Calls<C>,
     paused: rerouting::Paused<C>,
     locks: Locks<C>,

@@ -153,6 +153,12 @@ impl Node {
         }
     }
 
+    pub fn submit(&mut self, now: Time, request: Request, caller: Caller) {
+        let call = node::Call::direct(MAIN, request);
+        self.process.handle(now, node::Input::Call(call, caller));
+        self.process.step(now, MAIN, Step::Queued, &mut self.host);
+    }
+
     fn input(&mut self, now: Time, input: Input) {
         self.process.handle(now, node::Input::Replica(MAIN, input));
     }
@@ -165,7 +171,7 @@ impl Node {
     ) -> (Vec<Message>, Vec<(Option<Caller>, Reply)>) {
         let (mut messages, mut replies) = (Vec::new(), Vec::new());
         self.process.advance(now, &());
-        // It has no calls and no map, and its notes are written from time to time.
+        // It forwards nothing and has no map, and its notes are written from time to time.
         while self.process.poll().is_some() {}
         self.process.step(now, MAIN, Step::Flush, &mut self.host);
         while let Some(output) = self.process.poll_replica(now, MAIN, &mut self.host) {
@@ -354,12 +360,7 @@ impl Storm {
             // Its version has no such request.
             return None;
         }
-        node.process.step(
-            self.now,
-            MAIN,
-            Step::Request(request, caller),
-            &mut node.host,
-        );
+        node.submit(self.now, request, caller);
         Some(())
     }
 

@@ -7,7 +7,7 @@ use super::node::Caller;
 use super::{Check, FOUNDERS, MACHINES, PHASES, Storm, Violation};
 use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
-use raftwerk_node::node::{MAIN, Step};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::{AdminRequest, Request};
 use raftwerk_wire::client::MemberChange;
 
@@ -69,12 +69,7 @@ impl Storm {
         let members = node.members();
         if members.voters.len() > 3 || !members.is_voter(NodeId(id)) {
             let remove = Request::Admin(AdminRequest::Change(MemberChange::Remove { id }));
-            node.process.step(
-                self.now,
-                MAIN,
-                Step::Request(remove, Caller::Operator),
-                &mut node.host,
-            );
+            node.submit(self.now, remove, Caller::Operator);
         }
         Some(())
     }

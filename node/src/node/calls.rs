@@ -166,6 +166,7 @@ impl<C: Caller> Open<C> {
     /// What a reply proves; `None`: it is the answer.
     fn judge(&self, reply: &Reply) -> Option<Outcome> {
         match reply {
+            _ if self.call.policy.executor == Executor::Direct => None,
             // The store refuses this before it looks at sessions, so an earlier attempt may have been executed.
             Reply::Write(WriteOutcome::Applied(write))
                 if write.answer == Answer::Refused(StoreError::Importing) =>
@@ -301,27 +302,37 @@ impl<C: Caller> Node<C> {
                 );
                 continue;
             }
-            let (own, paced) = (
-                (call.replica != OwnReplica::None).then_some(self.id),
-                Time(now.0 * call.pace),
-            );
-            let mut retry = Retry::new(paced, own, call.policy);
-            #[cfg(feature = "sabotage")]
-            {
-                retry = retry.with_fault(self.fault);
-            }
-            let step = retry.next(paced, self.known(&call, world));
-            let open = Open {
-                attempted: now,
-                queue_until: now + call.queue_for,
-                call,
-                owner,
-                retry,
-                state: State::Here,
-                due: Time::NEVER,
-            };
-            self.take_step(now, Box::new(open), step, world);
+            self.start_call(now, call, owner, world);
         }
+    }
+
+    pub(super) fn start_call(
+        &mut self,
+        now: Time,
+        call: Call,
+        owner: Owner<C>,
+        world: &impl Environment,
+    ) {
+        let (own, paced) = (
+            (call.replica != OwnReplica::None).then_some(self.id),
+            Time(now.0 * call.pace),
+        );
+        let mut retry = Retry::new(paced, own, call.policy);
+        #[cfg(feature = "sabotage")]
+        {
+            retry = retry.with_fault(self.fault);
+        }
+        let step = retry.next(paced, self.known(&call, world));
+        let open = Open {
+            attempted: now,
+            queue_until: now + call.queue_for,
+            call,
+            owner,
+            retry,
+            state: State::Here,
+            due: Time::NEVER,
+        };
+        self.take_step(now, Box::new(open), step, world);
     }
 
     fn time_out(&mut self, id: AttemptId) {
@@ -414,7 +425,9 @@ impl<C: Caller> Node<C> {
         if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
             return self.fail(id, Outcome::Refused, Failure::StaleSettings);
         }
-        if let Request::Admin(AdminRequest::Change(change)) = call.request {
+        if call.policy.executor != Executor::Direct
+            && let Request::Admin(AdminRequest::Change(change)) = call.request
+        {
             self.begin_change(now, ChangeRequest { change, force }, Asker::Attempt(id));
         } else if !self.enqueue(group, call.request, Recipient::Attempt(id)) {
             self.not_begun(id);

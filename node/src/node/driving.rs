@@ -4,7 +4,7 @@
 //! may delay it or split it into batches.
 
 use super::{Caller, MAIN, Node, Recipient, Work};
-use crate::{Host, Input, Reply, Request};
+use crate::{Host, Input, Reply};
 use raftwerk_core::trace::{Event, Timer};
 use raftwerk_core::{Index, SnapshotMeta, Time};
 use raftwerk_kv::Store;
@@ -12,11 +12,9 @@ use std::sync::Arc;
 
 /// Work for one replica. After each step, call [`Node::poll_replica`] until it returns `None`.
 #[derive(Debug)]
-pub enum Step<C> {
+pub enum Step {
     /// Take the next request that the node has routed to this replica.
     Queued,
-    /// Take a request without routing or retries, as in the Raft paper. For simulated clients.
-    Request(Request, C),
     /// End a batch of inputs and start producing outputs.
     Flush,
     /// Apply committed entries up to this index.
@@ -52,13 +50,9 @@ pub(super) enum Phase {
 
 impl<C: Caller> Node<C> {
     /// Runs a step at a group's replica. Returns whether the replica received new work.
-    pub fn step(&mut self, now: Time, group: u32, step: Step<C>, host: &mut impl Host) -> bool {
+    pub fn step(&mut self, now: Time, group: u32, step: Step, host: &mut impl Host) -> bool {
         match step {
             Step::Queued => return self.pass_on(now, group, host),
-            Step::Request(request, caller) => {
-                self.replica_mut(group)
-                    .request(now, request, Recipient::Caller(caller), host)
-            }
             Step::Flush => {
                 let last_ticket = self[group].last_ticket();
                 self.advance_replica(now, group, host);
@@ -142,7 +136,6 @@ impl<C: Caller> Node<C> {
         let (own, calls) = (&mut self.groups[group as usize], &self.calls);
         let replica = own.replica.as_mut().expect("it was started");
         replica.drop_abandoned(|recipient| match recipient {
-            Recipient::Caller(caller) => caller.is_gone(now),
             Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
             Recipient::Change(_) | Recipient::Nobody => false,
         });
@@ -167,7 +160,6 @@ impl<C: Caller> Node<C> {
     fn poll_reply(&mut self, group: u32) -> Option<(Option<C>, Reply)> {
         let (recipient, reply) = self.replica_mut(group).poll_reply()?;
         let caller = match recipient {
-            Recipient::Caller(caller) => Some(caller),
             Recipient::Attempt(attempt) => self.replied(attempt, &reply),
             Recipient::Change(number) => {
                 self.change_replied(number, &reply);

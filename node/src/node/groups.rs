@@ -12,9 +12,7 @@ use std::ops::Index;
 
 /// Who gets the reply of a replica.
 #[derive(Clone, Debug)]
-pub enum Recipient<C> {
-    /// A caller that has asked this replica, and no other.
-    Caller(C),
+pub enum Recipient {
     /// The call that has made this attempt.
     Attempt(AttemptId),
     /// The change of the members that has this number.
@@ -33,10 +31,10 @@ pub enum Work<'a> {
 }
 
 #[derive(Clone)]
-pub(super) struct Group<C> {
-    pub replica: Option<Box<Replica<Recipient<C>>>>,
+pub(super) struct Group {
+    pub replica: Option<Box<Replica<Recipient>>>,
     /// What the replica gets in its next turn.
-    pub requests: VecDeque<(Request, Recipient<C>)>,
+    pub requests: VecDeque<(Request, Recipient)>,
     pub campaigns: bool,
     pub phase: Phase,
     /// The node that leads it, and whether calls and driver have yet to learn that.
@@ -46,8 +44,8 @@ pub(super) struct Group<C> {
     pub next_expiry: Time,
 }
 
-impl<C> Default for Group<C> {
-    fn default() -> Group<C> {
+impl Default for Group {
+    fn default() -> Group {
         Group {
             replica: None,
             requests: VecDeque::new(),
@@ -62,7 +60,7 @@ impl<C> Default for Group<C> {
 
 /// The replica of a group, which must run.
 impl<C> Index<u32> for Node<C> {
-    type Output = Replica<Recipient<C>>;
+    type Output = Replica<Recipient>;
 
     fn index(&self, group: u32) -> &Self::Output {
         let replica = self.groups[group as usize].replica.as_ref();
@@ -71,13 +69,13 @@ impl<C> Index<u32> for Node<C> {
 }
 
 impl<C: Caller> Node<C> {
-    pub(super) fn replica_mut(&mut self, group: u32) -> &mut Replica<Recipient<C>> {
+    pub(super) fn replica_mut(&mut self, group: u32) -> &mut Replica<Recipient> {
         let replica = self.groups[group as usize].replica.as_mut();
         replica.expect("it was started")
     }
 
     /// Stops the replica of a range, and returns it, since freeing a large store takes long.
-    pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient<C>>>> {
+    pub(super) fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient>>> {
         let own = self.group(group);
         let (replica, requests) = (own.replica.take(), std::mem::take(&mut own.requests));
         (own.campaigns, own.phase) = (false, Phase::Idle);
@@ -110,7 +108,7 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    pub(super) fn group(&mut self, group: u32) -> &mut Group<C> {
+    pub(super) fn group(&mut self, group: u32) -> &mut Group {
         while self.groups.len() <= group as usize {
             self.groups.push(Group::default());
         }
@@ -124,7 +122,7 @@ impl<C: Caller> Node<C> {
     }
 
     /// Keeps a request for the next turn of a replica. False if that does not run.
-    pub(super) fn enqueue(&mut self, group: u32, request: Request, to: Recipient<C>) -> bool {
+    pub(super) fn enqueue(&mut self, group: u32, request: Request, to: Recipient) -> bool {
         let own = self.group(group);
         if own.replica.is_none() {
             return false;

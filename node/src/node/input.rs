@@ -3,6 +3,7 @@
 use super::calls::Owner;
 use super::{Call, Caller, Node, Output, Recipient, Rerouting};
 use crate::admission::Disks;
+use crate::forward::Executor;
 use crate::locks::Waiter;
 use crate::{MemoryUsage, Replica};
 use raftwerk_core::Time;
@@ -23,7 +24,7 @@ pub enum Input<C> {
     /// At startup: the WAL contains this replica of a group, or its tombstone.
     Restore(u32, record::Replica),
     /// Run this replica of a group.
-    Start(u32, Box<Replica<Recipient<C>>>),
+    Start(u32, Box<Replica<Recipient>>),
     /// Stop this group's replica. It comes back in [`Output::Stopped`].
     Stop(u32),
     /// The last [`Output::Replica`] has been carried out.
@@ -73,6 +74,9 @@ impl<C: Caller> Node<C> {
     /// Handles an input. Call [`advance`](Self::advance) after a batch of them.
     pub fn handle(&mut self, now: Time, input: Input<C>) {
         match input {
+            Input::Call(call, caller) if call.policy.executor == Executor::Direct => {
+                self.start_call(now, call, Owner::Caller(caller), &())
+            }
             Input::Call(call, caller) => self.begin_call(call, Owner::Caller(caller)),
             Input::Reroute(rerouting, caller) => self.reroute(rerouting, caller),
             Input::Replica(group, input) => self.input(now, group, input),

@@ -121,6 +121,14 @@ impl Call {
             force: false,
         }
     }
+
+    /// A call for [`Executor::Direct`]. It is queued at the replica without waiting for `advance`.
+    #[must_use]
+    pub fn direct(group: u32, request: Request) -> Call {
+        let mut call = Call::new(group, request, Patience::Short);
+        call.policy.executor = Executor::Direct;
+        call
+    }
 }
 
 /// Names one attempt of a call. The node ignores the end of an attempt that it has given up.
@@ -256,7 +264,7 @@ pub enum Output<C> {
     /// Whether the replicas have caught up since startup.
     CaughtUp(C, bool),
     /// Free this replica, which may take long.
-    Stopped(Box<crate::Replica<super::Recipient<C>>>),
+    Stopped(Box<crate::Replica<super::Recipient>>),
     /// A call has ended without an answer.
     Ended(C, End<Box<Failure>>),
     /// A request is to be routed again, and to bring this back if it is refused again. `None`: it gives up.

@@ -134,8 +134,8 @@ impl Rig {
             Output::Forward(attempt) => {
                 let (to, asker) = (attempt.node as usize - 1, Asker::Node(at, attempt.id));
                 if self.reaches(at, to) {
-                    let request = attempt.request;
-                    self.nodes[to].enqueue(attempt.group, request, Recipient::Caller(asker));
+                    let call = Call::direct(attempt.group, attempt.request);
+                    self.nodes[to].handle(self.now, Input::Call(call, asker));
                 }
             }
             Output::Reports(reports) => {
@@ -146,7 +146,7 @@ impl Rig {
                 }
             }
             Output::Replica(range, step) => self.replica_step(at, &range, step),
-            Output::Ended(_, end) => self.answers.push(Err(end)),
+            Output::Ended(Asker::Client, end) => self.answers.push(Err(end)),
             Output::Rerouted(_, next) => self.rerouted.push(next),
             Output::Lock(number, step) => self.lock_steps.push((number, *step)),
             Output::RangesChanged(_, outcome) => self.changes.push(outcome),

@@ -6,7 +6,7 @@ use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::node::{self, AttemptId, Recipient, ReplicaOutput, Step};
+use raftwerk_node::node::{self, AttemptId, Call, Input, Recipient, ReplicaOutput, Step};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
 use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
@@ -59,7 +59,7 @@ impl node::Caller for Caller {
 
 /// What a server runs, and one of its replicas.
 pub(crate) type Process = machine::Node<Caller>;
-pub(crate) type SimReplica = Replica<Recipient<Caller>>;
+pub(crate) type SimReplica = Replica<Recipient>;
 
 /// The node around a replica.
 pub(crate) struct CheckedHost<'a> {
@@ -182,8 +182,7 @@ impl Node {
     /// Passes a client's request to the replica. Returns the reply if no wait is needed.
     pub fn ask(&mut self, now: Time, request: ClientRequest, checks: &mut Checks) -> Option<Reply> {
         let (client, attempt, node) = (request.client, request.attempt, self.id);
-        let (process, mut host) = self.hosted(checks)?;
-        if process[host.group].waiting_count() >= MAX_WAITING {
+        if self.replica()?.waiting_count() >= MAX_WAITING {
             return Some(Reply {
                 client,
                 attempt,
@@ -203,13 +202,25 @@ impl Node {
             attempt,
             key,
         };
-        process.step(
-            now,
-            host.group,
-            Step::Request(request, Caller::Client(caller)),
-            &mut host,
-        );
+        self.submit(now, request, Caller::Client(caller), checks)?;
         self.next_reply(now, checks)
+    }
+
+    /// Makes a direct call, and lets the replica take it. `None` if the replica does not run.
+    pub fn submit(
+        &mut self,
+        now: Time,
+        request: Request,
+        caller: Caller,
+        checks: &mut Checks,
+    ) -> Option<()> {
+        let is_server = self.host_state.is_some();
+        let (process, mut host) = self.hosted(checks)?;
+        process.handle(now, Input::Call(Call::direct(host.group, request), caller));
+        // Only servers have other outputs pending than the request for this turn.
+        while !is_server && process.poll().is_some() {}
+        process.step(now, host.group, Step::Queued, &mut host);
+        Some(())
     }
 
     /// The replica's next output, if it runs.
@@ -285,7 +296,10 @@ impl Node {
         let clients = || {
             let all = self.replica().into_iter().flat_map(Replica::waiting);
             all.filter_map(|(ticket, recipient, state)| match recipient {
-                Recipient::Caller(Caller::Client(attempt)) => Some((ticket, attempt, state)),
+                Recipient::Attempt(id) => match self.process.as_ref()?.caller(*id)? {
+                    Caller::Client(attempt) => Some((ticket, attempt, state)),
+                    _ => None,
+                },
                 _ => None,
             })
         };

@@ -140,7 +140,7 @@ impl World {
         process.advance(now, &());
         while let Some(output) = process.poll() {
             match output {
-                Output::Turn(_) => needs_turn = true,
+                Output::Turn(_) => needs_turn = process.next_work(MAIN).is_some(),
                 Output::Forward(attempt) => news.push(CallNews::Forwards(attempt)),
                 Output::Ended(Caller::Laboratory { number, .. }, end) => {
                     news.push(CallNews::Ended(number, end));
@@ -192,8 +192,10 @@ impl World {
     pub(super) fn request(&mut self, node: u64, request: Request, caller: Caller) {
         let at = node as usize - 1;
         let now = self.nodes[at].time(self.now);
-        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            process.step(now, host.group, Step::Request(request, caller), &mut host);
+        if self.nodes[at]
+            .submit(now, request, caller, &mut self.checks)
+            .is_some()
+        {
             self.input_given(at, 0);
             self.drain(at, 0);
         }

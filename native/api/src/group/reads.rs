@@ -48,7 +48,7 @@ impl Group {
                     },
                 );
                 let envelope = match call.policy.executor {
-                    Executor::Here | Executor::LeaderHere => None,
+                    Executor::Here | Executor::LeaderHere | Executor::Direct => None,
                     Executor::Leader | Executor::Any => {
                         Some(self.query_envelope(origin, path, query, long)?)
                     }

@@ -149,7 +149,7 @@ impl Turn<'_> {
         self.publish_events();
     }
 
-    pub fn step(&mut self, now: Time, step: Step<Caller>) -> bool {
+    pub fn step(&mut self, now: Time, step: Step) -> bool {
         self.node.step(now, self.group, step, &mut self.own.host)
     }
 
