@@ -14,10 +14,6 @@ use crate::reason;
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
 
-/// The words in every decision that aborts a hand-over. No name of a range has a space. Older nodes
-/// store only the sentence.
-const ABORTED: &str = "is aborted";
-
 /// A key migration in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -159,12 +155,13 @@ impl RangeMap {
         Action::HandOverKeys(progress).because(reason)
     }
 
-    /// The last decision that aborts a hand-over.
+    /// Why the last aborted migration was aborted. `None` if an older version has dropped the
+    /// [`reasons`](Self::reasons) since.
     #[must_use]
-    pub fn last_abort(&self) -> Option<&String> {
-        self.decisions
+    pub fn last_abort(&self) -> Option<&Reason> {
+        self.reasons
             .iter()
-            .rfind(|reason| reason.contains(ABORTED))
+            .rfind(|reason| reason.key() == Some("placement.migration_aborted"))
     }
 
     /// The number of the next new group. None is used again: a node with an old map would send it the

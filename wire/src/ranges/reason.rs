@@ -71,6 +71,11 @@ impl Reason {
         }
     }
 
+    /// Identifies the kind of decision, regardless of its wording.
+    pub(super) fn key(&self) -> Option<&str> {
+        self.clauses.first().map(|clause| &*clause.key)
+    }
+
     /// Appends a cause.
     #[must_use]
     pub fn due_to(mut self, cause: Reason) -> Reason {

@@ -49,9 +49,12 @@ fn the_name_of_a_range_is_not_taken_for_an_abort() {
     ask(&mut view, &serde_json::from_str(split).unwrap());
     assert_eq!(view.map.last_abort(), None);
     ask(&mut view, &RangeChange::Abort {});
-    let abort = view.map.decisions.last().cloned();
+    let abort = view.map.reasons.last().cloned();
     let end = view.map.record(Progress::End).unwrap();
     view.map.apply(&end);
+    let quoted = Reason::from("the transaction is aborted".to_string());
+    view.map
+        .apply(&Action::HandOver(1).because(quoted).unwrap());
     assert_eq!(view.map.last_abort(), abort.as_ref());
 }
 

@@ -51,7 +51,7 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
             return Ok(table(&fresh.unwrap_or(view), &[]));
         }
         let why = view.map.last_abort();
-        let why = why.map_or("The hand-over was aborted.", String::as_str);
+        let why = why.map_or("The hand-over was aborted.".into(), ToString::to_string);
         Err(Failure::new("aborted", format!("{why} No keys were moved")))
     })
 }

@@ -54,7 +54,7 @@ impl Rig {
 
     fn abort_of_removal(&mut self) -> String {
         self.change(0, RangeChange::Remove { name: "r".into() });
-        self.nodes[0].view().map.last_abort().unwrap().clone()
+        self.nodes[0].view().map.last_abort().unwrap().to_string()
     }
 }
 
