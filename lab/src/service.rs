@@ -12,6 +12,7 @@
 //! | `writers`   | clients that check what becomes of a write that is forwarded            |
 //! | `users`     | a user who writes and watches while its rights come and go              |
 //! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
+//! | `hints`     | true and false failover hints                                           |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
 //! | `on_ranges` | the same clients in the storm of ranges                                 |
@@ -24,6 +25,7 @@ mod commands;
 mod connections;
 mod cut_off;
 mod forwarding;
+mod hints;
 mod leases;
 mod lock_calls;
 mod lockers;
@@ -40,6 +42,7 @@ mod writers;
 use crate::storm::{rage, settle};
 use commands::Commands;
 use forwarding::{Client, Forwarding};
+use hints::Hints;
 use leases::LeaseJudge;
 use lock_calls::FIRST_REQUEST;
 use lockers::Lockers;
@@ -82,6 +85,7 @@ struct Clients {
     watchers: Watchers,
     writers: Writers,
     users: Users,
+    hints: Hints,
     forwarding: Forwarding,
     leases: LeaseJudge,
     model: Model,
@@ -97,6 +101,7 @@ impl Clients {
             watchers: Watchers::new(seed),
             writers: Writers::new(seed),
             users: Users::new(seed),
+            hints: Hints::new(seed),
             forwarding: Forwarding::new(seed),
             leases: LeaseJudge::default(),
             model: Model::default(),
@@ -119,6 +124,7 @@ impl Clients {
     /// Ends the random phase.
     fn rest(&mut self, world: &World) {
         self.commands = None;
+        self.hints.stop();
         self.forwarding.is_calm = true;
         self.owners.iter_mut().for_each(Owner::rest);
         self.lockers.rest(world);
@@ -166,6 +172,8 @@ impl Watch for Clients {
         if world.violation().is_some() {
             return;
         }
+        self.observe(world);
+        self.hints.look(world);
         self.observe(world);
         self.watchers.look(world, &self.model, &mut self.users);
         for owner in &mut self.owners {

@@ -151,7 +151,11 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
         }
         FollowerReason::VoteLost => campaigns,
         FollowerReason::Voted { to } => {
-            role == Role::PreCandidate && state.node(id).vote == Some(to)
+            // After a failover hint, granting a pre-vote is enough to yield.
+            let node = state.node(id);
+            let mut pre_votes = state.pre_votes.range((node.term, id, to)..);
+            let yields = pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
+            role == Role::PreCandidate && (node.vote == Some(to) || yields)
         }
         // The numbers are those of the newer half; in a joint membership the other one may be
         // silent.

@@ -73,7 +73,7 @@ const PLANTED: [Planted; 9] = [
         name: "move-ends-leases",
         what: "A replica that begins from a snapshot gives its leases no time.",
         noticed: "Leases keep their time",
-        seed: 16,
+        seed: 23,
     },
     Planted {
         fault: Fault::SnapshotWakesNoWatch,

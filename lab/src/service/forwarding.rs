@@ -3,7 +3,7 @@
 
 use super::connections::Connection;
 use raftwerk_kv::Store;
-use raftwerk_node::forward::{Effect, End, Outcome, Patience};
+use raftwerk_node::forward::{Effect, End, Executor, Outcome, Patience};
 use raftwerk_node::node::{Attempt, Call, Failure, LockStep, MAIN};
 use raftwerk_node::{Reply, Request, WriteOutcome};
 use raftwerk_sim::{CallNews, Purpose, Stream, World};
@@ -32,6 +32,8 @@ pub(super) struct Asked {
     pub pace: u64,
     /// When the client stops waiting.
     pub give_up: u64,
+    /// The settings revision by which another node has authorized and forwarded it.
+    pub settings: Option<u64>,
 }
 
 /// What the client is told.
@@ -52,6 +54,7 @@ pub(super) struct ForwardCounts {
     /// Requests that have ended with "nothing was done", and with an open outcome.
     pub refused: u64,
     pub unknown: u64,
+    pub stale_settings: u64,
 }
 
 /// The requests in progress at all nodes, and their connections.
@@ -89,6 +92,9 @@ impl Forwarding {
     pub fn ask(&mut self, world: &mut World, asked: Asked) -> bool {
         let mut call = Call::new(MAIN, asked.request.clone(), asked.patience);
         (call.policy.effect, call.pace) = (asked.effect, asked.pace);
+        if asked.settings.is_some() {
+            (call.settings, call.policy.executor) = (asked.settings, Executor::LeaderHere);
+        }
         self.last_number += 1;
         let has_begun = world.begin_call(asked.node, self.last_number, call, asked.give_up);
         self.open
@@ -201,6 +207,9 @@ impl Forwarding {
         let (count, response) = match end {
             End::Failed(why) if leaves_outcome_open(why) => {
                 (&mut self.counts.unknown, Response::Unknown)
+            }
+            End::Failed(why) if matches!(**why, Failure::StaleSettings) => {
+                (&mut self.counts.stale_settings, Response::NothingDone)
             }
             _ => (&mut self.counts.refused, Response::NothingDone),
         };

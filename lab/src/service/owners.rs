@@ -157,6 +157,7 @@ impl Owner {
                     patience: Patience::Election,
                     pace: 1,
                     give_up: call.give_up,
+                    settings: None,
                 };
                 if !nodes.ask(world, asked) {
                     call.message = Some((due, Message::Request(request)));

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
-    let mut totals = [0; 22];
+    let mut totals = [0; 25];
     // Leaders compact only in one seed of five.
     for seed in (0..20).chain((22..60).step_by(5)) {
         let mut world = World::new(&setup(seed));
@@ -19,6 +19,9 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
             forwards.batches,
             forwards.refused,
             forwards.unknown,
+            forwards.stale_settings,
+            clients.hints.true_hints,
+            clients.hints.false_hints,
             leases.promises,
             leases.expired,
             leases.gone,

@@ -1,8 +1,9 @@
 //! An administrator who takes the rights of a user away and gives them back, while that user writes
 //! and watches through any node.
 //!
-//! As in the server, a node judges a write by its own settings after a linearizable read, and the events
-//! of a watch by the settings at hand. The judge only counts: the administrator grants everything in each
+//! As in the server, a node authorizes a write by its local settings. Either the leader confirms their
+//! revision, or the node does a linearizable read first. Watch events use the settings at hand.
+//! The judge only counts: the administrator grants everything in each
 //! odd revision of the settings, and revokes something that is needed in each even one.
 
 use super::forwarding::{Asked, Client, Forwarding, Response};
@@ -75,9 +76,39 @@ impl Users {
                 Client::User(self.writes.len()),
                 Request::Read { path, subject },
             );
-            ask(world, forwarding, client, node, read);
+            if self.draw.below(2) == 0 || self.write_without_read(world, forwarding, node).is_none()
+            {
+                ask(world, forwarding, client, node, read);
+            }
             self.writes.push(self.revision());
         }
+    }
+
+    /// Sends the next write to any leader, if a node's possibly stale settings allow it.
+    fn write_without_read(
+        &mut self,
+        world: &mut World,
+        forwarding: &mut Forwarding,
+        node: u64,
+    ) -> Option<()> {
+        let (put, store) = (
+            Command::put(key(), self.writes.len().to_string()),
+            world.store(node)?,
+        );
+        may(world, node, |rights| rights.command(&put, store)).then_some(())?;
+        let leaders = Vec::from_iter(world.leaders());
+        let leader = leaders.get(self.draw.below(leaders.len().max(1) as u64) as usize)?;
+        let asked = Asked {
+            client: Client::NoReply,
+            node: leader.0,
+            request: write(put),
+            effect: Effect::Once,
+            patience: Patience::Short,
+            pace: 1,
+            give_up: u64::MAX,
+            settings: Some(world.settings_of(node)?.revision),
+        };
+        forwarding.ask(world, asked).then_some(())
     }
 
     /// The command that makes the next revision of these settings. It fails if they are outdated.
@@ -232,6 +263,7 @@ fn ask(
         patience: Patience::Election,
         pace: 1,
         give_up: u64::MAX,
+        settings: None,
     };
     forwarding.ask(world, asked);
 }

@@ -66,6 +66,7 @@ impl Writers {
                 patience: patience[self.draw.below(3) as usize],
                 pace: self.draw.within(5, 40),
                 give_up: u64::MAX,
+                settings: None,
             };
             forwarding.ask(world, asked);
             self.writes.push(Write {
