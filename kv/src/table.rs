@@ -88,6 +88,24 @@ impl<R: Row> Table<R> {
         }
     }
 
+    /// The index of the row with this key, or where it would be inserted. Unlike [`Table::rank`], this
+    /// uses the nodes' hints.
+    pub fn search(&self, key: &R::Key) -> Result<usize, usize> {
+        let (mut node, mut rank) = (&self.root, 0);
+        loop {
+            match &**node {
+                Node::Leaf(rows) => {
+                    return rows.place(key).map(|at| rank + at).map_err(|at| rank + at);
+                }
+                Node::Inner(children) => {
+                    let at = child_of(children, key);
+                    rank += count(&children[..at]);
+                    node = &children[at].node;
+                }
+            }
+        }
+    }
+
     /// The row at this place, counted from 0.
     pub fn at(&self, place: usize) -> Option<&R> {
         self.rows(place..place + 1).next()
@@ -120,12 +138,8 @@ impl<R: Row> Table<R> {
         old
     }
 
-    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<R>
-    where
-        R::Key: Borrow<Q>,
-    {
-        let place = self.rank(|other| other.borrow() < key);
-        (self.at(place)?.key().borrow() == key).then(|| self.remove_at(place))
+    pub fn remove(&mut self, key: &R::Key) -> Option<R> {
+        self.search(key).ok().map(|place| self.remove_at(place))
     }
 
     /// Removes the row at this place, which must exist.

@@ -146,9 +146,18 @@ impl Store {
 
     /// The keys of an interval as they are now.
     pub(crate) fn items(&self, keys: &Keys) -> Rows<'_, Record> {
-        let first = self.keys.rank(|key| keys.begins_after(key));
-        let end = self.keys.rank(|key| !keys.ends_before(key));
-        self.keys.rows(first..end.max(first))
+        self.keys.rows(self.bounds(keys))
+    }
+
+    /// The indexes of an interval's rows in the key table.
+    pub(super) fn bounds(&self, keys: &Keys) -> std::ops::Range<usize> {
+        let found = self.keys.search(keys.first());
+        let (Ok(first) | Err(first)) = found;
+        first..match keys {
+            Keys::One(_) => first + usize::from(found.is_ok()),
+            Keys::Between(_, end) => self.keys.search(end).unwrap_or_else(|at| at).max(first),
+            Keys::From(_) => self.keys.len(),
+        }
     }
 
     /// The keys of an interval as they were at a revision, in order.
@@ -175,44 +184,17 @@ impl Store {
 
     /// Reads keys at a revision that is known.
     pub(super) fn read_at(&self, range: &Range, revision: u64) -> RangeResult {
-        let count = self.count(&range.keys, revision);
-        if range.count_only {
-            return RangeResult {
-                count,
-                ..RangeResult::default()
-            };
+        if let Keys::One(key) = &range.keys {
+            let found = self.get_at(key, revision);
+            return select(range, found.is_some().into(), found.into_iter());
         }
-        let limit = match range.limit {
-            0 => usize::MAX,
-            limit => usize::try_from(limit).unwrap_or(usize::MAX),
-        };
-        let by_key = range.order == Order::Key;
-        let all = self.items_at(&range.keys, revision, by_key && range.descending);
-        let mut found = all.map(Record::into_item).filter(|item| {
-            range.modified.contains(&item.mod_revision)
-                && range.created.contains(&item.create_revision)
-        });
-        let (mut items, more): (Vec<KeyValue>, bool);
-        if by_key {
-            items = found.by_ref().take(limit).collect();
-            more = found.next().is_some();
-        } else {
-            let all: Vec<KeyValue> = found.collect();
-            more = all.len() > limit;
-            items = sorted(&all, range, limit);
-        }
-        if range.keys_only {
-            let empty = Payload::default();
-            items.iter_mut().for_each(|item| item.value = empty.clone());
-        }
-        RangeResult { items, more, count }
+        let descending = range.order == Order::Key && range.descending;
+        let all = self.items_at(&range.keys, revision, descending);
+        select(range, self.count(&range.keys, revision), all)
     }
 
     /// How many keys the interval contained at a revision.
     fn count(&self, keys: &Keys, revision: u64) -> u64 {
-        if let Keys::One(key) = keys {
-            return u64::from(self.get_at(key, revision).is_some());
-        }
         let now = self.items(keys).len();
         let (Past::Versions(versions), true) = (&self.past, revision < self.revision) else {
             return now as u64;
@@ -238,6 +220,38 @@ impl Store {
         // The first test bounds the time of the second.
         since.len() > limit || since.map(|one| one.changes.len()).sum::<usize>() > limit
     }
+}
+
+/// Applies a range's filters, order and limit to the `count` keys of its interval.
+fn select(range: &Range, count: u64, all: impl Iterator<Item = Record>) -> RangeResult {
+    if range.count_only {
+        return RangeResult {
+            count,
+            ..RangeResult::default()
+        };
+    }
+    let limit = match range.limit {
+        0 => usize::MAX,
+        limit => usize::try_from(limit).unwrap_or(usize::MAX),
+    };
+    let by_key = range.order == Order::Key;
+    let mut found = all.map(Record::into_item).filter(|item| {
+        range.modified.contains(&item.mod_revision) && range.created.contains(&item.create_revision)
+    });
+    let (mut items, more): (Vec<KeyValue>, bool);
+    if by_key {
+        items = found.by_ref().take(limit).collect();
+        more = found.next().is_some();
+    } else {
+        let all: Vec<KeyValue> = found.collect();
+        more = all.len() > limit;
+        items = sorted(&all, range, limit);
+    }
+    if range.keys_only {
+        let empty = Payload::default();
+        items.iter_mut().for_each(|item| item.value = empty.clone());
+    }
+    RangeResult { items, more, count }
 }
 
 /// The first `limit` items in the requested order. Ties keep their order in `items`.

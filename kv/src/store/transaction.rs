@@ -139,8 +139,8 @@ impl Store {
     }
 
     fn remove(&mut self, batch: &mut Batch, keys: &Keys, previous: bool) -> OperationAnswer {
-        let first = self.keys.rank(|key| keys.begins_after(key));
-        let (count, mut removed) = (self.items(keys).len(), Vec::new());
+        let bounds = self.bounds(keys);
+        let (first, count, mut removed) = (bounds.start, bounds.len(), Vec::new());
         for _ in 0..count {
             let item = self.keys.remove_at(first);
             self.note_removal(batch, &item);

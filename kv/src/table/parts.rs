@@ -3,6 +3,7 @@
 //! The bytes of each key lie somewhere else in memory, so a binary search would wait for the memory at
 //! every step. The node therefore keeps a *hint* of each key: its first four bytes after those that all
 //! keys of the node share. Hints have the order of their keys, and mostly leave one key to compare.
+//! The node also has a copy of the shared prefix, so a search usually reads no key until the leaf.
 
 use super::Row;
 use crate::command::Payload;
@@ -11,6 +12,9 @@ use std::ops::{Deref, DerefMut, Range};
 
 /// Most rows in a leaf, and most children of any other node.
 pub(super) const WIDTH: usize = 32;
+
+/// How much of the shared prefix a node stores inline. With this, a node fills a 224-byte allocation.
+const INLINE_PREFIX_BYTES: usize = 40;
 
 /// What rows are found by.
 pub(crate) trait Key: Ord {
@@ -60,6 +64,8 @@ pub(super) struct Parts<T> {
     parts: Vec<T>,
     /// At least this many bytes at the beginning are the same in all keys.
     shared: usize,
+    /// The start of those bytes.
+    prefix: [u8; INLINE_PREFIX_BYTES],
     hints: [u32; WIDTH],
 }
 
@@ -68,6 +74,7 @@ impl<T: Row> Parts<T> {
         let mut new = Self {
             parts,
             shared: 0,
+            prefix: [0; INLINE_PREFIX_BYTES],
             hints: [0; WIDTH],
         };
         new.renew_hints();
@@ -96,9 +103,12 @@ impl<T: Row> Parts<T> {
         let start = hints.partition_point(|other| *other < own);
         let equal = hints[start..].iter().take_while(|other| **other == own);
         let end = start + equal.count();
-        // Any key shows the shared bytes. This one is the most likely to be needed next.
-        let other = self.get(end.saturating_sub(1))?.key().bytes()?;
-        key.starts_with(&other[..self.shared]).then_some(start..end)
+        let prefix = match self.prefix.get(..self.shared) {
+            Some(inline) => inline,
+            // Every key has the prefix. This one is the most likely to be needed next.
+            None => &self.get(end.saturating_sub(1))?.key().bytes()?[..self.shared],
+        };
+        (!self.is_empty() && key.starts_with(prefix)).then_some(start..end)
     }
 
     /// Adds a part. If the node is full, its upper parts are returned. Parts that arrive in ascending
@@ -155,6 +165,8 @@ impl<T: Row> Parts<T> {
         };
         let last = keys.clone().next_back().flatten().unwrap_or(first);
         self.shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
+        let inline = self.shared.min(INLINE_PREFIX_BYTES);
+        self.prefix[..inline].copy_from_slice(&first[..inline]);
         for own in &mut self.hints {
             *own = keys
                 .next()

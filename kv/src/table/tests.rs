@@ -109,10 +109,18 @@ proptest! {
     #[test]
     fn hints_never_hide_a_key(
         steps in prop::collection::vec((prop::bool::weighted(0.8), similar_key()), 0..4000),
+        // On both sides of the inline prefix's limit.
+        prefix in prop_oneof![Just(0), 30..45_usize],
     ) {
         let (mut table, mut set) = (Table::<Payload>::new(), BTreeSet::new());
         for (insert, key) in steps {
-            prop_assert_eq!(table.get(&key[..]), set.get(&key));
+            let prefixed: Payload = [&vec![b'a'; prefix][..], &key].concat().into();
+            for key in [&key, &prefixed] {
+                let rank = table.rank(|other| other < key);
+                prop_assert_eq!(table.search(key), set.get(key).map(|_| rank).ok_or(rank));
+                prop_assert_eq!(table.get(&key[..]), set.get(key));
+            }
+            let key = prefixed;
             if insert {
                 prop_assert_eq!(table.insert(key.clone()), set.replace(key));
             } else {
