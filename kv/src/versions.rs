@@ -11,6 +11,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::history::Change;
 use crate::limits::{MAX_KEPT_BYTES, MAX_KEPT_CHANGES};
 use crate::payload::Payload;
 use crate::range::Keys;
@@ -33,6 +34,7 @@ pub(crate) struct Revision {
 /// A change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct KeyChange {
+    /// For a put, the key within the new [`Record`].
     pub key: Payload,
     /// How many more keys there were afterwards: 1, 0 or -1.
     pub difference: i8,
@@ -51,6 +53,22 @@ impl KeyChange {
         Self {
             key: key.detached(),
             difference: -1,
+        }
+    }
+
+    /// The version that a put wrote, or `None` for a delete.
+    pub fn record(&self) -> Option<Record> {
+        (self.difference >= 0).then(|| Record::from_key(self.key.clone()))
+    }
+
+    /// The public form, given the revision that made this change.
+    pub fn to_change(&self, revision: u64) -> Change {
+        match self.record() {
+            Some(record) => Change::Put(record.into_item()),
+            None => Change::Deleted {
+                key: self.key.clone(),
+                revision,
+            },
         }
     }
 }
@@ -266,23 +284,7 @@ impl Versions {
         self.revisions.rows(first..self.revisions.len())
     }
 
-    /// For each revision after the compaction, one version that it wrote and that was replaced since.
-    /// One pass finds them all much sooner than a search for each.
-    pub fn replaced_by_revision(&self) -> Vec<Option<&PastVersion>> {
-        let mut found = vec![None; self.revisions.len()];
-        let first = self
-            .after(self.compacted)
-            .next()
-            .map_or(0, |first| first.number);
-        for old in self.replaced.iter() {
-            if let Some(place) = old.record().mod_revision().checked_sub(first) {
-                found[place as usize] = Some(old);
-            }
-        }
-        found
-    }
-
-    /// The versions that were current at the compaction revision and are not any more; in one pass, too.
+    /// The versions that were current at the compaction revision and are not any more.
     pub fn replaced_since_compaction(&self) -> Table<Record> {
         let mut found = Table::new();
         for old in self.replaced.iter().map(PastVersion::record) {

@@ -106,7 +106,7 @@ impl Watch {
             if revision > current && !events.is_empty() {
                 break;
             }
-            let Some(event) = self.event(store, key, revision) else {
+            let Some(event) = self.event(store, key, revision, place) else {
                 continue;
             };
             if size >= bytes && !events.is_empty() {
@@ -143,13 +143,15 @@ impl Watch {
     }
 
     /// The event for the change of a key, if this watch wants it.
-    fn event(&self, store: &Store, key: &Payload, revision: u64) -> Option<Event> {
+    fn event(&self, store: &Store, key: &Payload, revision: u64, place: usize) -> Option<Event> {
         if !self.keys.contains(key) {
             return None;
         }
         let change = match &store.past {
             Past::Changes(history) => history.after(revision - 1).ok()?.next()?.clone(),
-            Past::Versions(_) => store.change(key, revision),
+            Past::Versions(versions) => {
+                versions.changes_of(revision)?.changes[place].to_change(revision)
+            }
         };
         let wanted = match change {
             Change::Put(_) => self.puts,

@@ -9,11 +9,10 @@ use crate::command::Payload;
 use crate::entry::{
     Form, read_key, read_key_value, read_lease, read_value, write_key_value, write_lease,
 };
-use crate::history::Change;
 use crate::record::Record;
 use crate::store::{Batch, Past, Store};
 use crate::table::Builder;
-use crate::versions::{KeyChange, Revision, Versions};
+use crate::versions::{Revision, Versions};
 use std::collections::BTreeSet;
 
 impl Store {
@@ -52,26 +51,15 @@ impl Store {
             out.number(changes.len() as u64);
             changes.iter().for_each(|change| out.string(&change.key));
         }
-        let revisions = versions
-            .after(compacted)
-            .zip(versions.replaced_by_revision());
-        for (Revision { number, changes }, replaced) in revisions {
+        for Revision { changes, .. } in versions.after(compacted) {
             out.number(changes.len() as u64);
-            for KeyChange { key, .. } in &**changes {
-                out.string(key);
-                let mut put = |value: &[u8], lease| {
-                    out.flag(true);
-                    out.string(value);
-                    out.signed(lease);
-                };
-                if let Some(old) = replaced.filter(|_| changes.len() == 1) {
-                    let old = old.record();
-                    put(old.value(), old.header().lease);
-                    continue;
-                }
-                match self.change(key, *number) {
-                    Change::Put(item) => put(&item.value, item.lease),
-                    Change::Deleted { .. } => out.flag(false),
+            for change in &**changes {
+                out.string(&change.key);
+                let written = change.record();
+                out.flag(written.is_some());
+                if let Some(record) = written {
+                    out.string(record.value());
+                    out.signed(record.header().lease);
                 }
             }
         }

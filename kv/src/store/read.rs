@@ -5,7 +5,7 @@ use std::iter::Peekable;
 use super::{Past, Store};
 use crate::answer::{KeyValue, StoreError};
 use crate::command::Payload;
-use crate::history::{Change, Changes, Compacted};
+use crate::history::{Changes, Compacted};
 use crate::range::{Keys, Order, Range, RangeResult};
 use crate::record::Record;
 use crate::table::Rows;
@@ -104,7 +104,7 @@ impl Store {
                     if more {
                         break;
                     }
-                    items.extend(changes.iter().map(|one| self.change(&one.key, *number)));
+                    items.extend(changes.iter().map(|one| one.to_change(*number)));
                 }
             }
         }
@@ -130,17 +130,6 @@ impl Store {
             (Some(item), _) if item.mod_revision() <= revision => Some(item.clone()),
             (now, Past::Versions(versions)) => versions.get(key, now, revision),
             _ => None,
-        }
-    }
-
-    /// What a revision did to a key that it changed.
-    pub(crate) fn change(&self, key: &Payload, revision: u64) -> Change {
-        match self.get_at(key, revision) {
-            Some(item) => Change::Put(item.into_item()),
-            None => Change::Deleted {
-                key: key.clone(),
-                revision,
-            },
         }
     }
 

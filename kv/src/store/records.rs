@@ -59,7 +59,7 @@ impl Store {
             .take_while(move |later| later.number <= revision)
             .flat_map(|later| {
                 let changes = later.changes.iter();
-                (0..).zip(changes.map(|change| self.change(&change.key, later.number)))
+                (0..).zip(changes.map(|change| change.to_change(later.number)))
             });
         compacted.chain(later)
     }
