@@ -120,14 +120,17 @@ struct Task {
 struct Mailbox {
     task: Mutex<Task>,
     changed: Condvar,
+    /// Separate from `changed`, so that new records do not wake the thread during its pause.
+    closed: Condvar,
     /// The file was removed or renamed.
     gone: AtomicBool,
 }
 
 impl Mailbox {
-    fn change(&self, change: impl FnOnce(&mut Task)) {
-        change(&mut self.lock());
+    fn close(&self) {
+        self.lock().ended = true;
         self.changed.notify_one();
+        self.closed.notify_one();
     }
 
     /// Waits until there is something to do.
@@ -144,8 +147,7 @@ impl Mailbox {
     /// Sleeps, unless the thread has to end.
     fn pause(&self) {
         let goes_on = |task: &mut Task| !task.ended;
-        let changed = &self.changed;
-        drop(changed.wait_timeout_while(self.lock(), PAUSE, goes_on));
+        drop(self.closed.wait_timeout_while(self.lock(), PAUSE, goes_on));
     }
 
     fn lock(&self) -> MutexGuard<'_, Task> {
@@ -194,7 +196,7 @@ impl Recorder {
 
 impl Drop for Recorder {
     fn drop(&mut self) {
-        self.mailbox.change(|task| task.ended = true);
+        self.mailbox.close();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
