@@ -4,6 +4,7 @@ use std::fmt;
 
 use crate::command::{Detail, Payload};
 use crate::limits::MAX_FIRST_REVISION;
+use crate::record::Header;
 use crate::transaction::OperationAnswer;
 
 /// A key in its current state, with its revisions (names and rules of etcd v3).
@@ -37,14 +38,8 @@ impl KeyValue {
         }
     }
 
-    /// The first write makes revision 2, and every write of a key has its own revision.
     pub(crate) fn has_possible_numbers(&self) -> bool {
-        let sound = match self.mod_revision.checked_sub(self.create_revision) {
-            None => false,
-            Some(0) => self.version == 1,
-            Some(room) => self.version >= 2 && self.version - 1 <= room,
-        };
-        sound && self.create_revision >= 2
+        Header::of(self, 0).has_possible_numbers()
     }
 
     /// Whether an import accepts its revisions and its version.

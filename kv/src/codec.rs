@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    fn take(&mut self, length: usize) -> Result<&[u8], DecodeError> {
+    pub fn take(&mut self, length: usize) -> Result<&[u8], DecodeError> {
         if self.bytes.len() - self.read < length {
             self.refill(length)?;
         }
@@ -175,10 +175,17 @@ impl<'a> Reader<'a> {
         Ok(i64::from_le_bytes(self.number()?.to_le_bytes()))
     }
 
-    pub fn string(&mut self) -> Result<&[u8], DecodeError> {
+    /// The length that precedes a byte string.
+    #[inline]
+    pub fn length(&mut self) -> Result<usize, DecodeError> {
         let length = u32::from_le_bytes(self.array()?);
         // A length that does not fit `usize` cannot be present either.
-        self.take(usize::try_from(length).map_err(|_| DecodeError::Truncated)?)
+        usize::try_from(length).map_err(|_| DecodeError::Truncated)
+    }
+
+    pub fn string(&mut self) -> Result<&[u8], DecodeError> {
+        let length = self.length()?;
+        self.take(length)
     }
 
     pub fn flag(&mut self, of: &'static str) -> Result<bool, DecodeError> {

@@ -449,18 +449,30 @@ fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
 
 /// Reads a key and checks its limits before it is copied.
 pub(crate) fn read_key(from: &mut Reader) -> Result<Payload, DecodeError> {
-    let key = from.string()?;
+    borrow_key(from).map(Payload::from)
+}
+
+pub(crate) fn borrow_key<'a>(from: &'a mut Reader) -> Result<&'a [u8], DecodeError> {
+    let length = from.length()?;
+    from.beyond_format_5 |= length > MAX_SHORT_KEY_BYTES;
+    let key = from.take(length)?;
     check_key(key)?;
-    let key = Payload::from(key);
-    from.beyond_format_5 |= key.len() > MAX_SHORT_KEY_BYTES;
     Ok(key)
 }
 
 pub(crate) fn read_value(from: &mut Reader) -> Result<Payload, DecodeError> {
-    let value = from.string()?;
+    borrow_value(from).map(|(value, [])| value.into())
+}
+
+/// Reads a value and the `N` numbers after it. Reading them later could refill the borrowed buffer.
+pub(crate) fn borrow_value<'a, const N: usize>(
+    from: &'a mut Reader,
+) -> Result<(&'a [u8], [u64; N]), DecodeError> {
+    let length = from.length()?;
+    from.beyond_format_5 |= length > MAX_LONG_VALUE_BYTES;
+    from.long_value |= length > MAX_VALUE_BYTES;
+    let (value, numbers) = from.take(length.saturating_add(8 * N))?.split_at(length);
     check_value(value, Limits::HIGHEST)?;
-    let value = Payload::from(value);
-    from.beyond_format_5 |= value.len() > MAX_LONG_VALUE_BYTES;
-    from.long_value |= value.len() > MAX_VALUE_BYTES;
-    Ok(value)
+    let number = |at: usize| u64::from_le_bytes(numbers.as_chunks().0[at]);
+    Ok((value, std::array::from_fn(number)))
 }

@@ -25,6 +25,28 @@ pub(crate) struct Header {
     pub position: u64,
 }
 
+impl Header {
+    pub fn of(item: &KeyValue, position: u64) -> Self {
+        Self {
+            mod_revision: item.mod_revision,
+            create_revision: item.create_revision,
+            version: item.version,
+            lease: item.lease,
+            position,
+        }
+    }
+
+    /// The first write makes revision 2, and every write of a key has its own revision.
+    pub fn has_possible_numbers(&self) -> bool {
+        let sound = match self.mod_revision.checked_sub(self.create_revision) {
+            None => false,
+            Some(0) => self.version == 1,
+            Some(room) => self.version >= 2 && self.version - 1 <= room,
+        };
+        sound && self.create_revision >= 2
+    }
+}
+
 /// A handle to a version. It is just the key, whose bounds also locate the header and the value.
 #[derive(Clone)]
 pub(crate) struct Record(Payload);
@@ -56,14 +78,7 @@ impl Record {
     }
 
     pub fn from_item(item: &KeyValue, position: u64) -> Self {
-        let header = Header {
-            mod_revision: item.mod_revision,
-            create_revision: item.create_revision,
-            version: item.version,
-            lease: item.lease,
-            position,
-        };
-        Self::new(header, &item.key, &item.value)
+        Self::new(Header::of(item, position), &item.key, &item.value)
     }
 
     /// Restores the record from a clone of its own [`key`](Self::key), not from an equal copy.

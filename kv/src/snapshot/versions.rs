@@ -7,9 +7,9 @@ use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
 use crate::entry::{
-    Form, read_key, read_key_value, read_lease, read_value, write_key_value, write_lease,
+    Form, borrow_key, borrow_value, read_key, read_lease, write_key_value, write_lease,
 };
-use crate::record::Record;
+use crate::record::{Header, Record};
 use crate::store::{Batch, Past, Store};
 use crate::table::Builder;
 use crate::versions::{Revision, Versions};
@@ -117,7 +117,7 @@ impl Store {
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut records = Builder::new();
         // No key is empty.
-        let (mut changed, mut last) = (0, Payload::default());
+        let (mut changed, mut key) = (0, Vec::new());
         let mut older = older.keys.iter().peekable();
         while from.flag("key flag")? {
             let position = if self.settings.is_some() {
@@ -125,27 +125,39 @@ impl Store {
             } else {
                 0
             };
-            let item = read_key_value(from, Form::Leases)?;
-            if item.mod_revision > compacted {
+            let next = borrow_key(from)?;
+            if *next <= *key {
+                return Err(DecodeError::Inconsistent("order of keys"));
+            }
+            next.clone_into(&mut key);
+            let (value, [create_revision, mod_revision, version, lease]) = borrow_value(from)?;
+            let header = Header {
+                mod_revision,
+                create_revision,
+                version,
+                lease: lease.cast_signed(),
+                position,
+            };
+            if !header.has_possible_numbers() {
+                return Err(DecodeError::Inconsistent("revisions of a key"));
+            }
+            if mod_revision > compacted {
                 let what = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(what));
             }
-            if last >= item.key {
-                return Err(DecodeError::Inconsistent("order of keys"));
-            }
-            let has_position = item.mod_revision > self.origin();
+            let has_position = mod_revision > self.origin();
             if position > 0 && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));
             }
-            changed += usize::from(item.mod_revision == compacted);
-            self.leases.hold(&item.key, 0, item.lease);
-            self.bytes += item.bytes();
-            while older.next_if(|old| *old.key() < item.key).is_some() {}
+            changed += usize::from(mod_revision == compacted);
+            let record = Record::new(header, &key, value);
+            self.leases.hold(record.key(), 0, header.lease);
+            self.bytes += record.bytes();
+            while older.next_if(|old| old.key() < record.key()).is_some() {}
             let shared = older.next_if(|old| {
-                old.item() == item && (!has_position || old.header().position == position)
+                **old == record && (!has_position || old.header().position == position)
             });
-            records.push(shared.map_or_else(|| Record::from_item(&item, position), Record::clone));
-            last = item.key;
+            records.push(shared.cloned().unwrap_or(record));
         }
         self.keys = records.finish();
         let (mut keys, mut seen) = (Vec::new(), BTreeSet::new());
@@ -181,8 +193,8 @@ impl Store {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
             if from.flag("change")? {
-                let (value, lease) = (read_value(from)?, from.signed()?);
-                self.put(&mut batch, &key, &value, lease);
+                let (value, [lease]) = borrow_value(from)?;
+                self.put(&mut batch, &key, value, lease.cast_signed());
             } else if self.delete(&mut batch, &key).is_none() {
                 return Err(DecodeError::Inconsistent("a missing key was deleted"));
             }
