@@ -119,8 +119,11 @@ impl<T: Row> Parts<T> {
             return None;
         }
         let middle = if place == WIDTH { WIDTH } else { WIDTH / 2 };
-        let mut upper = Self::new(self.parts.split_off(middle));
-        self.renew_hints();
+        let parts = self.parts.split_off(middle);
+        let mut upper = Self { parts, ..*self };
+        upper.hints.copy_within(middle.., 0);
+        self.extend_prefix();
+        upper.extend_prefix();
         match place.checked_sub(middle) {
             Some(place) => upper.insert(place, part),
             None => self.insert(place, part),
@@ -156,6 +159,15 @@ impl<T: Row> Parts<T> {
     pub fn append(&mut self, more: Self) {
         self.parts.extend(more.parts);
         self.renew_hints();
+    }
+
+    /// Renewing the hints reads every key, so a split does it only if the shared prefix may have grown.
+    fn extend_prefix(&mut self) {
+        if let [first, .., last] = self.hints[..self.len()]
+            && first >> 24 == last >> 24
+        {
+            self.renew_hints();
+        }
     }
 
     fn renew_hints(&mut self) {
