@@ -7,6 +7,7 @@
 //! longest prefixes, so it may also report deletions of neighboring keys.
 
 use crate::codec::{DecodeError, Reader, Sink};
+use crate::payload::Payload;
 use crate::range::Keys;
 use crate::store::{Past, Store};
 use std::collections::BTreeMap;
@@ -14,120 +15,153 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 // These limits determine the replicated state, so changing one needs a new request format.
-const MAX_INTERVALS: usize = 4_096;
-/// A longer key stands for all keys that share this many bytes with it.
-const MAX_BOUND_BYTES: usize = 128;
-/// An entry that discards more deletions counts as deleting every key, which bounds its work.
+/// An interval counts as the length of its first key, but at least this much.
+const MIN_INTERVAL_BYTES: usize = 128;
+const MAX_BYTES: usize = 4_096 * MIN_INTERVAL_BYTES;
+/// If an entry discards more deletions, the rest are recorded as one interval, which bounds its work.
 const MAX_RECORDED_AT_ONCE: usize = 131_072;
 
-/// Maps the start of each interval to a revision at or above its last compacted deletion. The first interval
-/// starts at the empty key, and each ends where the next starts.
+/// This bit of an encoded revision holds [`Deletion::is_exact`].
+const IS_EXACT: u64 = 1 << 63;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Deletions(Arc<BTreeMap<Arc<[u8]>, u64>>);
+pub(crate) struct Deletions {
+    /// By first key. The first interval starts at the empty key, and each ends where the next starts.
+    intervals: Arc<BTreeMap<Arc<[u8]>, Deletion>>,
+    bytes: usize,
+}
+
+/// The last compacted deletion in an interval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Deletion {
+    pub revision: u64,
+    /// The interval is one key, which `revision` deleted. Otherwise `revision` is only an upper bound.
+    pub is_exact: bool,
+}
+
+impl Deletion {
+    pub fn at_most(revision: u64) -> Deletion {
+        let is_exact = false;
+        Deletion { revision, is_exact }
+    }
+}
 
 impl Deletions {
-    /// Any key may have been deleted up to this revision.
-    fn unknown_until(revision: u64) -> Deletions {
-        Deletions(Arc::new(BTreeMap::from([(Arc::default(), revision)])))
+    fn new(intervals: BTreeMap<Arc<[u8]>, Deletion>) -> Deletions {
+        Deletions {
+            bytes: intervals.keys().map(|start| size(start)).sum(),
+            intervals: Arc::new(intervals),
+        }
     }
 
-    /// None of these keys was deleted between the returned revision and the compaction revision.
-    pub fn latest(&self, keys: &Keys) -> u64 {
-        let inside = self.starts_inside(keys).map(|(_, revision)| *revision);
-        inside.fold(self.at(keys.first()), u64::max)
+    /// The intervals that overlap these keys.
+    pub fn among(&self, keys: &Keys) -> impl Iterator<Item = (&Arc<[u8]>, &Deletion)> {
+        let after = (Excluded(&keys.first()[..]), Unbounded);
+        let after = self.intervals.range::<[u8], _>(after);
+        std::iter::once(self.at(keys.first()))
+            .chain(after.take_while(|(start, _)| keys.contains(start)))
     }
 
-    fn at(&self, key: &[u8]) -> u64 {
-        let mut before = self.0.range::<[u8], _>((Unbounded, Included(key)));
-        *before
+    fn at(&self, key: &[u8]) -> (&Arc<[u8]>, &Deletion) {
+        let mut before = self.intervals.range::<[u8], _>((Unbounded, Included(key)));
+        before
             .next_back()
             .expect("the empty key starts an interval")
-            .1
-    }
-
-    fn starts_inside(&self, keys: &Keys) -> impl Iterator<Item = (&Arc<[u8]>, &u64)> {
-        let after = self
-            .0
-            .range::<[u8], _>((Excluded(&keys.first()[..]), Unbounded));
-        after.take_while(|(start, _)| keys.contains(start))
     }
 
     /// Records a deletion. Revisions must not decrease.
-    pub fn record(&mut self, keys: &Keys, revision: u64) {
-        let first = &keys.first()[..keys.first().len().min(MAX_BOUND_BYTES)];
-        let end = rounded_end(keys);
-        let rest = end.as_ref().map(|end| (Arc::clone(end), self.at(end)));
-        let intervals = Arc::make_mut(&mut self.0);
+    pub fn record(&mut self, keys: &Keys, deletion: Deletion) {
+        let first = &keys.first()[..];
+        let end: Option<Arc<[u8]>> = match keys {
+            Keys::One(key) => Some(successor(key).into()),
+            Keys::Between(_, end) => Some(end[..].into()),
+            Keys::From(_) => None,
+        };
+        let rest = end.map(|end| (Arc::clone(&end), *self.at(&end).1));
+        let intervals = Arc::make_mut(&mut self.intervals);
         while let Some((start, _)) = intervals
             .range::<[u8], _>((Excluded(first), Unbounded))
             .next()
-            && end.as_ref().is_none_or(|end| start < end)
+            && keys.contains(start)
         {
             let start = Arc::clone(start);
             intervals.remove(&start);
+            self.bytes -= size(&start);
         }
-        intervals.extend(rest);
-        intervals.insert(first.into(), revision);
-        if intervals.len() > MAX_INTERVALS {
+        for (start, deletion) in rest.into_iter().chain([(first.into(), deletion)]) {
+            let bytes = size(&start);
+            if intervals.insert(start, deletion).is_none() {
+                self.bytes += bytes;
+            }
+        }
+        if self.bytes > MAX_BYTES {
             self.coarsen();
         }
     }
 
-    /// Removes half of the boundaries: those whose neighbors share the longest prefixes.
+    /// Frees half of the space. Removes long boundaries, and those whose neighbors share long prefixes.
     fn coarsen(&mut self) {
-        let all = Vec::from_iter(self.0.iter());
-        let mut inner = Vec::from_iter(1..all.len() - 1);
-        inner.sort_by_cached_key(|at| {
-            let pairs = all[at - 1].0.iter().zip(all[at + 1].0.iter());
-            pairs.take_while(|(below, above)| below == above).count()
+        let all = Vec::from_iter(self.intervals.iter());
+        let mut kept = Vec::from_iter(1..all.len());
+        kept.sort_by_cached_key(|at| {
+            let next = all.get(at + 1).map_or(&[][..], |(start, _)| &start[..]);
+            let pairs = all[at - 1].0.iter().zip(next);
+            pairs.take_while(|(below, above)| below == above).count() + size(all[*at].0)
         });
-        inner.truncate(MAX_INTERVALS / 2);
-        inner.extend([0, all.len() - 1, all.len()]);
-        inner.sort_unstable();
-        let merged = inner.windows(2).map(|kept| {
-            let revisions = all[kept[0]..kept[1]].iter().map(|(_, revision)| **revision);
-            (Arc::clone(all[kept[0]].0), revisions.fold(0, u64::max))
+        let mut bytes = 0;
+        kept.retain(|at| {
+            bytes += size(all[*at].0);
+            bytes <= MAX_BYTES / 2
         });
-        self.0 = Arc::new(merged.collect());
+        kept.extend([0, all.len()]);
+        kept.sort_unstable();
+        let merged = kept.windows(2).map(|kept| {
+            let deletion = match &all[kept[0]..kept[1]] {
+                [(_, only)] => **only,
+                parts => {
+                    Deletion::at_most(parts.iter().map(|(_, it)| it.revision).fold(0, u64::max))
+                }
+            };
+            (Arc::clone(all[kept[0]].0), deletion)
+        });
+        *self = Deletions::new(merged.collect());
     }
 
     pub fn write(&self, out: &mut impl Sink) {
-        out.number(self.0.len() as u64);
-        for (start, revision) in self.0.iter() {
+        out.number(self.intervals.len() as u64);
+        for (start, deletion) in self.intervals.iter() {
             out.string(start);
-            out.number(*revision);
+            out.number(deletion.revision | if deletion.is_exact { IS_EXACT } else { 0 });
         }
     }
 
     pub fn read(from: &mut Reader) -> Result<Deletions, DecodeError> {
         let invalid = DecodeError::Inconsistent("summary of deletions");
-        let (count, mut intervals) = (from.number()?, BTreeMap::<Arc<[u8]>, u64>::new());
-        if !(1..=MAX_INTERVALS as u64).contains(&count) {
-            return Err(invalid);
-        }
-        for _ in 0..count {
+        let mut intervals = BTreeMap::<Arc<[u8]>, Deletion>::new();
+        for _ in 0..from.number()? {
             let start: Arc<[u8]> = from.string()?.into();
             let last = intervals.keys().next_back();
-            if start.len() > MAX_BOUND_BYTES || !last.map_or(start.is_empty(), |last| *last < start)
-            {
+            if !last.map_or(start.is_empty(), |last| *last < start) {
                 return Err(invalid);
             }
-            intervals.insert(start, from.number()?);
+            let number = from.number()?;
+            let (revision, is_exact) = (number & !IS_EXACT, number & IS_EXACT != 0);
+            intervals.insert(start, Deletion { revision, is_exact });
         }
-        Ok(Deletions(Arc::new(intervals)))
+        let summary = Deletions::new(intervals);
+        (1..=MAX_BYTES)
+            .contains(&summary.bytes)
+            .then_some(summary)
+            .ok_or(invalid)
     }
 }
 
-/// The exclusive end of an interval, rounded up to [`MAX_BOUND_BYTES`]. `None` is unbounded.
-fn rounded_end(keys: &Keys) -> Option<Arc<[u8]>> {
-    match keys {
-        Keys::From(_) => None,
-        Keys::One(key) if key.len() < MAX_BOUND_BYTES => Some([&key[..], &[0]].concat().into()),
-        Keys::Between(_, end) if end.len() <= MAX_BOUND_BYTES => Some(end[..].into()),
-        Keys::One(end) | Keys::Between(_, end) => {
-            rounded_end(&Keys::prefix(&end[..MAX_BOUND_BYTES]))
-        }
-    }
+fn size(start: &[u8]) -> usize {
+    start.len().max(MIN_INTERVAL_BYTES)
+}
+
+fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
 }
 
 impl Store {
@@ -139,25 +173,34 @@ impl Store {
         else {
             return;
         };
-        let compacted = versions.compacted();
-        let summary = imports
-            .deletions
-            .get_or_insert_with(|| Deletions::unknown_until(compacted));
-        let discarded = versions
-            .after(compacted)
-            .take_while(|it| it.number <= until);
+        let mut recorded = versions.compacted();
+        let until = until.max(recorded);
+        let summary = imports.deletions.get_or_insert_with(|| {
+            // The changes of the compaction revision itself are still known.
+            recorded = recorded.saturating_sub(1);
+            Deletions::new(BTreeMap::from([(
+                Arc::default(),
+                Deletion::at_most(recorded),
+            )]))
+        });
+        let discarded = versions.after(recorded).take_while(|it| it.number <= until);
         let mut deleted = discarded.flat_map(|revision| {
             let deleted = revision
                 .changes
                 .iter()
                 .filter(|change| change.difference < 0);
-            deleted.map(|change| (Keys::One(change.key.clone()), revision.number))
+            deleted.map(|change| (&change.key, revision.number))
         });
         for (key, revision) in deleted.by_ref().take(MAX_RECORDED_AT_ONCE) {
-            summary.record(&key, revision);
+            let is_exact = true;
+            summary.record(&Keys::One(key.clone()), Deletion { revision, is_exact });
         }
-        if deleted.next().is_some() {
-            *summary = Deletions::unknown_until(until);
+        let rest = deleted.map(|(key, revision)| (key, key, revision));
+        let rest = rest
+            .reduce(|(low, high, _), (key, _, revision)| (low.min(key), high.max(key), revision));
+        if let Some((low, high, revision)) = rest {
+            let keys = Keys::Between(low.clone(), Payload::from(successor(high)));
+            summary.record(&keys, Deletion::at_most(revision));
         }
     }
 }

@@ -12,6 +12,7 @@
 
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::command::{Command, Payload, keys_of};
+use crate::deletions::Deletion;
 use crate::import::Staged;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
@@ -483,9 +484,9 @@ impl Store {
         self.skip_to(revision);
         // Watches of other keys can still resume.
         if let Some(mut summary) = summary {
-            parts
-                .iter()
-                .for_each(|part| summary.record(part, self.revision));
+            // The keys moved in the skipped revisions. Nothing changes at the new one.
+            let moved = Deletion::at_most(self.revision - 1);
+            parts.iter().for_each(|part| summary.record(part, moved));
             self.imports.get_or_insert_default().deletions = Some(summary);
         }
         Skip {

@@ -38,6 +38,8 @@ pub struct Watch {
     after: u64,
     /// How many changes of the next revision were read.
     offset: usize,
+    /// The unread changes that [`Watch::resume`] has rebuilt, last first. They precede `after`.
+    rebuilt: Vec<Change>,
 }
 
 /// A change of a watched key.
@@ -70,10 +72,12 @@ impl Watch {
             previous: false,
             after,
             offset: 0,
+            rebuilt: Vec::new(),
         }
     }
 
     /// The revision up to which everything was read. A new watch after it misses nothing.
+    /// After [`Watch::resume`], this holds once the rebuilt events are read.
     pub fn progress(&self) -> u64 {
         self.after
     }
@@ -99,6 +103,9 @@ impl Watch {
     /// # Errors
     /// The next revision is compacted.
     pub fn read(&mut self, store: &Store, bytes: usize) -> Result<Option<Update>, Compacted> {
+        if let Some(update) = self.read_rebuilt(bytes) {
+            return Ok(Some(update));
+        }
         self.skip_to(store.past_skip(&self.keys, self.after));
         let mut events = Vec::new();
         let (mut current, mut size) = (0, 0);
@@ -135,6 +142,9 @@ impl Watch {
 
     /// After a fragment: the most events that the rest of its revision has.
     pub fn rest_of_revision(&self, store: &Store) -> usize {
+        if !self.rebuilt.is_empty() {
+            return self.rebuilt.len();
+        }
         let Past::Versions(versions) = &store.past else {
             return 0;
         };

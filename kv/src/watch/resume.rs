@@ -1,43 +1,71 @@
 //! Resumes a watch whose start is compacted, if its keys have not changed in the compacted revisions.
 
-use super::{Event, Watch};
+use super::{Event, Update, Watch};
 use crate::history::Change;
 use crate::range::Keys;
 use crate::store::Store;
 
 impl Watch {
-    /// Moves the watch past the compacted revisions, up to its next event. Returns `None`, and leaves the
-    /// watch as it is, if that could skip an event. Takes time linear in the watched keys and the history.
+    /// Moves the watch past the compacted revisions, up to its next event. Returns `None` if that could
+    /// skip an event. Takes time linear in the watched keys and the history.
     ///
-    /// etcd's Go client resumes *at* the revision at which its watch was created. The puts of the first
-    /// revision are therefore rebuilt from the keys and returned in key order, if there are at most `limit`.
-    pub fn resume(&mut self, store: &Store, limit: usize) -> Option<Vec<Event>> {
-        let compacted = store.oldest_revision();
-        let summary = store.imports.as_ref()?.deletions.as_ref();
-        let mut last_deletion = summary.map_or(compacted, |it| it.latest(&self.keys));
-        let mut events = Vec::new();
+    /// etcd's Go client resumes *at* the revision at which its watch was created. The events of the first
+    /// revision are therefore rebuilt, and read in key order. As at etcd's compaction revision, they lack
+    /// the previous versions. Read them promptly, because the watch keeps them in memory.
+    pub fn resume(mut self, store: &Store) -> Option<Watch> {
+        let (first, compacted) = (self.after.checked_add(1)?, store.oldest_revision());
+        let (mut changes, mut was_never_deleted) = (Vec::new(), false);
         for record in store.items_at(&self.keys, compacted, false) {
             let item = record.into_item();
             // Revisions before a restore or migration may belong to another history.
-            if matches!(self.keys, Keys::One(_)) && self.after >= store.origin() {
-                last_deletion = last_deletion.min(item.create_revision - 1);
+            was_never_deleted = matches!(self.keys, Keys::One(_))
+                && first >= store.origin().max(item.create_revision);
+            if self.puts && item.mod_revision > first {
+                return None;
             }
-            if self.puts && item.mod_revision > self.after {
-                let lacks_previous = self.previous && item.version > 1;
-                if item.mod_revision > self.after + 1 || lacks_previous || events.len() == limit {
-                    return None;
-                }
-                let (change, previous) = (Change::Put(item), None);
-                events.push(Event { change, previous });
+            if self.puts && item.mod_revision == first {
+                changes.push(Change::Put(item));
             }
         }
-        if last_deletion > self.after {
-            return None;
+        if !was_never_deleted {
+            let summary = store.imports.as_ref()?.deletions.as_ref()?;
+            for (key, deletion) in summary
+                .among(&self.keys)
+                .filter(|(_, it)| it.revision >= first)
+            {
+                if deletion.revision > first || !deletion.is_exact {
+                    return None;
+                }
+                let (key, revision) = (key[..].into(), first);
+                changes.extend(self.deletes.then_some(Change::Deleted { key, revision }));
+            }
         }
         self.skip_to(compacted);
         // Otherwise the next compaction could overtake it before it is opened.
         let next = self.clone().read(store, 0).ok()?;
         self.skip_to(next.map_or(store.revision(), |next| next.revision - 1));
-        Some(events)
+        changes.sort_by(|one, other| other.key().cmp(one.key()));
+        self.rebuilt = changes;
+        Some(self)
+    }
+
+    pub(super) fn read_rebuilt(&mut self, bytes: usize) -> Option<Update> {
+        let revision = self.rebuilt.last()?.revision();
+        let (mut events, mut size) = (Vec::new(), 0);
+        while let Some(change) = self.rebuilt.pop_if(|_| events.is_empty() || size < bytes) {
+            let previous = None;
+            let event = Event { change, previous };
+            size += event.bytes();
+            events.push(event);
+        }
+        let fragment = !self.rebuilt.is_empty();
+        if !fragment {
+            self.rebuilt.shrink_to_fit();
+        }
+        Some(Update {
+            revision,
+            events,
+            fragment,
+        })
     }
 }

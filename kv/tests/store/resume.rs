@@ -2,7 +2,10 @@
 
 use crate::{Log, bytes};
 use proptest::prelude::*;
-use raftwerk_kv::{Command, Event, HandOverStep, Keys, LEASE_LOG_VERSION, Request, Store, Watch};
+use raftwerk_kv::{
+    Command, Event, HandOverStep, Keys, LEASE_LOG_VERSION, Operation, Put, Request, Store,
+    Transaction, Watch,
+};
 
 impl Log {
     /// Applies a command in format 7, and restarts from a snapshot.
@@ -21,9 +24,31 @@ impl Log {
     }
 
     fn resumes(&self, prefix: &str, after: u64) -> bool {
-        let mut watch = Watch::new(Keys::prefix(prefix.as_bytes()), after);
+        let watch = Watch::new(Keys::prefix(prefix.as_bytes()), after);
         assert!(watch.check(&self.store).is_err());
-        watch.resume(&self.store, 9).is_some()
+        watch.resume(&self.store).is_some()
+    }
+
+    /// Compacts the current revision away, and returns it.
+    fn outlive_history(&mut self) -> u64 {
+        let revision = self.store.revision();
+        self.put("other", "v");
+        self.compact_and_reload(revision + 1);
+        revision
+    }
+
+    fn put_all(&mut self, prefix: &str, numbers: std::ops::Range<u32>, lease: Option<i64>) {
+        let put = |n| {
+            Operation::Put(Put {
+                lease,
+                ..Put::new(format!("{prefix}{n:06}"), "v")
+            })
+        };
+        let success = numbers.map(put).collect();
+        self.submit(Command::Transaction(Transaction {
+            success,
+            ..Transaction::default()
+        }));
     }
 }
 
@@ -43,8 +68,8 @@ proptest! {
     fn a_resumed_watch_gets_the_events_of_the_full_history(
         writes in prop::collection::vec(("[abc]{1,2}", any::<bool>()), 1..30),
         watched in "[abc]{1,2}",
-        [is_prefix, puts, previous] in any::<[bool; 3]>(),
-        padding in prop::sample::select(vec![0, 0, 126, 127, 200]),
+        [is_prefix, puts, deletes, previous] in any::<[bool; 4]>(),
+        padding in prop::sample::select(vec![0, 200]),
     ) {
         let (mut log, padded) = (new_log(), |key: &str| "x".repeat(padding) + key);
         for (key, is_put) in writes {
@@ -59,11 +84,17 @@ proptest! {
             log.compact_and_reload(compacted);
             for after in 0..compacted - 1 {
                 let mut watch = Watch::new(keys.clone(), after);
-                (watch.puts, watch.previous) = (puts, previous);
-                let expected = events(watch.clone(), &full);
-                match watch.resume(&log.store, 9) {
-                    Some(first) => prop_assert_eq!([first, events(watch, &log.store)].concat(), expected),
-                    None => prop_assert!(padding > 126 || expected[0].change.revision() <= compacted),
+                let is_idle = events(Watch::new(keys.clone(), after + 1), &full)
+                    .first()
+                    .is_none_or(|event| event.change.revision() > compacted);
+                (watch.puts, watch.deletes, watch.previous) = (puts, deletes, previous);
+                let mut expected = events(watch.clone(), &full);
+                for event in expected.iter_mut().filter(|it| it.change.revision() == after + 1) {
+                    event.previous = None;
+                }
+                match watch.resume(&log.store) {
+                    Some(watch) => prop_assert_eq!(events(watch, &log.store), expected),
+                    None => prop_assert!(!is_idle),
                 }
             }
         }
@@ -89,7 +120,18 @@ fn a_full_summary_keeps_every_deletion_and_spares_other_prefixes() {
     log.compact_and_reload(log.store.revision());
     assert!(log.store.encode().len() < 100_000);
     assert!(log.resumes("config/", 1) && log.resumes("absent", 1));
-    assert!((0..10_000).all(|n| !log.resumes(&key(n), 2 * n + 3)));
+    assert!((0..10_000).all(|n| !log.resumes(&key(n), 2 * n + 2)));
+    // A merged interval cannot tell which of its keys were deleted. It must neither skip nor invent an event.
+    let mut cancelled = 0;
+    for n in 0..10_000 {
+        for (key, expected) in [(key(n), 1), (key(n) + "/absent", 0)] {
+            match Watch::new(Keys::One(bytes(&key)), 2 * n + 3).resume(&log.store) {
+                Some(watch) => assert_eq!(events(watch, &log.store).len(), expected),
+                None => cancelled += 1,
+            }
+        }
+    }
+    assert!((1..20_000).contains(&cancelled));
 }
 
 #[test]
@@ -98,6 +140,7 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
     for key in ["deleted", "idle", "moved"] {
         log.put(key, "v");
     }
+    log.put("other", "v");
     log.delete("deleted");
     let (parts, whole, home) = (vec![Keys::prefix(b"m")], false, bytes("a"));
     let step = HandOverStep::Seal { parts, whole, home };
@@ -106,10 +149,60 @@ fn no_watch_resumes_across_a_restore_or_a_migration_of_its_keys() {
         ["deleted", "idle", "moved"].map(|key| log.resumes(key, 4)),
         [false, true, false]
     );
+    let migrated = log.outlive_history();
+    assert!(log.resumes("moved", migrated - 1) && !log.resumes("moved", migrated - 2));
     log.store.skip_to(100);
+    log.outlive_history();
+    assert!(log.resumes("idle", 99) && !log.resumes("idle", 98));
     assert!(!log.resumes("idle", 4));
     assert_eq!(
-        Watch::new(Keys::One(bytes("idle")), 4).resume(&log.store, 9),
+        Watch::new(Keys::One(bytes("idle")), 4).resume(&log.store),
         None
     );
+}
+
+#[test]
+fn a_large_first_revision_is_rebuilt_in_fragments() {
+    let mut log = new_log();
+    log.put_all("a", 0..100, None);
+    let watch = Watch::new(Keys::prefix(b"a"), 1);
+    let (mut original, full) = (watch.clone(), log.store.clone());
+    log.outlive_history();
+    let mut resumed = watch.resume(&log.store).unwrap();
+    while let Some(update) = original.read(&full, 1_000).unwrap() {
+        assert_eq!(resumed.read(&log.store, 1_000), Ok(Some(update)));
+        assert_eq!(
+            resumed.rest_of_revision(&log.store),
+            original.rest_of_revision(&full)
+        );
+    }
+    assert_eq!(resumed.read(&log.store, 1_000), Ok(None));
+}
+
+#[test]
+fn a_mass_deletion_spares_other_prefixes() {
+    let mut log = new_log();
+    log.submit(Command::GrantLease {
+        lease: 7,
+        seconds: 9,
+    });
+    for first in (0..132_000).step_by(100) {
+        log.put_all("jobs/", first..first + 100, Some(7));
+    }
+    log.submit(Command::RevokeLeases { leases: vec![7] });
+    log.outlive_history();
+    assert!(log.resumes("config/", 1) && log.resumes("users/", 1));
+    assert!(!log.resumes("jobs/000000", 1) && !log.resumes("jobs/131999", 1));
+}
+
+#[test]
+fn long_keys_do_not_enlarge_the_summary() {
+    let (mut log, key) = (new_log(), |n| format!("{n:03}").repeat(5_000));
+    for n in 0..100 {
+        log.put(&key(n), "v");
+        log.delete(&key(n));
+    }
+    log.outlive_history();
+    assert!(log.store.encode().len() < 600_000);
+    assert!((0..100).all(|n| !log.resumes(&key(n), 1)));
 }

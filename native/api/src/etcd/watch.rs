@@ -196,11 +196,9 @@ impl WatchStream {
             .any(|filter| filter == FilterType::Nodelete);
         watch.previous = request.prev_kv;
         let mut opened = self.call.watch(watch.clone(), start == 0).await;
-        let mut first_events = Vec::new();
-        if matches!(opened, Ok((_, Err(_))))
-            && let Some((watch, events)) = resume(&self.call, watch).await?
-        {
-            (opened, first_events) = (self.call.watch(watch, false).await, events);
+        let is_compacted = matches!(opened, Ok((_, Err(_))));
+        if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
+            opened = self.call.watch(watch, false).await;
         }
         let (revision, watcher) = match opened {
             Ok(opened) => opened,
@@ -223,10 +221,8 @@ impl WatchStream {
                     is_due: false,
                     is_sleeping: false,
                 };
-                if !first_events.is_empty() {
-                    let events = first_events.into_iter().map(responses::event).collect();
-                    self.follows = Some(self.with_events(id, events));
-                }
+                // Its rebuilt events go first, so that a stream holds those of only one watch.
+                self.unfinished = is_compacted.then_some(id);
                 self.watches.insert(id, watch);
                 self.make_due(id);
             }
@@ -415,18 +411,12 @@ impl WatchStream {
 
 /// Moves a watch past automatic compaction, which etcd's clients do not expect, if it has missed nothing.
 /// A compaction that a client requested cancels it, as in etcd.
-async fn resume(call: &Call, mut watch: Watch) -> Result<Option<(Watch, Vec<Event>)>, Status> {
+async fn resume(call: &Call, watch: Watch) -> Result<Option<Watch>, Status> {
     let (store, settings) = (call.store(false).await?, call.group.node.settings());
     if settings.compacted.get(&call.group.number()) > Some(&(watch.progress() + 1)) {
         return Ok(None);
     }
-    let resumed = background::run(move || {
-        let events = watch.resume(&store, ETCD_WATCH_EVENTS)?;
-        // They are sent as one response, without fragments.
-        let bytes: usize = events.iter().skip(1).map(Event::bytes).sum();
-        (bytes <= ETCD_WATCH_BYTES).then_some((watch, events))
-    });
-    Ok(resumed.await?)
+    Ok(background::run(move || watch.resume(&store)).await?)
 }
 
 /// An error as the reason why a watch is cancelled.
