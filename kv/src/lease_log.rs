@@ -104,11 +104,6 @@ impl LeaseLog {
         self.records.rows(first..self.records.len())
     }
 
-    /// Whether the end of this lease may have been dropped to make room for newer records.
-    pub fn may_have_forgotten(&self, lease: SharedLease) -> bool {
-        self.records.len() == MAX_LEASE_RECORDS && self.by_lease.get(&lease).is_none()
-    }
-
     pub(crate) fn last_sequence(&self) -> u64 {
         self.records.last().map_or(self.truncated, |it| it.sequence)
     }

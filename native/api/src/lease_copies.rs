@@ -1,7 +1,8 @@
 //! Renews and revokes leases that key migrations have copied to other groups.
 //!
 //! The lease log in `main` (`raftwerk_kv::LeaseLog`) decides whether such a lease is alive. The copies are
-//! visited only to check permissions and to delete their keys before the response.
+//! visited to check permissions and to delete their keys before the response. A renewal revokes a lease
+//! that may have lost keys, because a copy is missing or was recovered.
 //! While a member is too old for the lease log, every copy is updated directly.
 //!
 //! Each function fails with `old_map` while a migration is in its way, and may then be called again.
@@ -92,36 +93,27 @@ impl Groups {
         id: i64,
     ) -> Result<bool, ApiError> {
         let query = Query::LeaseToChange(id);
-        let (search, _) = self.search(group, caller, query, FOR_RENEWAL).await?;
+        let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
-        // A missing copy shows that the lease has ended only if the lease log cannot tell.
-        let is_forgotten = search.has_gap() && {
-            let main = self.main.store(false).await?;
-            main.lease_log()
-                .is_some_and(|log| log.may_have_forgotten(lease))
-        };
-        let is_alive = match is_forgotten {
-            true => None,
-            false => self.log(LeaseStep::Renew, lease).await?,
-        };
-        if is_alive == Some(true) {
-            return Ok(true);
+        if !search.has_gap() && !lease.is_recovered() {
+            match self.log(LeaseStep::Renew, vec![lease]).await? {
+                Some(true) => return Ok(true),
+                Some(false) => {}
+                None => {
+                    (search, map) = self
+                        .search(group, caller, Query::KeepAlive(id), Reach::All)
+                        .await?;
+                    if search.is_early(&map) {
+                        return Err(old_map());
+                    }
+                    if !search.has_gap() {
+                        return Ok(true);
+                    }
+                }
+            }
         }
-        if is_alive.is_none() {
-            let (search, map) = self
-                .search(group, caller, Query::KeepAlive(id), Reach::All)
-                .await?;
-            if search.is_early(&map) {
-                return Err(old_map());
-            }
-            if !search.has_gap() {
-                return if is_forgotten {
-                    Err(old_map())
-                } else {
-                    Ok(true)
-                };
-            }
+        if search.has_gap() {
             // A copy has expired, unless a migration only makes it seem so.
             self.main.refresh_settings(true).await?;
             if search.meets_hand_over(&map)
@@ -132,6 +124,23 @@ impl Groups {
         }
         Box::pin(self.revoke_copies(group, Origin::NODE.caller, id)).await?;
         Ok(false)
+    }
+
+    /// Ends the leases that a recovered range is about to import. Any of them may have lost a lock there.
+    ///
+    /// Shared leases are revoked now, because their renewals need not reach the range. The others are revoked
+    /// by their next renewal. So are all while a member is too old: their new mark leaves a gap.
+    pub async fn end_recovered(&self, group: &Group, leases: &mut [Lease]) -> Result<(), ApiError> {
+        let shared = leases.iter().filter_map(Lease::shared);
+        let shared = Vec::from_iter(shared.filter(|lease| !lease.is_recovered()));
+        let is_logged = !shared.is_empty() && self.log(LeaseStep::Revoke, shared).await?.is_some();
+        for lease in leases
+            .iter_mut()
+            .filter(|it| !is_logged || it.copies.is_none())
+        {
+            lease.set_recovered(group.number());
+        }
+        Ok(())
     }
 
     /// Revokes a lease, shared or not. Returns `None` if it does not exist.
@@ -172,9 +181,9 @@ impl Groups {
         };
         let (mut search, mut map) = find(reach).await?;
         let lease = search.lease().ok_or_else(old_map)?;
-        let mut entry = shared_entry(LeaseStep::Release, lease);
+        let mut entry = shared_entry(LeaseStep::Release, vec![lease]);
         group.check_alarms(&entry).await?;
-        let was_alive = self.log(LeaseStep::Revoke, lease).await?;
+        let was_alive = self.log(LeaseStep::Revoke, vec![lease]).await?;
         if was_alive.is_none() {
             (search, map) = find(Reach::All).await?;
             entry = revocation(id);
@@ -195,9 +204,13 @@ impl Groups {
         Ok(was_alive.unwrap_or(existed).then_some(revoked))
     }
 
-    /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
-    async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
-        let applied = Box::pin(self.main.submit(Origin::NODE, shared_entry(step, lease))).await;
+    /// Writes to the lease log. Returns whether all leases were alive, or `None` if a member is too old.
+    async fn log(
+        &self,
+        step: LeaseStep,
+        leases: Vec<SharedLease>,
+    ) -> Result<Option<bool>, ApiError> {
+        let applied = Box::pin(self.main.submit(Origin::NODE, shared_entry(step, leases))).await;
         match applied.map(|applied| applied.answer) {
             Ok(Answer::Compared { succeeded, .. }) => Ok(Some(succeeded)),
             Ok(_) => Err(ApiError::wrong_result()),
@@ -207,7 +220,7 @@ impl Groups {
     }
 
     async fn has_copies(&self, group: &Group, lease: i64) -> Result<bool, ApiError> {
-        // Only a restore can have brought a shared lease here, so the leader need not be asked.
+        // Only a restore or recovery can leave a shared lease here, so the leader need not be asked.
         if self.was_never_sharded() {
             let store = self.main.store_now().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
@@ -293,8 +306,7 @@ impl Groups {
     }
 }
 
-fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
-    let leases = vec![lease];
+fn shared_entry(step: LeaseStep, leases: Vec<SharedLease>) -> Payload {
     Request::from(Command::SharedLeases { step, leases })
         .encode()
         .into()

@@ -44,11 +44,14 @@ pub async fn restore(
         }
         return Ok(response);
     }
-    let (step, preamble) = step(&query, &call.body)?;
+    let (mut step, preamble) = step(&query, &call.body)?;
     let id = match step {
         ImportStep::Abort => 0,
         _ => required(&query, "id", 1)?,
     };
+    if group.range.is_some() {
+        ranges::adapt(&groups, &group, &mut step).await?;
+    }
     let entry = entry(id, step.clone())?;
     group.check_alarms(&entry).await?;
     let mut origin = call.origin();

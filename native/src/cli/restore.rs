@@ -194,7 +194,11 @@ async fn relinked(
     if let Some(name) = &flags.reach.range {
         let view = range::look(&to.in_range(None)).await?;
         if let Some(range) = view.map.named(name) {
-            let copies = leases::copies_for(to, &view, range.group).await;
+            let mut copies = leases::copies_for(to, &view, range.group).await;
+            if !view.awaits_keys(range) {
+                // It has lost nothing, so it needs only the leases that it is known to share.
+                copies.unavailable.clear();
+            }
             file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
         }
     }

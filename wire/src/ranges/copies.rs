@@ -17,7 +17,9 @@ pub struct CopySearch {
     asked: usize,
     lease: Option<SharedLease>,
     found: Vec<u32>,
-    has_skipped: bool,
+    /// The groups that should have a copy, and those that responded without one.
+    expected: Vec<u32>,
+    lacking: Vec<u32>,
 }
 
 impl CopySearch {
@@ -28,7 +30,8 @@ impl CopySearch {
             groups: vec![group],
             asked: 0,
             lease: None,
-            has_skipped: false,
+            expected: vec![group],
+            lacking: Vec::new(),
             found: Vec::new(),
         }
     }
@@ -55,25 +58,18 @@ impl CopySearch {
             }
         };
         let Some(lease) = lease.filter(is_copy) else {
-            // The missing copy could have led to any other group.
-            if self.lease.is_some() {
-                self.add_all(map);
-            }
-            return;
+            return self.lacking.push(group);
         };
         self.lease = lease.shared();
         self.found.push(group);
-        self.add(lease.anchors().iter().map(|key| map.group_of(key)));
+        let anchored = lease.anchors().iter().map(|key| map.group_of(key));
+        self.expected.extend(anchored.clone());
+        self.add(anchored);
     }
 
     /// That group is unavailable. Its copy could have led to any other group, so all of them are asked.
     pub fn skip(&mut self, map: &RangeMap) {
         self.asked += 1;
-        self.has_skipped = true;
-        self.add_all(map);
-    }
-
-    fn add_all(&mut self, map: &RangeMap) {
         self.add(map.ranges.iter().map(|range| range.group).chain([0]));
     }
 
@@ -97,10 +93,12 @@ impl CopySearch {
         &self.found
     }
 
-    /// Whether a group is known to lack its copy: either the lease has ended, or a restore has dropped it.
+    /// Whether a group is known to lack its copy. The lease may then have lost keys, and must end.
     #[must_use]
     pub fn has_gap(&self) -> bool {
-        !self.has_skipped && self.found.len() < self.asked
+        self.lacking
+            .iter()
+            .any(|group| self.expected.contains(group))
     }
 
     /// Whether a hand-over may have staged one more copy.
@@ -178,6 +176,25 @@ mod tests {
                 }
             }
             assert!(search.found() == found && !search.has_gap());
+        }
+    }
+
+    #[test]
+    fn a_missing_copy_does_not_widen_the_search() {
+        let mut search = CopySearch::new(0);
+        search.hear(&map(), copy(5, &["a", "b"]).as_ref());
+        search.hear(&map(), None);
+        assert!(search.has_gap() && search.due().is_none());
+    }
+
+    #[test]
+    fn an_unavailable_group_neither_hides_a_gap_nor_causes_one() {
+        for (anchors, has_gap) in [(&["a", "b"][..], false), (&["a", "b", "c"], true)] {
+            let mut search = CopySearch::new(0);
+            search.hear(&map(), copy(5, anchors).as_ref());
+            search.skip(&map());
+            search.hear(&map(), None);
+            assert_eq!((search.has_gap(), search.due()), (has_gap, None));
         }
     }
 

@@ -115,6 +115,18 @@ pub async fn prepare_one(
     }
 }
 
+/// Adapts a step that restores a single range while the rest of the cluster keeps running.
+pub async fn adapt(groups: &Groups, group: &Group, step: &mut ImportStep) -> Result<(), ApiError> {
+    if let ImportStep::Add { leases, .. } = step
+        && !leases.is_empty()
+        && !groups.main.store(true).await?.is_importing()
+        && count_keys(group).await?.is_none()
+    {
+        groups.end_recovered(group, leases).await?;
+    }
+    Ok(())
+}
+
 /// Ends the imports of these ranges, each with its number of keys and at its revision.
 pub async fn finish(groups: &Groups, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
     let finished = ranges.iter().map(|range| async move {

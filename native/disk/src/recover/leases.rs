@@ -1,7 +1,7 @@
 //! The leases of a recovered store.
 //!
-//! Guarantees: recovering one group does not end a lease that others share with it. The group gets a copy of
-//! each, even if its saved store predates the lease, so clients can keep renewing it there.
+//! Guarantees: the store gets a copy of each lease that other groups may share with it, even if it was saved
+//! before the lease existed. Ending the recovered leases therefore ends them in every group.
 
 use super::plan::SavedStore;
 use crate::backup::{Bad, Digest, Sha256};
@@ -55,6 +55,18 @@ impl<'a> NewLeases<'a> {
                     .current
                     .push(lease.clone());
             }
+        }
+        // An unavailable group may have passed its copy on to this one.
+        let is_down = |key: &Payload| copies.unavailable.contains(&map.group_of(key));
+        for lease in copies
+            .leases
+            .iter()
+            .filter(|it| it.anchors().iter().any(is_down))
+        {
+            by_id.entry(lease.id).or_insert_with(|| Candidates {
+                current: vec![lease.clone()],
+                ..Candidates::default()
+            });
         }
         NewLeases {
             map,

@@ -276,3 +276,30 @@ fn an_old_key_in_the_target_does_not_hide_the_keys_of_an_unsealed_source() {
     );
     assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));
 }
+
+#[test]
+fn a_lease_is_included_if_an_unavailable_group_may_have_passed_it_on() {
+    for (unavailable, expected) in [(vec![], vec![]), (vec![1], vec![copy(5, "0 a")])] {
+        let leases = vec![copy(5, "0 a")];
+        let copies = LeaseCopies {
+            leases,
+            unavailable,
+        };
+        assert_eq!(copies.relink(&map(None), 2, Vec::new()), expected);
+    }
+}
+
+#[test]
+fn recovered_leases_keep_their_keys_and_end_together_only_if_they_were_shared() {
+    for lease in [Lease::new(7, 9), copy(5, "a m")] {
+        let [low, high] = [1, 2].map(|group| {
+            let mut store = after(&leased());
+            store.adopt(vec![lease.clone()], Vec::new());
+            super::cluster::end_leases(&mut store, group);
+            assert_eq!(store.keys_of_lease(7).count(), 1);
+            store.shared_lease(7).unwrap()
+        });
+        assert!(low.is_recovered() && high.is_recovered());
+        assert_eq!(low == high, lease.copies.is_some());
+    }
+}

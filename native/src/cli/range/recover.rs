@@ -18,7 +18,7 @@ use clap::Args;
 use hyper::http::Method;
 use raftwerk_disk::backup::{Bad, Head, best_survivor};
 use raftwerk_disk::recover::plan::{Planner, Role};
-use raftwerk_kv::{Keys, Lease};
+use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::counted;
@@ -103,7 +103,13 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         compare_backup(to, name, file, &planner, !survivors.is_empty()).await?;
     }
     let copies = copies_for(to, &view, range.group).await;
-    warn_about_locks(&copies.relink(&view.map, range.group, Vec::new()));
+    let shared = copies.relink(&view.map, range.group, Vec::new()).len();
+    if shared > 0 {
+        complain(&format!(
+            "This revokes {} that may have lost keys, and deletes the attached keys in all groups.",
+            counted(shared, "shared lease")
+        ));
+    }
     if !flags.yes {
         confirm("Are its failed nodes permanently lost?")?;
     }
@@ -136,22 +142,6 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     let mut output = replace(to, range, arriving, &store, file).await?;
     output.json["file"] = file.into();
     Ok(output)
-}
-
-/// A lock holder that only renews its lease does not notice that the lock's key is lost.
-fn warn_about_locks(shared: &[Lease]) {
-    const SHOWN: usize = 20;
-    if shared.is_empty() {
-        return;
-    }
-    let ids = Vec::from_iter(shared.iter().take(SHOWN).map(|lease| lease.id.to_string()));
-    let more = if shared.len() > SHOWN { ", ..." } else { "" };
-    warn(&format!(
-        "these leases are shared with other groups, and stay alive even if their keys in this \
-         range are lost: {}{more}. If one holds a lock here, stop its client or run `raftwerk \
-         lease revoke ID` first, or the lock may get a second holder",
-        ids.join(", ")
-    ));
 }
 
 /// Shows what would reveal a wrong backup: its key count next to the survivor's, and its cluster.

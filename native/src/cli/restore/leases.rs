@@ -26,10 +26,13 @@ pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseC
             Ok(leases) => copies
                 .leases
                 .extend(leases.into_iter().filter(|it| it.copies.is_some())),
-            Err(Failure { detail, .. }) => complain(&format!(
-                "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
-                 lost, start one of its nodes first, or leases shared with it may expire"
-            )),
+            Err(Failure { detail, .. }) => {
+                copies.unavailable.push(other);
+                complain(&format!(
+                    "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
+                     lost, start one of its nodes first, or leases shared with it may be revoked"
+                ));
+            }
         }
     }
     copies

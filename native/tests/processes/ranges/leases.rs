@@ -105,7 +105,7 @@ async fn copies_are_one_lease_after_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_has_lost_a_copy_stays_alive() {
+async fn a_lease_that_has_lost_a_copy_is_revoked_by_its_next_renewal() {
     let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
     let file = cluster.data(9).display().to_string();
@@ -125,9 +125,10 @@ async fn a_lease_that_has_lost_a_copy_stays_alive() {
     );
     let (path, id) = ("/v3/lease/keepalive", json!({"ID": 7}));
     let kept = new.json_in("high", Method::POST, path, id).await;
-    assert_eq!(kept["result"]["TTL"], "3600", "{kept}");
-    assert_eq!(new.run(1, "get n").unwrap(), "leased");
-    new.run_all(&["lease revoke 7 --range high"]);
+    assert!(
+        kept["result"].is_object() && kept["result"]["TTL"].is_null(),
+        "{kept}"
+    );
     assert_eq!(new.all_keys(1).await.len(), 1);
     assert_eq!(new.run(1, "get b").unwrap(), "other");
 }

@@ -75,6 +75,24 @@ impl Cluster {
         (String::from_utf8(output.stderr).unwrap(), process)
     }
 
+    /// The HTTP status of a renewal.
+    async fn renewal_status(&self, node: u64, range: &str, lease: i64) -> u16 {
+        let client = self.client(node).with_headers(&[("raftwerk-range", range)]);
+        client
+            .post(&format!("/v1/leases/{lease}"), "")
+            .await
+            .status
+            .as_u16()
+    }
+
+    async fn wait_for_keys(&self, node: u64, keys: &[&str]) {
+        let is_done = async || {
+            self.run(node, "list --keys")
+                .is_ok_and(|all| all.lines().eq(keys.iter().copied()))
+        };
+        wait_for("the keys of ended leases are deleted", is_done).await;
+    }
+
     /// The revision of a new write.
     fn write(&self, node: u64, key: &str) -> u64 {
         let said = self.run(node, &format!("put {key} new --json")).unwrap();
@@ -221,6 +239,8 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
         "range add high m..t",
         "put a 1",
         "put n 1",
+        "lease grant 3600 --id 7",
+        "put z leased --lease 7",
     ] {
         cluster.run(1, line).unwrap();
     }
@@ -251,6 +271,9 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     }
     let view = cluster.until(node, |view| view.reports.len() == 2).await;
     assert_eq!(nodes(&view, "low"), [node]);
+    assert_eq!(cluster.run(node, "get z").unwrap(), "leased");
+    assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
+    assert!(cluster.run(node, "get z").is_err());
 }
 
 /// `low` grows by a merge and shrinks by a split after the backups, so each has too many keys and too few.
@@ -298,7 +321,7 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
+async fn a_lease_from_a_backup_before_the_split_ends_with_its_copy() {
     let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let file = cluster.data(9).display().to_string();
@@ -324,43 +347,89 @@ async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
     cluster
         .recover(survivor, &format!("low --from {file}"))
         .unwrap();
-    let renewed = cluster.client(survivor).post("/v1/leases/7", "");
-    assert_eq!(renewed.await.status, 200);
-    assert_eq!(cluster.run(survivor, "get n").unwrap(), "leased");
-    cluster.run(survivor, "lease revoke 7 --range low").unwrap();
-    assert!(cluster.run(survivor, "get n").is_err());
+    cluster.wait_for_keys(survivor, &["d", "z"]).await;
+    assert_eq!(cluster.renewal_status(survivor, "main", 7).await, 404);
     cluster.run(survivor, "lease revoke 8 --range low").unwrap();
     assert_eq!(cluster.run(survivor, "get z").unwrap(), "other");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_is_newer_than_the_backup_keeps_its_keys_in_other_groups() {
+async fn no_lease_that_may_have_lost_a_lock_is_renewed_after_a_recovery() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let file = cluster.data(9).display().to_string();
+    // The backup has the shared lease 6 and the local lease 7, but not 8. Lease 9 never enters the range.
     cluster.run_all(&[
-        &format!("backup {file}"),
-        "lease grant 3600 --id 7",
-        "put n leased --lease 7",
-        "put c leased --lease 7",
+        "lease grant 3600 --id 6",
+        "put a6 v --lease 6",
+        "put c v --lease 6",
         "range add low b..f",
+        "lease grant 3600 --id 7 --range low",
+        "put c7 v --lease 7 --range low",
+        &format!("backup {file}"),
+        "put d6 lock --lease 6 --range low",
+        "put d7 lock --lease 7 --range low",
+        "lease grant 3600 --id 8",
+        "put a8 v --lease 8",
+        "put g8 lock --lease 8",
+        "range add next f..h",
+        "range merge next low",
+        "lease grant 3600 --id 9",
+        "put a9 v --lease 9",
     ]);
     let node = cluster.lose_low(&cluster.settled(1, 5).await).await;
     cluster
         .recover(node, &format!("low --from {file}"))
         .unwrap();
+    cluster.wait_for_keys(node, &["a9", "c7"]).await;
     for range in ["main", "low"] {
-        let client = cluster
-            .client(node)
-            .with_headers(&[("raftwerk-range", range)]);
-        assert_eq!(client.post("/v1/leases/7", "").await.status, 200);
+        for lease in 6..=8 {
+            assert_eq!(cluster.renewal_status(node, range, lease).await, 404);
+        }
     }
-    assert_eq!(cluster.run(node, "get n").unwrap(), "leased");
+    assert_eq!(cluster.renewal_status(node, "main", 9).await, 200);
+    assert_eq!(cluster.all_keys(node).await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_that_the_survivor_lacks_is_revoked_in_all_groups() {
+    let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
+    cluster.leader().await;
+    cluster.run_all(&["range add low b..f", "put c kept"]);
+    let view = cluster.settled(1, 5).await;
+    let (holders, node) = (nodes(&view, "low"), super::outsider(&view, "low"));
+    cluster.run(holders[0], "get c --read follower").unwrap();
+    cluster.kill(holders[0]);
     cluster
-        .run(node, "put c again --lease 7 --range low")
-        .unwrap();
-    cluster.run(node, "lease revoke 7").unwrap();
-    assert!(cluster.all_keys(node).await.is_empty());
+        .until(node, |view| !view.health(holders[0]).is_alive())
+        .await;
+    for line in [
+        "lease grant 3600 --id 7",
+        "put a leased --lease 7",
+        "put g lock --lease 7",
+        "range add next f..h",
+        "range merge next low",
+    ] {
+        cluster.run(node, line).expect(line);
+    }
+    cluster
+        .until(node, |view| view.map.hand_over.is_none())
+        .await;
+    holders[1..].iter().for_each(|node| cluster.kill(*node));
+    cluster.restart(holders[0]);
+    let has_noticed = |view: &RangesView| {
+        view.leader
+            .is_some_and(|node| !holders[1..].contains(&node))
+            && holders
+                .iter()
+                .map(|node| view.health(*node).is_alive())
+                .eq([true, false, false])
+            && view.has_lost_majority(view.map.named("low").unwrap())
+    };
+    cluster.until(node, has_noticed).await;
+    cluster.recover(node, "low --accept-loss").unwrap();
+    cluster.wait_for_keys(node, &["c"]).await;
+    assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
 }
 
 #[tokio::test(flavor = "multi_thread")]
