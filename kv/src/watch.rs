@@ -23,6 +23,9 @@ use crate::store::{Past, Store};
 /// What an event counts beside its keys and values, in bytes.
 pub const EVENT_BYTES: usize = 64;
 
+/// A watch that starts this far above a restored store has its revision from the lost cluster.
+const MAX_LEAD: u64 = 1_000_000_000;
+
 /// Which changes a reader wants, and how far it has read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watch {
@@ -92,8 +95,12 @@ impl Watch {
     /// Checks that a store still knows all changes that it has yet to read.
     ///
     /// # Errors
-    /// Some are compacted.
+    /// Some are compacted. Or the store was restored far below the watch, which would silently skip them all.
     pub fn check(&self, store: &Store) -> Result<(), Compacted> {
+        if store.has_imported() && self.after.saturating_sub(store.revision()) > MAX_LEAD {
+            let revision = store.compacted_revision();
+            return Err(Compacted { revision });
+        }
         store.can_watch(store.past_skip(&self.keys, self.after))
     }
 

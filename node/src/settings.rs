@@ -36,6 +36,10 @@ pub struct Settings {
     /// older node drops it, repeating that compaction merely succeeds once more.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compacted: BTreeMap<u32, u64>,
+    /// How far a restore has put the revisions ahead of the clock. Every backup records it. If an older
+    /// node drops it, a restore estimates it from the backup and warns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision_lead: Option<u64>,
 }
 
 /// An alarm of the etcd API.

@@ -3,8 +3,8 @@
 use crate::{Log, bytes};
 use proptest::prelude::*;
 use raftwerk_kv::{
-    Command, Event, HandOverStep, Keys, LEASE_LOG_VERSION, Operation, Put, Request, Store,
-    Transaction, Watch,
+    Command, Event, HandOverStep, ImportStep, Keys, LEASE_LOG_VERSION, Operation, Put, Request,
+    Store, Transaction, Watch,
 };
 
 impl Log {
@@ -205,4 +205,16 @@ fn long_keys_do_not_enlarge_the_summary() {
     log.outlive_history();
     assert!(log.store.encode().len() < 600_000);
     assert!((0..100).all(|n| !log.resumes(&key(n), 1)));
+}
+
+#[test]
+fn a_watch_far_above_a_restored_store_is_cancelled() {
+    let mut log = new_log();
+    let opens = |log: &Log, after| Watch::new(Keys::all(), after).check(&log.store).is_ok();
+    assert!(opens(&log, 1 << 50));
+    let (keys, revision) = (0, 5_000);
+    for step in [ImportStep::Begin, ImportStep::Finish { keys, revision }] {
+        log.submit(Command::Import { id: 1, step });
+    }
+    assert!(opens(&log, 1_000_000) && !opens(&log, 1 << 50));
 }

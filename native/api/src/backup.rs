@@ -316,6 +316,7 @@ fn head_of(group: &Group) -> Head {
             .elapsed()
             .unwrap_or_default()
             .as_secs(),
+        lead: group.node.settings().revision_lead.unwrap_or(0),
         range: range.unwrap_or_default(),
         ..Head::default()
     }

@@ -15,7 +15,7 @@ use crate::login::secrets::random_secret;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Request;
-use raftwerk_disk::backup::{Bad, Preamble, Reader};
+use raftwerk_disk::backup::{Bad, Preamble, Reader, RevisionClock};
 use raftwerk_kv::{Answer as Stored, Command, ImportStep, KeyValue};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller};
@@ -55,6 +55,13 @@ pub async fn restore(
     let entry = entry(id, step.clone())?;
     group.check_alarms(&entry).await?;
     let mut origin = call.origin();
+    let lead = match step {
+        ImportStep::Finish { revision, .. } => {
+            let now = RevisionClock::covering(revision).now();
+            revision.saturating_sub(now).max(preamble.head.lead)
+        }
+        _ => 0,
+    };
     match (&group.range, step) {
         (None, ImportStep::Begin) => ranges::prepare(&groups, &map, &preamble.head.ranges).await?,
         (Some(_), ImportStep::Begin) => {
@@ -74,7 +81,23 @@ pub async fn restore(
         }
         _ => {}
     }
-    submit(&group, origin, entry).await
+    let response = submit(&group, origin, entry).await?;
+    if lead > 0 {
+        record_lead(&groups.main, lead).await?;
+    }
+    Ok(response)
+}
+
+/// Records how far a finished restore is ahead of the clock, so that later ones continue above it.
+async fn record_lead(main: &Group, lead: u64) -> Result<(), ApiError> {
+    let recorded = main.change_settings(|settings| {
+        settings.revision_lead = settings.revision_lead.max(Some(lead));
+        Ok::<_, ApiError>(())
+    });
+    recorded.await.map_err(|_| {
+        let why = "the keys were restored, but the settings were not updated; repeat this step";
+        ApiError::new(ErrorKind::OutcomeUnknown, why)
+    })
 }
 
 fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {

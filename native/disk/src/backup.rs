@@ -115,6 +115,9 @@ pub struct Head {
     /// Creation time in Unix seconds, or 0 if it was not recorded.
     #[serde(skip_serializing_if = "is_zero")]
     pub created: u64,
+    /// How far a restore had put the cluster ahead of the [`RevisionClock`].
+    #[serde(skip_serializing_if = "is_zero")]
+    pub lead: u64,
     /// For a stale backup: the entries in the log of the node that it lacks ([`Unapplied`]).
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_entries: u64,

@@ -234,6 +234,7 @@ impl Survivor {
         let new = switch::begin(&self.path).map_err(|error| unchanged(&error))?;
         let revisions = self.replicas.values().map(|state| state.store.revision());
         let clock = RevisionClock::covering(revisions.fold(self.main.store.revision(), u64::max));
+        let next = |revision| clock.after_loss(revision, settings.revision_lead.unwrap_or(0));
         let mut write = || -> Result<(), String> {
             let failed = |error: &dyn Display| unchanged(error);
             let files = DirFiles::new(&new.join("log")).map_err(|error| failed(&error))?;
@@ -244,7 +245,7 @@ impl Survivor {
             };
             let opened = Wal::open(files, opening, Sizes::default());
             let (mut log, _) = opened.map_err(|error| failed(&error))?;
-            let first = self.main.found(&new, cluster, MAIN, node, clock);
+            let first = self.main.found(&new, cluster, MAIN, node, next);
             let mut writes = vec![(MAIN, first.map_err(|error| failed(&error))?)];
             // A range without a replica begins as one that is recovered from a backup.
             for range in settings.ranges.groups() {
@@ -254,7 +255,7 @@ impl Survivor {
                 let (id, destroyed) = (range.founders, false);
                 let set = log.set_replica(range.group, Replica { id, destroyed }, Vec::new());
                 set.map_err(|error| failed(&error))?;
-                let first = state.found(&new, cluster, range.group, NodeId(id), clock);
+                let first = state.found(&new, cluster, range.group, NodeId(id), next);
                 writes.push((range.group, first.map_err(|error| failed(&error))?));
             }
             log.append(&writes).map_err(|error| failed(&error))?;

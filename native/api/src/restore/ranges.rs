@@ -9,7 +9,7 @@ use crate::group::{Group, Origin};
 use crate::groups::{Groups, old_map};
 use crate::ranges::Ranges;
 use futures_util::future::try_join_all;
-use raftwerk_disk::backup::SavedRange;
+use raftwerk_disk::backup::{RevisionClock, SavedRange};
 use raftwerk_kv::{ImportStep, Keys};
 use raftwerk_net::problem::ApiError;
 
@@ -123,6 +123,14 @@ pub async fn adapt(groups: &Groups, group: &Group, step: &mut ImportStep) -> Res
         && count_keys(group).await?.is_none()
     {
         groups.end_recovered(group, leases).await?;
+    }
+    // The client's file may not know the lead.
+    if let ImportStep::Finish { revision, .. } = step
+        && let Some(lead) = groups.node.settings().revision_lead
+    {
+        *revision = RevisionClock::covering(*revision)
+            .after_loss(0, lead)
+            .max(*revision);
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! It must exceed every revision that clients have seen, even if the same backup is restored twice. A
 //! fixed increment cannot ensure that, so it comes from a clock that runs faster than a store's revision.
+//! A cluster that is restored ahead of that clock records its *lead*, and passes it on to all its backups.
 
 use super::Head;
 use std::time::{Duration, SystemTime};
@@ -14,6 +15,9 @@ const EPOCH: Duration = Duration::from_secs(1_735_689_600);
 
 /// 2026-12-01 in Unix time. It stands in for the creation time, which an etcd snapshot does not record.
 const ETCD_CREATED: u64 = 1_796_083_200;
+
+/// The lead of an etcd snapshot is a multiple of this, so that the snapshots of one cluster agree on it.
+const ETCD_LEAD_STEP: u64 = 1 << 38;
 
 /// The increment if the clock is behind the store, as etcd recommends.
 pub const LOST_REVISIONS: u64 = 1_000_000_000;
@@ -49,28 +53,41 @@ impl RevisionClock {
 
     /// The next revision of a store that may have lost everything after `revision`.
     #[must_use]
-    pub fn after_loss(self, revision: u64) -> u64 {
-        self.at(
-            revision,
-            SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
-        )
+    pub fn after_loss(self, revision: u64, lead: u64) -> u64 {
+        above(revision, self.now().saturating_add(lead))
+    }
+
+    /// The current reading.
+    #[must_use]
+    pub fn now(self) -> u64 {
+        self.reading(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
     }
 
     /// The next revision of a store that is restored at a Unix time. `highest` is the highest known revision.
-    ///
-    /// A backup that was ahead of the clock keeps its lead, so each restore continues above the last.
     #[must_use]
     pub fn after_restore(self, backup: &Head, highest: u64, now: Duration) -> u64 {
-        let created = match backup.created {
-            0 if backup.version.is_empty() => ETCD_CREATED,
-            0 => return self.at(highest, now),
-            created => created,
+        above(
+            highest,
+            self.reading(now).saturating_add(self.lead_of(backup)),
+        )
+    }
+
+    /// The lead that a backup records, or an estimate if its revision shows that the lead was larger.
+    #[must_use]
+    pub fn lead_of(self, backup: &Head) -> u64 {
+        let lead_at = |time| {
+            backup
+                .highest_revision()
+                .saturating_sub(self.reading(Duration::from_secs(time)))
         };
-        let [start, end] = [created, created.saturating_add(1)]
-            .map(|time| self.reading(Duration::from_secs(time)));
-        let saved = backup.highest_revision();
-        let lead = if saved > end { saved - start } else { 0 };
-        above(highest, self.reading(now).saturating_add(lead))
+        match backup.created {
+            0 if backup.version.is_empty() => lead_at(ETCD_CREATED)
+                .div_ceil(ETCD_LEAD_STEP)
+                .saturating_mul(ETCD_LEAD_STEP),
+            // The creation time is rounded down.
+            time @ 1.. if lead_at(time.saturating_add(1)) > backup.lead => lead_at(time),
+            _ => backup.lead,
+        }
     }
 
     fn at(self, revision: u64, now: Duration) -> u64 {
@@ -147,6 +164,29 @@ mod tests {
                 assert!((0..20).all(|second| after(second + 1) >= after(second) + 100_000));
                 assert_eq!(after(0) < ROUNDED_BY_LUA, revision < ROUNDED_BY_LUA);
             }
+        }
+    }
+
+    #[test]
+    fn the_backups_of_a_cluster_that_is_ahead_can_be_restored_in_any_order() {
+        const DAY: u64 = 86_400;
+        let (clock, lead) = (RevisionClock::Short, 100_000 * 3 * DAY);
+        let etcd = |day| Head {
+            revision: clock.reading(NOW) + lead + day * 1_000_000,
+            ..Head::default()
+        };
+        let own = |day| Head {
+            created: NOW.as_secs() + day * DAY,
+            lead,
+            ..etcd(day)
+        };
+        // By day 5, the clock has overtaken the cluster.
+        let days = [0, 1, 5, 0, 5, 1];
+        for backups in [days.map(etcd), days.map(own)] {
+            let restores = backups.iter().zip(6 * DAY..).map(|(head, seconds)| {
+                clock.after_restore(head, head.revision, NOW + Duration::from_secs(seconds))
+            });
+            assert!(restores.is_sorted_by(|one, next| one + 100_000 <= *next));
         }
     }
 

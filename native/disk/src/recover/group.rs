@@ -1,7 +1,6 @@
 //! The state of one group in a directory that is recovered, and the first snapshot of the group that
 //! replaces it.
 
-use crate::backup::RevisionClock;
 use crate::identity::{cluster_of, snapshots_folder};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
@@ -116,9 +115,9 @@ impl GroupState {
         cluster: ClusterId,
         group: u32,
         member: NodeId,
-        clock: RevisionClock,
+        after_loss: impl Fn(u64) -> u64,
     ) -> io::Result<Write> {
-        self.store.skip_to(clock.after_loss(self.store.revision()));
+        self.store.skip_to(after_loss(self.store.revision()));
         let state = self.store.encode();
         let mut meta = SnapshotMeta {
             last: self.last,

@@ -77,13 +77,17 @@ impl BackupFile {
         let heads = plan.stores().map(|store| &store.preamble.head);
         let decisive = heads.max_by_key(|head| (RevisionClock::of(head), head.revision));
         let Head {
-            version, created, ..
+            version,
+            created,
+            lead,
+            ..
         } = decisive.cloned().unwrap_or_default();
         let mut head = Head {
             range: range.to_string(),
             revision: plan.revision(),
             version,
             created,
+            lead,
             ..Head::default()
         };
         plan.scan(&mut |_| {

@@ -72,7 +72,7 @@ impl Restore {
         let (to, head) = (to.repeating(), &file.preamble.head);
         let id = head.restore_id(random);
         let mut restore = Restore { to, id };
-        let ranges = piece(head.ranges.clone(), Vec::new());
+        let ranges = piece(head.ranges.clone(), Vec::new(), 0);
         let begin = hand_over.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges).await else {
             return Ok(Ok(restore));
@@ -136,7 +136,7 @@ impl Restore {
         for range in &mut ranges {
             range.revision = next(range.revision);
         }
-        let last = piece(ranges, file.preamble.users.clone());
+        let last = piece(ranges, file.preamble.users.clone(), clock.lead_of(head));
         let finish = format!("finish&keys={}&revision={wanted}", head.keys);
         let finished = self.step(&finish, last).await;
         let revision = finished.map_err(|failure| {
@@ -164,7 +164,9 @@ impl Restore {
             ),
         );
         let warning = match start {
-            NextRevision::Clock if by_clock > clock.after_loss(0) => Some(AHEAD_OF_CLOCK),
+            NextRevision::Clock if by_clock > clock.after_loss(0, head.lead) => {
+                Some(AHEAD_OF_CLOCK)
+            }
             NextRevision::Clock if clock > RevisionClock::covering(head.revision) => {
                 Some(LONG_REVISIONS)
             }
@@ -255,8 +257,9 @@ impl Restore {
 }
 
 /// A piece without keys.
-fn piece(ranges: Vec<SavedRange>, users: Vec<u8>) -> Vec<u8> {
+fn piece(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
     let head = Head {
+        lead,
         ranges,
         ..Head::default()
     };

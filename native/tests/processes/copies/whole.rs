@@ -2,6 +2,7 @@
 
 use super::{PROGRAM, done, items, raftwerk, ready, said, text};
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
+use raftwerk_disk::backup::Reader;
 use raftwerk_kv::MAX_KEY_BYTES;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -294,9 +295,59 @@ async fn a_restore_continues_at_the_chosen_revision_or_above_later_backups() {
     assert_eq!(too_low.unwrap().status.code(), Some(1));
     assert_eq!(json(&restore("5000"))["new_revision"], 5_000);
 
-    let (again, seen) = (Cluster::start(1, &[]), 10_u64.pow(15));
-    again.leader_of(&[1]).await;
-    std::fs::write(file.with_file_name(format!("c-node1-1-r{seen}.backup")), "").unwrap();
-    let restored = json(&["restore", text(&file), "--endpoint", &again.url(1)]);
-    assert!(restored["new_revision"].as_u64() > Some(seen));
+    for (seen, warning) in [
+        (5 * 10_u64.pow(13), "ahead of this host's clock"),
+        (10_u64.pow(15), "above 10^14"),
+    ] {
+        std::fs::write(file.with_file_name(format!("c-node1-1-r{seen}.backup")), "").unwrap();
+        let (_, revision, warnings) = restored(&[text(&file)]).await;
+        assert!(
+            revision > seen && warnings.contains(warning),
+            "{revision}: {warnings}"
+        );
+    }
+}
+
+/// A new cluster after a restore with these arguments, its revision, and the command's warnings.
+async fn restored(args: &[&str]) -> (Cluster, u64, String) {
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let url = cluster.url(1);
+    let output = raftwerk(&[&["restore", "--endpoint", &url], args].concat());
+    assert!(output.status.success(), "{output:?}");
+    let revision = json(&["put", "b", "1", "--endpoint", &url])["revision"].as_u64();
+    (
+        cluster,
+        revision.unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_backups_of_a_cluster_that_is_ahead_of_the_clock_share_its_lead() {
+    let (dir, original) = (tempfile::tempdir().unwrap(), Cluster::start(1, &[]));
+    let [first, second, third] = ["1", "2", "3"].map(|name| dir.path().join(name));
+    let save = |cluster: &Cluster, file: &std::path::Path| {
+        done(&["backup", text(file), "--endpoint", &cluster.url(1)]);
+        Reader::open(std::fs::File::open(file).unwrap())
+            .unwrap()
+            .preamble
+            .head
+            .lead
+    };
+    original.leader_of(&[1]).await;
+    assert_eq!(save(&original, &first), 0);
+    let (ahead, mut last, _) = restored(&[text(&first), "--revision", "90000000000000"]).await;
+    let lead = save(&ahead, &second);
+    assert!(lead > 0);
+    for file in [&second, &third, &second] {
+        let (cluster, revision, warnings) = restored(&[text(file)]).await;
+        assert!(
+            revision > last && !warnings.contains("warning"),
+            "{revision}: {warnings}"
+        );
+        let _ = std::fs::remove_file(&third);
+        assert_eq!(save(&cluster, &third), lead);
+        last = revision;
+    }
 }
