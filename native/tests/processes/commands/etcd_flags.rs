@@ -357,7 +357,9 @@ async fn an_idle_watch_gets_only_events_and_resumes_after_automatic_compaction()
         cluster.restart(1);
 
         let deleted = watch(&cluster, &json!({"key": "YQ==", "start_revision": 4}));
-        assert!(deleted.line().contains("compact_revision"));
+        assert!(deleted.line().contains("DELETE"));
+        let missed = watch(&cluster, &json!({"key": "YQ==", "start_revision": 3}));
+        assert!(missed.line().contains("compact_revision"));
         let resumed = watch(&cluster, &request);
         said(&cluster, &["put", "k1", ""]);
         assert!(resumed.line().contains("events"), "{flag}");
@@ -368,6 +370,33 @@ async fn an_idle_watch_gets_only_events_and_resumes_after_automatic_compaction()
         assert_eq!(compact.await.status, 200);
         let cancelled = watch(&cluster, &json!({"key": "eg==", "start_revision": 2}));
         assert!(cancelled.line().contains("compact_revision"));
+    }
+}
+
+#[tokio::test]
+async fn a_resumed_watch_gets_a_large_revision_in_fragments_on_request() {
+    let cluster = Cluster::start(1, &["--history-seconds=1"]);
+    cluster.leader_of(&[1]).await;
+    let put = |n| json!({"do": "put", "key": format!("k{n}"), "value": "v".repeat(7_000)});
+    let txn = json!({"then": Vec::from_iter((0..100).map(put))}).to_string();
+    assert_eq!(cluster.client(1).post("/v1/txn", &txn).await.status, 200);
+    said(&cluster, &["put", "other", ""]);
+    let read = || {
+        cluster
+            .client(1)
+            .post("/v3/kv/range", r#"{"key":"YQ==","revision":2}"#)
+    };
+    wait_for("automatic compaction", async || read().await.status == 400).await;
+    for (fragment, responses) in [(false, 1), (true, 2)] {
+        let request =
+            json!({"key": "aw==", "range_end": "bA==", "start_revision": 2, "fragment": fragment});
+        let (resumed, mut events) = (watch(&cluster, &request), 0);
+        for left in (0..responses).rev() {
+            let response: Value = serde_json::from_str(&resumed.line()).unwrap();
+            assert_eq!(response["result"]["fragment"] == true, left > 0);
+            events += response["result"]["events"].as_array().unwrap().len();
+        }
+        assert_eq!(events, 100);
     }
 }
 
