@@ -39,7 +39,7 @@ enum State {
     /// The driver has its step.
     Asked(Waiter),
     /// Its own key first. The ids of these watches are twice its number, and one more.
-    Sleeping(Waiter, [Watch; 2]),
+    Sleeping(Waiter, Box<[Watch; 2]>),
     /// It has ended. The removal goes to this group, which may have got the key since.
     Removing {
         group: u32,
@@ -236,7 +236,7 @@ impl<C: Caller> Node<C> {
         }
         let call = self.locks.calls.get_mut(&number).expect("it was just read");
         if let State::Asked(waiter) = &call.state {
-            call.state = State::Sleeping(waiter.clone(), watches);
+            call.state = State::Sleeping(waiter.clone(), Box::new(watches));
         }
     }
 
@@ -246,7 +246,7 @@ impl<C: Caller> Node<C> {
         let State::Sleeping(waiter, watches) = &call.state else {
             return None;
         };
-        let mut watches = watches.clone();
+        let mut watches = (**watches).clone();
         call.state = State::Asked(waiter.clone());
         for sleepers in self
             .locks
