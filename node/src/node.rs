@@ -28,6 +28,7 @@ mod rerouting;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use calls::holder;
 pub use driving::{ReplicaOutput, Step};

@@ -4,36 +4,30 @@
 //! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
 //! holds on to overwritten values until it ends; a client that stops reading is disconnected.
 
+mod download;
 mod moment;
 pub mod pins;
 mod schedule;
 
+pub use download::{backup, serve};
 pub use schedule::{BackupSchedule, Backups, keep_schedule};
 
-use super::group::Group;
-use super::groups::Groups;
-use super::kv::own_path;
-use super::{Answer, ApiCall, stamped};
-use crate::limits::JSON_BODY_BYTES;
-use axum::body::{Body, Bytes};
-use axum::extract::State;
-use axum::http::{HeaderValue, Method, Request, Response, header};
-use moment::Moment;
+use super::group::{Fence, Group};
+use crate::service::{Context, Operation};
+use bytes::Bytes;
 use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_disk::backup::{Copy, Head, MEDIA_TYPE};
+use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::{Keys, Payload, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Secret};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangeMap;
 use std::convert::Infallible;
 use std::io::{self, BufWriter, Write};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
@@ -106,130 +100,29 @@ impl Source {
     }
 }
 
-/// `GET /v1/backup?read=&prefix=&uncommitted=`.
-pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    groups
-        .rerouted(call.origin(), || routed(&groups, &call))
-        .await
+/// Copies one group for an etcd snapshot. As in etcd, it works without a leader.
+pub struct Export {
+    pub fence: Fence,
 }
 
-pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
-    let query = call.parameters()?;
-    let path = own_path(&query, "a backup")?;
-    let uncommitted = query.widens("uncommitted")?;
-    let hand_over = query.number("hand_over")?;
-    if (uncommitted || hand_over.is_some()) && path.is_some() {
-        let why = "uncommitted and hand_over require read=stale; other read modes already include \
-                   all acknowledged writes";
-        return Err(ApiError::new(ErrorKind::BadParameter, why));
+impl Operation for Export {
+    type Reply = Copy;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (group, fresh) = (cx.group, cx.group.leader.borrow().leader.is_some());
+        let found = group
+            .read_checked(
+                cx.origin,
+                group.local_path(fresh).await,
+                Source::query(fresh),
+            )
+            .await?;
+        group.check_fence(self.fence, &Keys::all())?;
+        copy(group, Source::of(found.result)?, Payload::default()).await
     }
-    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
-    let is_of_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
-    let has_ranges = groups.node.settings().ranges.groups().next().is_some();
-    if is_of_cluster && has_ranges && accepts_leases_and_users(call) {
-        return of_all_groups(groups, call).await;
-    }
-    let mut group = match hand_over {
-        Some(id) => source_of(groups, id)?,
-        None => groups.route(call, || vec![Keys::prefix(&prefix)]).await?,
-    };
-    // A replica that is arriving or leaving may be the only one left with an acknowledged write.
-    if uncommitted && let Some(own) = groups.with_replica(group.number()) {
-        group = own;
-    }
-    if !group.has_store() {
-        return group.proxy_get(call).await;
-    }
-    let permit = permit()?;
-    let what = Source::query(path.is_some());
-    let found = group.read_checked(call.origin(), path, what).await?;
-    let mut source = Source::of(found.result)?;
-    match hand_over {
-        // Only a seal that is applied counts: one in the log may never have been committed.
-        Some(id) => {
-            source.is_sealed = Some(source.store.piece(id, Default::default(), 0).is_some())
-        }
-        None => group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?,
-    }
-    if !prefix.is_empty() {
-        group.check_store(call.origin(), &source.store, &Keys::prefix(&prefix))?;
-    }
-    // The rest of the log could only drop the sealed keys.
-    if uncommitted && source.is_sealed != Some(true) {
-        source = source.with_uncommitted(group.range.is_none()).await?;
-    }
-    let omitted = source.unapplied.count();
-    let mut copy = copy(&group, source, prefix).await?;
-    if !accepts_leases_and_users(call) {
-        copy = copy.in_format_1();
-    }
-    let (length, revision) = (copy.length(), copy.store().revision());
-    let response = respond(call, permit, length, omitted, move |to| copy.write(to));
-    Ok(stamped(response, group.node.id, found.term, revision))
 }
 
-/// This node's replica of the source of a hand-over. After a merge, no name leads to it.
-fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
-    let settings = groups.node.settings();
-    let state = settings.ranges.hand_over.as_ref().filter(|it| it.id == id);
-    let own = state.and_then(|state| match state.source {
-        0 => Some(Arc::clone(&groups.main)),
-        source => groups.with_replica(source),
-    });
-    own.ok_or_else(|| {
-        let why = format!(
-            "key migration {id} is not in progress, or its source has no replica on this \
-                     node"
-        );
-        ApiError::new(ErrorKind::NotPossible, why)
-    })
-}
-
-/// The backup of a cluster with ranges. The term and the revision in its headers are those of `main`.
-async fn of_all_groups(groups: &Groups, call: &ApiCall) -> Answer {
-    let (node, permit) = (&groups.node, permit()?);
-    let moment = Moment::take(groups).await?;
-    // Only now does this node know the users of that moment.
-    node.authorize(&call.caller, |rights| rights.root())?;
-    let (length, revision) = (moment.length, moment.revisions[0]);
-    let response = respond(call, permit, length, 0, move |to| moment.write(to));
-    let term = groups.main.leader.borrow().term;
-    Ok(stamped(response, node.id, term, revision))
-}
-
-fn respond(
-    call: &ApiCall,
-    permit: SemaphorePermit<'static>,
-    length: u64,
-    omitted: u64,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
-) -> Response<Body> {
-    let body = match call.method {
-        Method::HEAD => Body::empty(),
-        _ => Body::from_stream(stream(permit, write)),
-    };
-    let mut response = Response::new(body);
-    let form = HeaderValue::from_static("application/octet-stream");
-    response.headers_mut().insert(header::CONTENT_TYPE, form);
-    response
-        .headers_mut()
-        .insert(HEADER_OMITTED, omitted.into());
-    let length = HeaderValue::from(length);
-    response
-        .headers_mut()
-        .insert(header::CONTENT_LENGTH, length);
-    response
-}
-
-/// Whether the client asks for the newest format. Older programs do not, and cannot read it.
-fn accepts_leases_and_users(call: &ApiCall) -> bool {
-    let lists = call.headers.get_all(header::ACCEPT).iter();
-    let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
-    types.any(|one| one.trim().eq_ignore_ascii_case(MEDIA_TYPE))
-}
-
-/// The right to make a backup.
+/// A permit for one backup.
 fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
     PERMITS.try_acquire().map_err(|_| {
         let why = format!(
@@ -399,6 +292,7 @@ impl Write for Client {
 mod tests {
     use super::*;
     use futures_util::{FutureExt, StreamExt};
+    use std::sync::Arc;
 
     #[tokio::test]
     async fn a_snapshot_waits_for_running_backups() {

@@ -9,13 +9,14 @@ mod scan;
 
 pub use bodies::{BrowsePage, VersionPage};
 
-use super::forwarding::Operation;
+use super::forwarding;
 use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::kv::{limit_of, own_path};
 use super::query::bytes;
-use super::{Answer, ApiCall, deferred_json, encoded_json};
+use super::{Answer, ApiCall, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::service::{Context, Operation};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -68,51 +69,73 @@ pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         values: query.flag("values")?,
         limit: limit_of(&query)?,
     };
-    let attempt = || routed(&groups, &call, path, &listing);
-    groups.rerouted(call.origin(), attempt).await
+    let (_, (page, source)) = groups.request(&call, &Search { path, listing }).await?;
+    let response = encode(page).await?;
+    match source {
+        Some((group, served)) => group.with_range(Ok(served.stamp(response, path))),
+        None => Ok(response),
+    }
 }
 
-async fn routed(
-    groups: &Groups,
-    call: &ApiCall,
+/// Browses every group that has keys with the prefix.
+struct Search {
     path: Option<ReadPath>,
-    listing: &Listing,
-) -> Answer {
-    let keys = || Keys::prefix(&listing.prefix);
-    let asked = |group: &Group, call: &ApiCall| Browse {
-        path,
-        keys: group.visible(call, keys()),
-        listing: listing.clone(),
-    };
-    let names = groups.parts(call, &keys(), false).await?;
-    if names.len() < 2 {
-        let group = groups.route(call, || vec![keys()]).await?;
-        let found = page(&group, call.origin(), asked(&group, call)).await?;
-        let bytes = bodies::json_bound(&found.result.items);
-        return group.with_range(respond(found, path, bytes).await);
+    listing: Listing,
+}
+
+impl Search {
+    async fn page(
+        &self,
+        group: &Group,
+        origin: Origin<'_>,
+    ) -> Result<Served<BrowsePage>, ApiError> {
+        let keys = group.visible(origin, Keys::prefix(&self.listing.prefix));
+        page(
+            group,
+            origin,
+            Browse {
+                path: self.path,
+                keys,
+                listing: self.listing.clone(),
+            },
+        )
+        .await
     }
-    // Unlike a list, this needs every range: each adds to the counts.
-    let part = |name: String| async move {
-        let (group, call) = (
-            groups.named(name.as_bytes(), false).await?,
-            call.part(&name),
-        );
-        let found = page(&group, call.origin(), asked(&group, &call)).await?;
-        Ok::<_, ApiError>((name, found.result))
-    };
-    let mut parts = stream::iter(names.clone()).map(part).buffered(RANGES);
-    let mut whole = BrowsePage::default();
-    while let Some(part) = parts.next().await {
-        if part.is_err() {
-            groups.check_parts(call, &keys(), false, &names).await?;
+}
+
+impl Operation for Search {
+    /// The page, and where it was read unless it is merged.
+    type Reply = (BrowsePage, Option<(Arc<Group>, Served<()>)>);
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let keys = Keys::prefix(&self.listing.prefix);
+        let names = cx.parts(&keys, false).await?;
+        if names.len() < 2 {
+            let group = cx.single(&keys)?;
+            let (page, served) = self.page(&group, cx.origin).await?.split();
+            return Ok((page, Some((group, served))));
         }
-        let (name, page) = part?;
-        whole.join(name, page, listing.limit);
+        // Unlike a list, this needs every range: each adds to the counts.
+        let part = |name: String| async move {
+            let (group, origin) = cx.part(&name).await?;
+            Ok::<_, ApiError>((name, self.page(&group, origin).await?.result))
+        };
+        let mut parts = stream::iter(names.clone()).map(part).buffered(RANGES);
+        let mut merged = BrowsePage::default();
+        while let Some(part) = parts.next().await {
+            if part.is_err() {
+                cx.check_parts(&keys, false, &names).await?;
+            }
+            let (name, page) = part?;
+            merged.join(name, page, self.listing.limit);
+        }
+        cx.check_parts(&keys, self.path.is_some(), &names).await?;
+        Ok((merged, None))
     }
-    groups
-        .check_parts(call, &keys(), path.is_some(), &names)
-        .await?;
-    deferred_json(bodies::json_bound(&whole.items), || whole).await
+
+    fn response_bytes((page, _): &Self::Reply) -> usize {
+        bodies::json_bound(&page.items).min(LIST_BYTES)
+    }
 }
 
 /// A request for the page of one group.
@@ -131,7 +154,9 @@ pub async fn page(
     asked: Browse,
 ) -> Result<Served<BrowsePage>, ApiError> {
     if !group.has_store() {
-        return group.ask_elsewhere(origin, &Operation::Browse(asked)).await;
+        return group
+            .ask_elsewhere(origin, &forwarding::Operation::Browse(asked))
+            .await;
     }
     let Browse {
         path,
@@ -170,14 +195,9 @@ pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>)
         limit: limit_of(&query)?,
         whole: query.flag("whole")?,
     };
-    let attempt = || async {
-        let keys = || vec![Keys::One(asked.key.clone())];
-        let group = groups.route(&call, keys).await?;
-        let found = versions_of(&group, call.origin(), asked.clone()).await?;
-        let bytes = bodies::json_bound(&found.result.items);
-        group.with_range(respond(found, path, bytes).await)
-    };
-    groups.rerouted(call.origin(), attempt).await
+    let (group, found) = groups.request(&call, &asked).await?;
+    let (page, served) = found.split();
+    group.with_range(Ok(served.stamp(encode(page).await?, path)))
 }
 
 /// A request for the versions of a key.
@@ -190,6 +210,22 @@ pub struct Versions {
     whole: bool,
 }
 
+impl Operation for Versions {
+    type Reply = Served<VersionPage>;
+
+    fn keys(&self) -> Vec<Keys> {
+        vec![Keys::One(self.key.clone())]
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        versions_of(cx.group, cx.origin, self.clone()).await
+    }
+
+    fn response_bytes(page: &Self::Reply) -> usize {
+        bodies::json_bound(&page.result.items).min(LIST_BYTES)
+    }
+}
+
 /// The versions of a key of this group.
 pub async fn versions_of(
     group: &Group,
@@ -197,7 +233,7 @@ pub async fn versions_of(
     asked: Versions,
 ) -> Result<Served<VersionPage>, ApiError> {
     if !group.has_store() {
-        let operation = Operation::Versions(asked);
+        let operation = forwarding::Operation::Versions(asked);
         return group.ask_elsewhere(origin, &operation).await;
     }
     let Versions {
@@ -246,15 +282,10 @@ where
     Ok(found)
 }
 
-/// Encodes a body that has at most so many bytes.
-async fn respond<T: Serialize + Send + 'static>(
-    found: Served<T>,
-    path: Option<ReadPath>,
-    bytes: usize,
-) -> Answer {
-    let (body, served) = found.split();
-    response::reserve(bytes.min(LIST_BYTES)).await?;
-    let encode = background::run(move || serde_json::to_vec(&body));
-    let text = encode.await.map_err(|_| ApiError::stopping())?;
-    Ok(served.stamp(encoded_json(StatusCode::OK, text), path))
+async fn encode(page: impl Serialize + Send + 'static) -> Answer {
+    let text = background::run_if_large(move || serde_json::to_vec(&page)).await;
+    Ok(encoded_json(
+        StatusCode::OK,
+        text.map_err(|_| ApiError::stopping())?,
+    ))
 }

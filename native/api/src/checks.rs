@@ -14,7 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
-use raftwerk_node::access::{Caller, Change, ROOT};
+use raftwerk_node::access::{Caller, ROOT};
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SESSION};
 use std::net::IpAddr;
@@ -109,20 +109,6 @@ impl Users {
         self.logins.token(&self.node.settings().access, &caller)
     }
 
-    /// Changes users or roles, if the caller is root in the very settings that are changed.
-    pub async fn change_access<E: From<ApiError> + From<AccessError>>(
-        &self,
-        caller: &Caller,
-        change: Change,
-    ) -> Result<(), E> {
-        self.main
-            .change_settings(|settings| {
-                settings.access.rights(caller)?.root()?;
-                Ok(settings.access.change(change.clone())?)
-            })
-            .await
-    }
-
     /// Checks a request, adds its [`Caller`] as an extension, and replaces its credentials by a token:
     /// a certificate cannot be passed on, and a password should not.
     pub(super) async fn admit(&self, request: Request<Body>) -> Result<Request<Body>, ApiError> {
@@ -132,7 +118,9 @@ impl Users {
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
         } else if confirms_settings(&request)
-            && let Some((caller, revision)) = self.recognize(credentials(&request, remote)).await
+            && let Some((caller, revision)) = self
+                .recognize(credentials(request.uri.path(), &request.headers, remote))
+                .await
         {
             request.extensions.insert(caller);
             request.extensions.insert(Unconfirmed(revision));
@@ -140,7 +128,12 @@ impl Users {
             self.main
                 .refresh_settings(!works_without_leader(&request))
                 .await?;
-            let caller = self.identify(credentials(&request, remote), need).await?;
+            let caller = self
+                .identify(
+                    credentials(request.uri.path(), &request.headers, remote),
+                    need,
+                )
+                .await?;
             if let Ok(token) = Logins::proxy_token(&self.node.settings().access, &caller) {
                 let token = HeaderValue::try_from(token).expect("a token is plain text");
                 request.headers.insert(header::AUTHORIZATION, token);
@@ -180,10 +173,9 @@ impl Users {
     }
 }
 
-fn credentials(request: &Parts, remote: Option<&Remote>) -> Credentials {
-    let header = request.headers.get(header::AUTHORIZATION);
-    let joins = request.uri.path() == "/v1/cluster/members"
-        && !request.headers.contains_key(HEADER_FORWARDED);
+pub(super) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remote>) -> Credentials {
+    let header = headers.get(header::AUTHORIZATION);
+    let joins = path == "/v1/cluster/members" && !headers.contains_key(HEADER_FORWARDED);
     // Whatever else a node asks, it asks for a client, which must not profit from its certificate.
     let name = remote.and_then(|remote| {
         if remote.is_node {

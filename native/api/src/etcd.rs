@@ -14,7 +14,6 @@ mod lease;
 mod list;
 mod lock;
 mod maintenance;
-mod memory;
 mod methods;
 pub(super) mod probes;
 mod profile;
@@ -26,7 +25,6 @@ mod requests;
 mod responses;
 pub mod snapshot;
 mod watch;
-mod write_size;
 
 /// The messages of the etcd API.
 #[allow(clippy::all, dead_code, missing_docs, reason = "generated code")]
@@ -39,24 +37,26 @@ pub(super) use profile::{Profile, keep_member_list};
 use super::checks::Users;
 use super::group::{Group, Origin};
 use super::groups::{Groups, Scope};
-use super::service::{Get, Lookup, Operation, Scan, Write};
+use super::service::{
+    ChangeSettings, Client, CopyStore, Get, LargeWrite, Operation, ReadTransaction, Scan,
+    Subscribe, Subscription, Write, read_keys,
+};
 use super::{ApiOptions, NodeInfo};
 use crate::limits::{LEADERLESS, LOCK_CALLS};
+use crate::login::Credentials;
 use errors::RequestError;
 use proto::etcdserverpb as pb;
-use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{
     Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Store, Transaction,
     Watch, keys_of,
 };
-use raftwerk_net::background;
 use raftwerk_net::grpc::{Head, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_node::forward::Patience;
-use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
@@ -205,31 +205,15 @@ impl Call {
 
     /// Executes an operation in this call's group.
     async fn submit<O: Operation>(&self, operation: &O) -> Result<O::Reply, RequestError> {
-        self.submit_read(operation, true).await
-    }
-
-    /// A read that is not `fresh` needs no leader, so the local settings decide its permissions.
-    async fn submit_read<O: Operation>(
-        &self,
-        operation: &O,
-        fresh: bool,
-    ) -> Result<O::Reply, RequestError> {
-        let origin = Origin {
-            unconfirmed: self.unconfirmed.filter(|_| fresh),
-            ..self.origin()
-        };
-        let result = self
-            .etcd
-            .groups
-            .submit(origin, Scope::Group(&self.group), operation)
-            .await;
+        let result = self.etcd.groups.request(self, operation).await;
         Ok(result.map_err(|error| self.error(error))?.1)
     }
 
-    /// See [`Group::confirm`].
-    async fn confirm(&self) -> Result<(), RequestError> {
-        let confirmed = self.group.confirm(self.origin()).await;
-        confirmed.map(drop).map_err(|error| self.error(error))
+    async fn change_settings<T: Send>(
+        &self,
+        change: impl Fn(&mut Settings) -> Result<T, Status> + Sync,
+    ) -> Result<T, Status> {
+        self.submit(&ChangeSettings(&change)).await?
     }
 
     /// Executes a command. A rejection by the store is an error.
@@ -237,11 +221,12 @@ impl Call {
         command
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
-        let mut write = Write::new(command, Detail::Revisions);
-        if let Command::Transaction(transaction) = &write.request.command {
-            write.response_bytes = memory::of_write(self, transaction).await?;
-        }
-        match self.submit(&write).await?.answer {
+        let write = Write::new(command, Detail::Revisions);
+        let applied = match LargeWrite::of(&write, &self.group) {
+            Some(large) => self.submit(&large).await?.map_err(Status::from)?,
+            None => self.submit(&write).await?,
+        };
+        match applied.answer {
             Answer::Refused(error) => Err(RequestError::Refused(error)),
             answer => Ok(answer),
         }
@@ -249,41 +234,36 @@ impl Call {
 
     /// A copy of the store; if `fresh`, it has every write that ended before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
-        let found = self
-            .group
-            .copy(self.origin(), self.group.local_path(fresh).await)
-            .await;
-        let store = found.map_err(|error| self.status(error))?.result;
-        self.check_again()?;
-        Ok(store)
+        Ok(self
+            .submit(&CopyStore {
+                fresh,
+                is_public: self.is_public(),
+            })
+            .await?)
     }
 
-    /// The same, if the store has these keys and the caller may read them.
-    async fn scan(&self, keys: Vec<Keys>, fresh: bool) -> Result<Store, Status> {
-        let is_probe = keys.first().is_some_and(|keys| self.is_probe(keys));
-        let scan = Scan {
+    async fn scan_of(&self, keys: Vec<Keys>, fresh: bool) -> Scan {
+        Scan {
             path: self.group.local_path(fresh).await,
+            fence: self.fence(),
+            is_probe: keys.first().is_some_and(|keys| self.is_probe(keys)),
             keys,
-        };
-        let store = self
-            .submit_read(&scan, fresh)
-            .await
-            .map_err(|error| match error {
-                // The probe counts this rejection as healthy.
-                RequestError::Node(why)
-                    if is_probe
-                        && matches!(why.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
-                {
-                    AccessError::Denied(String::new()).into()
-                }
-                error => error,
-            })?;
-        for keys in &scan.keys {
-            self.check_range(keys)?;
-            if !is_probe {
-                self.group.check_sibling_read(keys).await?;
-            }
         }
+    }
+
+    /// A copy of the store, if it has these keys and the caller may read them.
+    async fn scan(&self, keys: Vec<Keys>, fresh: bool) -> Result<Store, Status> {
+        let scan = self.scan_of(keys, fresh).await;
+        let store = self.submit(&scan).await.map_err(|error| match error {
+            // The probe counts this rejection as healthy.
+            RequestError::Node(why)
+                if scan.is_probe
+                    && matches!(why.kind(), ErrorKind::WrongRange | ErrorKind::OldMap) =>
+            {
+                AccessError::Denied(String::new()).into()
+            }
+            error => error,
+        })?;
         Ok(store)
     }
 
@@ -292,16 +272,19 @@ impl Call {
         if !matches!(range.keys, Keys::One(_)) || self.is_probe(&range.keys) {
             return Box::pin(async {
                 let store = self.scan(vec![range.keys.clone()], fresh).await?;
-                Ok((store.revision(), list::read(store, range).await?))
+                Ok((
+                    store.revision(),
+                    read_keys(store, range).await?.map_err(errors::refused)?,
+                ))
             })
             .await;
         }
         let get = Get {
             path: self.group.local_path(fresh).await,
             range,
+            fence: self.fence(),
         };
-        let found = self.submit_read(&get, fresh).await?;
-        self.check_range(&get.range.keys)?;
+        let found = self.submit(&get).await?;
         Ok((found.revision, found.result.map_err(errors::refused)?))
     }
 
@@ -314,57 +297,33 @@ impl Call {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         let keys = keys_of(&Command::Transaction(transaction.clone()));
-        if !fresh {
-            self.confirm().await?;
+        let scan = self.scan_of(keys, fresh).await;
+        match self
+            .submit(&ReadTransaction { scan, transaction })
+            .await??
+        {
+            Answer::Refused(error) => Err(errors::refused(error)),
+            answer => Ok(answer),
         }
-        let store = self.scan(keys, fresh).await?;
-        memory::reserve_for_reads(&transaction, &store).await?;
-        background::run(move || store.look(transaction))
-            .await?
-            .map_err(errors::refused)
     }
 
-    /// Opens a watch. Returns the revision of the store, and the watcher.
+    /// Opens a watch. Returns the revision of the store, and the subscription.
     async fn watch(
         &self,
         watch: Watch,
         from_now: bool,
-    ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
-        let keys = watch.keys.clone();
-        keys.validate().map_err(errors::invalid)?;
-        // The stream was admitted even without valid credentials.
-        self.may_read(&keys)?;
-        self.check_range(&keys)?;
-        if self.group.range.is_some() || self.group.node.settings().ranges.hand_overs > 0 {
-            self.scan(vec![keys], false).await?;
-        }
+    ) -> Result<(u64, Result<Subscription, Compacted>), Status> {
+        watch.keys.validate().map_err(errors::invalid)?;
+        let (path, fence) = (self.group.local_path(false).await, self.fence());
         let found = self
-            .submit(&Lookup::watch(
-                self.group.local_path(false).await,
+            .submit(&Subscribe {
+                path,
                 watch,
                 from_now,
-            ))
+                fence,
+            })
             .await?;
-        let watcher = match found.result {
-            Ok(watcher) => Ok(watcher),
-            Err(WatchRefusal::Compacted(compacted)) => Err(compacted),
-            Err(WatchRefusal::TooMany(_)) => return Err(errors::BUSY),
-        };
-        Ok((found.revision, watcher))
-    }
-
-    fn origin(&self) -> Origin<'_> {
-        Origin {
-            caller: &self.caller,
-            unconfirmed: self.unconfirmed,
-            deadline: self.head.deadline,
-            patience: if self.head.needs_leader {
-                Patience::WithLeader
-            } else {
-                Patience::Election
-            },
-            ..Origin::NODE
-        }
+        Ok((found.revision, found.result))
     }
 
     /// The same error, except that a client that has asked not to wait for a leader is told if there is
@@ -385,5 +344,31 @@ impl Call {
     /// [`Call::error`] in the words of etcd.
     fn status(&self, error: ApiError) -> Status {
         self.error(error).into()
+    }
+}
+
+impl Client for Call {
+    fn origin(&self) -> Origin<'_> {
+        Origin {
+            caller: &self.caller,
+            unconfirmed: self.unconfirmed,
+            deadline: self.head.deadline,
+            patience: if self.head.needs_leader {
+                Patience::WithLeader
+            } else {
+                Patience::Election
+            },
+            ..Origin::NODE
+        }
+    }
+
+    fn scope(&self) -> Scope<'_> {
+        Scope::Group(&self.group)
+    }
+
+    fn credentials(&self) -> Credentials {
+        let remote = self.remote.as_ref().filter(|_| !self.is_json);
+        let name = remote.and_then(|remote| remote.common_name.as_deref());
+        Credentials::new(Some(&self.head.token), name, self.address())
     }
 }

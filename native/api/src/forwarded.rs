@@ -171,7 +171,7 @@ async fn perform(
     let check_root = || main.node.authorize(origin.caller, |rights| rights.root());
     match head.operation {
         Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
-        Operation::Range { path, range, long } => read(group, origin, path, range, long).await,
+        Operation::Range { path, range, large } => read(group, origin, path, range, large).await,
         Operation::KeepAlive(id) => {
             lease(group, origin, Some(ReadPath::Leader), Query::KeepAlive(id)).await
         }
@@ -215,7 +215,7 @@ async fn perform(
         }
         Operation::Transfer(to) => {
             check_root()?;
-            json(members::hand_over(group, origin, to).await?).await
+            json(members::transfer_leadership(group, origin, to).await?).await
         }
     }
 }
@@ -266,11 +266,11 @@ async fn read(
     origin: Origin<'_>,
     path: Option<ReadPath>,
     range: Range,
-    long: bool,
+    large: bool,
 ) -> Result<Reply, ApiError> {
     let (found, served) = Lookup::page(path, range).at(group, origin).await?.split();
     let mut answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
-    if !long && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
+    if !large && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
         let why = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
     }

@@ -79,7 +79,7 @@ impl Forwarder {
         let Some(envelope) = waiter.envelope.upgrade() else {
             return waiter.not_sent("the request was cancelled");
         };
-        let (mut lane, mut message) = (envelope.lane, envelope.message_for(group));
+        let (mut lane, mut message) = (envelope.next_lane(), envelope.message_for(group));
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
             return waiter.fail(Outcome::Refused, &stale_settings());

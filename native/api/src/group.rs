@@ -25,6 +25,7 @@ mod status;
 mod writes;
 
 pub use errors::{Kind, error, stale_settings, too_old};
+pub use keys::Fence;
 pub use origin::{Origin, Served};
 pub use reads::Located;
 pub use results::FromResult;
@@ -58,9 +59,7 @@ pub(super) struct Group {
     /// The log index of the last forwarded write that this node has acknowledged.
     acknowledged: AtomicU64,
     /// Limits large writes from this node's clients. Their timeouts start once they are admitted.
-    begun: Budget,
-    /// At the leader: limits the large writes in the log, whichever node they came from.
-    uncommitted: Budget,
+    large_writes: Budget,
 }
 
 /// The range of a group.
@@ -92,8 +91,7 @@ impl Group {
             leader,
             replica: Some(replica),
             acknowledged: AtomicU64::new(0),
-            begun: Budget::new(WRITES_BYTES),
-            uncommitted: Budget::new(WRITES_BYTES),
+            large_writes: Budget::new(WRITES_BYTES),
         }
     }
 
@@ -117,8 +115,7 @@ impl Group {
                 ended: Some(own.ended.clone()),
             }),
             acknowledged: AtomicU64::new(0),
-            begun: Budget::new(WRITES_BYTES),
-            uncommitted: Budget::new(WRITES_BYTES),
+            large_writes: Budget::new(WRITES_BYTES),
         }
     }
 

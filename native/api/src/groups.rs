@@ -2,9 +2,11 @@
 //!
 //! With an outdated range map the request fails with `old_map`, and `service` routes it again.
 
-use super::group::Group;
+use super::group::{Group, Origin};
 use super::local_node::LocalNode;
 use crate::ApiCall;
+use crate::checks::Users;
+use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_kv::{Keys, Operation, Transaction};
 use raftwerk_net::problem::ApiError;
@@ -57,12 +59,6 @@ pub(super) enum Scope<'a> {
 }
 
 impl ApiCall {
-    pub(super) fn scope(&self) -> Scope<'_> {
-        self.headers
-            .get(HEADER_RANGE)
-            .map_or(Scope::ByKeys, |name| Scope::Named(name.as_bytes()))
-    }
-
     /// Whether it names its range.
     pub fn names_range(&self) -> bool {
         self.headers.contains_key(HEADER_RANGE)
@@ -89,15 +85,17 @@ impl ApiCall {
 pub(super) struct Groups {
     pub node: Arc<LocalNode>,
     pub main: Arc<Group>,
+    pub users: Arc<Users>,
     /// By number, and by whether they use a replica on this node.
     ranges: Mutex<BTreeMap<(u32, bool), Arc<Group>>>,
 }
 
 impl Groups {
-    pub fn new(main: Arc<Group>) -> Groups {
+    pub fn new(main: Arc<Group>, users: Arc<Users>) -> Groups {
         Groups {
             node: Arc::clone(&main.node),
             main,
+            users,
             ranges: Mutex::default(),
         }
     }
@@ -157,27 +155,21 @@ impl Groups {
         })
     }
 
-    /// The group for an HTTP request that has to stay in one group.
-    pub async fn route(
-        &self,
-        call: &ApiCall,
-        keys: impl Fn() -> Vec<Keys> + Sync,
-    ) -> Result<Arc<Group>, ApiError> {
-        self.resolve(call.scope(), call.forwarded(), &keys).await
+    /// The group that an HTTP request selects, or else `main`.
+    pub async fn selected(&self, call: &ApiCall) -> Result<Arc<Group>, ApiError> {
+        let name = call
+            .headers
+            .get(HEADER_RANGE)
+            .map_or(MAIN.as_bytes(), HeaderValue::as_bytes);
+        self.named(name, call.forwarded()).await
     }
 
-    /// The group that a scope selects.
-    pub async fn resolve(
+    /// The group that owns all of these keys.
+    pub fn owner(
         &self,
-        scope: Scope<'_>,
         forwarded: bool,
-        keys: &(dyn Fn() -> Vec<Keys> + Sync),
+        keys: &dyn Fn() -> Vec<Keys>,
     ) -> Result<Arc<Group>, ApiError> {
-        match scope {
-            Scope::Group(group) => return Ok(Arc::clone(group)),
-            Scope::Named(name) => return self.named(name, forwarded).await,
-            Scope::ByKeys => {}
-        }
         let settings = self.node.settings();
         let map = &settings.ranges;
         let keys = if map.ranges.is_empty() {
@@ -198,28 +190,52 @@ impl Groups {
         let range = map.group(number).map(|range| self.of_range(range, false));
         range.unwrap_or_else(|| Arc::clone(&self.main))
     }
+}
+
+/// For operations that may span groups.
+impl Context<'_> {
+    fn is_selected(&self) -> bool {
+        self.origin.names_range || self.group.range.is_some()
+    }
+
+    /// The selected group, or else the one that owns all of these keys.
+    pub fn single(&self, keys: &Keys) -> Result<Arc<Group>, ApiError> {
+        if self.is_selected() {
+            return Ok(Arc::clone(self.group));
+        }
+        self.groups
+            .owner(self.origin.forwarded, &|| vec![keys.clone()])
+    }
+
+    /// One of the [`Context::parts`], and the origin for reading its share of the keys.
+    pub async fn part(&self, name: &str) -> Result<(Arc<Group>, Origin<'_>), ApiError> {
+        let group = self.groups.named(name.as_bytes(), false).await?;
+        let names_range = group.range.is_none();
+        Ok((
+            group,
+            Origin {
+                names_range,
+                ..self.origin
+            },
+        ))
+    }
 
     /// Checks after a merged read that its `parts` still have all the keys.
     pub async fn check_parts(
         &self,
-        call: &ApiCall,
         keys: &Keys,
         fresh: bool,
         parts: &[String],
     ) -> Result<(), ApiError> {
-        let is_whole = self.parts(call, keys, fresh).await? == parts;
+        let is_whole = self.parts(keys, fresh).await? == parts;
         is_whole.then_some(()).ok_or_else(old_map)
     }
 
     /// The groups whose answers make that of a list or a watch; none if this node need not merge any.
-    pub async fn parts(
-        &self,
-        call: &ApiCall,
-        keys: &Keys,
-        fresh: bool,
-    ) -> Result<Vec<String>, ApiError> {
+    pub async fn parts(&self, keys: &Keys, fresh: bool) -> Result<Vec<String>, ApiError> {
         let owners = || -> Vec<String> {
-            self.node
+            self.groups
+                .node
                 .settings()
                 .ranges
                 .owners(keys)
@@ -227,12 +243,12 @@ impl Groups {
                 .map(str::to_string)
                 .collect()
         };
-        if call.names_range() || call.forwarded() || owners() == [MAIN] {
+        if self.is_selected() || self.origin.forwarded || owners() == [MAIN] {
             return Ok(Vec::new());
         }
         // A new range may have taken a part of what belongs to `main` here.
         if fresh && owners()[0] == MAIN {
-            self.main.refresh_settings(true).await?;
+            self.groups.main.refresh_settings(true).await?;
         }
         Ok(owners())
     }

@@ -8,7 +8,7 @@ mod merged;
 
 pub use list::list;
 
-use super::group::Served;
+use super::group::{Fence, Served};
 use super::groups::Groups;
 use super::query::{self, Query, bytes};
 use super::service::{Get, Write};
@@ -45,7 +45,14 @@ pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
         ..Range::of(Keys::One(key))
     };
     let (group, found) = groups
-        .submit(call.origin(), call.scope(), &Get { path, range })
+        .request(
+            &call,
+            &Get {
+                path,
+                range,
+                fence: Fence::None,
+            },
+        )
         .await?;
     let age = found.age_ms.filter(|_| path.is_none());
     let Some(item) = found.result.map_err(refused)?.items.pop() else {
@@ -143,7 +150,7 @@ async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) ->
         paged: false,
         response_bytes: if prev { MAX_LONG_VALUE_BYTES } else { 0 },
     };
-    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
+    let (group, applied) = groups.request(&call, &write).await?;
     let AppliedWrite {
         answer,
         term,

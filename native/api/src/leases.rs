@@ -2,10 +2,10 @@
 //! with it.
 
 use super::groups::{Groups, Scope};
-use super::kv::{fitting, json_bound, limit, of_session};
-use super::service::{Lookup, RenewLease, RevokeLease, Write};
+use super::kv::{fitting, limit, of_session};
+use super::service::{Client, Lookup, RenewLease, RevokeLease, Write};
 use super::txn::refused;
-use super::{Answer, ApiCall, deferred_json, json, no_content, stamped};
+use super::{Answer, ApiCall, json, no_content, stamped};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
@@ -34,7 +34,7 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     let command = Command::GrantLease { lease, seconds };
     command.validate().map_err(|error| limit(&error))?;
     let write = Write::new(command, Detail::Unbounded);
-    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
+    let (group, applied) = groups.request(&call, &write).await?;
     match applied.answer {
         Stored::LeaseGranted { lease, revision } => {
             let response = json(StatusCode::CREATED, &LeaseTime { lease, seconds });
@@ -54,9 +54,7 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
 pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let lease = id(&call)?;
-    let (group, found) = groups
-        .submit(call.origin(), call.scope(), &RenewLease(lease))
-        .await?;
+    let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
     let seconds = found.result.ok_or_else(unknown)?.seconds;
     let response = json(StatusCode::OK, &LeaseTime { lease, seconds });
     group.with_range(Ok(stamped(
@@ -71,20 +69,19 @@ pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let lookup = Lookup::lease(id(&call)?);
-    let (group, found) = groups.submit(call.origin(), call.scope(), &lookup).await?;
+    let (group, found) = groups.request(&call, &lookup).await?;
     let state = found.result.ok_or_else(unknown)?;
     let first = &state.items[..state.items.len().min(LIST_MAX)];
-    let details = || {
-        let items = fitting(first, &mut { LIST_BYTES });
-        LeaseDetails {
-            lease: state.lease.id,
-            seconds: state.seconds_left,
-            granted_seconds: state.lease.seconds,
-            more: items.len() < state.items.len(),
-            items,
-        }
+
+    let items = fitting(first, &mut { LIST_BYTES });
+    let details = LeaseDetails {
+        lease: state.lease.id,
+        seconds: state.seconds_left,
+        granted_seconds: state.lease.seconds,
+        more: items.len() < state.items.len(),
+        items,
     };
-    let response = deferred_json(json_bound(first), details).await?;
+    let response = json(StatusCode::OK, &details);
     group.with_range(Ok(stamped(
         response,
         found.node,
@@ -99,7 +96,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
     let lookup = Lookup::leases(after);
-    let (group, found) = groups.submit(call.origin(), call.scope(), &lookup).await?;
+    let (group, found) = groups.request(&call, &lookup).await?;
     let response = json(StatusCode::OK, &found.result);
     group.with_range(Ok(stamped(
         response,
@@ -113,7 +110,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
-    let (group, revoked) = groups.submit(call.origin(), call.scope(), &revoke).await?;
+    let (group, revoked) = groups.request(&call, &revoke).await?;
     group.with_range(Ok(no_content(revoked.ok_or_else(unknown)?.leader)))
 }
 

@@ -267,8 +267,8 @@ impl Api {
             ended: None,
         };
         let main = Arc::new(Group::of_main(node, leader, replica));
-        let groups = Arc::new(Groups::new(Arc::clone(&main)));
         let users = Arc::new(Users::new(&main, options.token_seconds));
+        let groups = Arc::new(Groups::new(Arc::clone(&main), Arc::clone(&users)));
         Api {
             etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), options, &info)),
             console: Arc::new(Console::new(options)),
@@ -358,6 +358,7 @@ struct ApiCall {
     caller: Caller,
     /// See [`group::Origin::unconfirmed`].
     unconfirmed: Option<u64>,
+    remote: Option<Arc<Remote>>,
     method: Method,
     /// Path and query as they came.
     target: String,
@@ -368,7 +369,7 @@ struct ApiCall {
 impl ApiCall {
     /// Reads the whole body.
     async fn read(request: Request<Body>, limit: usize) -> Result<ApiCall, ApiError> {
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
         let body = raftwerk_net::request_body::read_limited(body, limit).await?;
         let target = parts
             .uri
@@ -376,7 +377,8 @@ impl ApiCall {
             .map_or("/", |target| target.as_str())
             .to_string();
         Ok(ApiCall {
-            caller: parts.extensions.get().cloned().unwrap_or_default(),
+            caller: parts.extensions.remove().unwrap_or_default(),
+            remote: parts.extensions.remove(),
             unconfirmed: parts.extensions.get::<checks::Unconfirmed>().map(|it| it.0),
             method: parts.method,
             target,
@@ -475,12 +477,6 @@ async fn large_json(value: impl serde::Serialize) -> Answer {
     let bytes = text.as_ref().map_or(0, Vec::len);
     response::reserve(bytes).await?;
     Ok(encoded_json(StatusCode::OK, text))
-}
-
-/// A JSON response of at most `bytes`, which is built only when there is memory for it.
-async fn deferred_json<T: serde::Serialize>(bytes: usize, build: impl FnOnce() -> T) -> Answer {
-    response::reserve(bytes).await?;
-    Ok(json(StatusCode::OK, &build()))
 }
 
 /// A response with JSON that is already encoded.

@@ -69,7 +69,7 @@ impl LocalNode {
                     &info.data,
                 ))
             }),
-            pins: Arc::default(),
+            pins: Arc::new(Pins::new(&shared.node)),
             problems: watch::Sender::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             quota_bytes: options.bounds.quota(),

@@ -1,9 +1,10 @@
 //! `/v1/compact` and `/v1/alarms`: what an operator needs to recover from a full store.
 
-use crate::forwarding::Operation;
+use crate::forwarding;
 use crate::group::{Group, Origin, Served};
 use crate::groups::Groups;
 use crate::limits::JSON_BODY_BYTES;
+use crate::service::{ChangeSettings, Context, Operation};
 use crate::{Answer, ApiCall, json, txn};
 use axum::body::Body;
 use axum::extract::State;
@@ -20,29 +21,42 @@ use std::sync::Arc;
 pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let requested = call.parameters()?.number("revision")?;
-    let group = groups.route(&call, Vec::new).await?;
-    let steps = compaction_steps(&group, call.origin(), requested).await?;
-    group.node.authorize(&call.caller, |rights| rights.root())?;
-    let mut compacted = 0;
-    for revision in steps.result {
-        match compact_to(&group, &call, revision).await {
-            Ok(()) => compacted = revision,
-            Err(error) if compacted == 0 => return Err(error),
-            Err(_) => {
-                let why = format!(
-                    "the compaction was interrupted after revision {compacted}; run it again"
-                );
-                return Err(ApiError::new(ErrorKind::OutcomeUnknown, why));
-            }
-        }
-    }
+    let (group, compacted) = groups.request(&call, &Compact(requested)).await?;
     group.with_range(Ok(json(StatusCode::OK, &Compaction { compacted })))
 }
 
-async fn compact_to(group: &Group, call: &ApiCall, revision: u64) -> Result<(), ApiError> {
+/// Compacts up to this revision, or the current one.
+struct Compact(Option<u64>);
+
+impl Operation for Compact {
+    type Reply = u64;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let steps = compaction_steps(cx.group, cx.origin, self.0).await?;
+        cx.group
+            .node
+            .authorize(cx.origin.caller, |rights| rights.root())?;
+        let mut compacted = 0;
+        for revision in steps.result {
+            match compact_to(cx.group, cx.origin, revision).await {
+                Ok(()) => compacted = revision,
+                Err(error) if compacted == 0 => return Err(error),
+                Err(_) => {
+                    let why = format!(
+                        "the compaction was interrupted after revision {compacted}; run it again"
+                    );
+                    return Err(ApiError::new(ErrorKind::OutcomeUnknown, why));
+                }
+            }
+        }
+        Ok(compacted)
+    }
+}
+
+async fn compact_to(group: &Group, origin: Origin<'_>, revision: u64) -> Result<(), ApiError> {
     let command = raftwerk_kv::Request::from(Command::Compact { revision }).encode();
     match group
-        .write(call.origin(), command.into(), Lane::Small)
+        .write(origin, command.into(), Lane::Small)
         .await?
         .answer
     {
@@ -64,7 +78,11 @@ pub async fn compaction_steps(
         [steps_before(store, last), vec![last]].concat()
     };
     group
-        .compute(origin, &Operation::CompactionSteps(requested), divide)
+        .compute(
+            origin,
+            &forwarding::Operation::CompactionSteps(requested),
+            divide,
+        )
         .await
 }
 
@@ -83,7 +101,7 @@ pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
 }
 
 /// `GET /v1/alarms` lists the active alarms, and `DELETE /v1/alarms?alarm=` also disarms one type.
-pub async fn alarms(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+pub async fn alarms(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let disarmed = match call.parameters()?.text("alarm")? {
         _ if call.reads() => None,
@@ -94,16 +112,16 @@ pub async fn alarms(State(main): State<Arc<Group>>, request: Request<Body>) -> A
             return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     };
-    let active = main.change_settings(|settings: &mut Settings| {
+    let disarm = |settings: &mut Settings| {
         settings.access.rights(&call.caller)?.root()?;
         let active = settings.alarms.clone();
         settings
             .alarms
             .retain(|(_, alarm)| Some(*alarm) != disarmed);
         Ok::<_, ApiError>(active)
-    });
-    let alarms = active
-        .await?
+    };
+    let (_, active) = groups.request(&call, &ChangeSettings(&disarm)).await?;
+    let alarms = active?
         .into_iter()
         .map(|(node, alarm)| ActiveAlarm {
             node,

@@ -6,18 +6,17 @@
 
 pub mod ids;
 
-mod own;
 mod words;
 
-pub use own::{change_members, transfer_to};
 pub use words::objection;
 
-use super::forwarding::Operation;
+use super::forwarding;
 use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::ranges::{Ranges, check_removal, successor};
 use super::{Answer, ApiCall, body, json, stamped};
 use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
+use crate::service::{Context, Operation};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -50,19 +49,19 @@ pub async fn list(State(main): State<Arc<Group>>) -> Answer {
 }
 
 /// `POST /v1/cluster/members`.
-pub async fn change(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let wish = body::read(&call.body).map_err(|error| {
+    let wish: ChangeRequest = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
         ApiError::new(ErrorKind::BadChange,
             format!("invalid membership change: {error}. Examples: {like}"),
         )
     })?;
-    changed(&main, &call, wish).await
+    Ok(respond(groups.request(&call, &wish).await?.1))
 }
 
 /// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
-pub async fn remove(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+pub async fn remove(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Some(id) = call.id() else {
         return Err(ApiError::new(
@@ -72,13 +71,26 @@ pub async fn remove(State(main): State<Arc<Group>>, request: Request<Body>) -> A
     };
     let force = call.parameters()?.widens("force")?;
     let change = MemberChange::Remove { id };
-    changed(&main, &call, ChangeRequest { change, force }).await
+    Ok(respond(
+        groups
+            .request(&call, &ChangeRequest { change, force })
+            .await?
+            .1,
+    ))
 }
 
-async fn changed(main: &Group, call: &ApiCall, wish: ChangeRequest) -> Answer {
-    let done = make_change(main, call.origin(), &wish).await?;
-    learn_address(main, &wish.change);
-    Ok(respond(done))
+impl Operation for ChangeRequest {
+    type Reply = Served<MemberList>;
+
+    fn is_cluster_wide(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let done = make_change(cx.group, cx.origin, self).await?;
+        learn_address(cx.group, &self.change);
+        Ok(done)
+    }
 }
 
 fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
@@ -101,18 +113,27 @@ pub async fn transfer(
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
-    let group = groups.route(&call, Vec::new).await?;
-    if group.range.is_some() {
-        return ranges
-            .transfer(&group, call.origin(), to)
-            .await
-            .map(respond);
+    Ok(respond(
+        groups.request(&call, &Transfer(&ranges, to)).await?.1,
+    ))
+}
+
+/// Transfers a group's leadership to this node, or to any other voter.
+pub struct Transfer<'a>(pub &'a Ranges, pub Option<u64>);
+
+impl Operation for Transfer<'_> {
+    type Reply = Served<Transferred>;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        match cx.group.range {
+            Some(_) => self.0.transfer(cx.group, cx.origin, self.1).await,
+            None => transfer_leadership(cx.group, cx.origin, self.1).await,
+        }
     }
-    hand_over(&group, call.origin(), to).await.map(respond)
 }
 
 /// Returns the new leader, with the term in which the old one was asked. Both `to` and that leader are nodes.
-pub async fn hand_over(
+pub async fn transfer_leadership(
     group: &Group,
     origin: Origin<'_>,
     to: Option<u64>,
@@ -133,7 +154,7 @@ pub async fn hand_over(
         .administer(
             origin,
             AdminRequest::Transfer(member),
-            &Operation::Transfer(to),
+            &forwarding::Operation::Transfer(to),
             describe,
         )
         .await
@@ -166,7 +187,7 @@ pub async fn make_change(
     main.administer(
         origin,
         AdminRequest::Change(wish.change.clone()),
-        &Operation::Change(wish.clone()),
+        &forwarding::Operation::Change(wish.clone()),
         describe,
     )
     .await

@@ -62,11 +62,11 @@ impl Handlers for Api {
                         .boxed()
                 }
                 StreamOperation::Watch(get) => {
-                    encode(watch::answer(&groups, &get.call(caller)).await?)
+                    encode(watch::serve(&groups, &get.call(caller)).await?)
                 }
                 StreamOperation::Backup(get) => {
                     groups.node.authorize(&caller, |rights| rights.root())?;
-                    encode(backup::routed(&groups, &get.call(caller)).await?)
+                    encode(backup::serve(&groups, &get.call(caller)).await?)
                 }
             })
         };
@@ -104,6 +104,7 @@ impl Get {
         ApiCall {
             caller,
             unconfirmed: None,
+            remote: None,
             method: Method::GET,
             target: self.target,
             headers: self.headers.into_iter().filter_map(header).collect(),

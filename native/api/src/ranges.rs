@@ -13,6 +13,7 @@ pub(crate) use transfer::successor;
 use super::local_node::LocalNode;
 use super::{Answer, ApiCall, body, json};
 use crate::limits::{JSON_BODY_BYTES, REQUEST};
+use crate::service::{Context, Operation};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -20,7 +21,7 @@ use raftwerk_channels::metrics::RangeScrape;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, RangeChange, RangePlan};
+use raftwerk_wire::ranges::{KeyRange, RangeChange, RangePlan, RangesView};
 use std::sync::Arc;
 
 /// `GET /v1/ranges`.
@@ -28,10 +29,8 @@ pub async fn list(State(ranges): State<Arc<Ranges>>) -> Answer {
     Ok(json(StatusCode::OK, &ranges.view().await?))
 }
 
-/// Reads a change, and chooses the split key if it is omitted.
-async fn requested(ranges: &Ranges, request: Request<Body>) -> Result<RangeChange, ApiError> {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let mut change = body::read(&call.body).map_err(|error| {
+fn parse(call: &ApiCall) -> Result<RangeChange, ApiError> {
+    let change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
         ApiError::new(
             ErrorKind::BadChange,
@@ -43,6 +42,11 @@ async fn requested(ranges: &Ranges, request: Request<Body>) -> Result<RangeChang
     {
         return Err(ApiError::new(ErrorKind::BadNode, "from must be a node ID"));
     }
+    Ok(change)
+}
+
+/// Chooses the split key if it is omitted.
+async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange, ApiError> {
     if let RangeChange::Split {
         name,
         at: at @ None,
@@ -61,39 +65,80 @@ async fn requested(ranges: &Ranges, request: Request<Body>) -> Result<RangeChang
 
 /// `POST /v1/ranges/plan`.
 pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
-    let change = requested(&ranges, request).await?;
-    let migration = plan::plan(&ranges, &change).await?;
-    Ok(json(StatusCode::OK, &RangePlan { migration }))
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let (_, plan) = ranges
+        .groups
+        .request(&call, &PlanChange(&ranges, parse(&call)?))
+        .await?;
+    Ok(json(StatusCode::OK, &plan))
+}
+
+struct PlanChange<'a>(&'a Ranges, RangeChange);
+
+impl Operation for PlanChange<'_> {
+    type Reply = RangePlan;
+
+    fn is_cluster_wide(&self) -> bool {
+        true
+    }
+
+    async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let change = prepare(self.0, self.1.clone()).await?;
+        Ok(RangePlan {
+            migration: plan::plan(self.0, &change).await?,
+        })
+    }
 }
 
 /// `POST /v1/ranges`.
 pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
-    let change = requested(&ranges, request).await?;
-    // The migration itself checks everything except the quota.
-    let is_merge = matches!(
-        change,
-        RangeChange::Merge { .. } | RangeChange::Remove { .. }
-    );
-    if is_merge && ranges.node.quota_bytes.is_some() {
-        plan::plan(&ranges, &change).await?;
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let (_, view) = ranges
+        .groups
+        .request(&call, &ChangeRanges(&ranges, parse(&call)?))
+        .await?;
+    Ok(json(StatusCode::OK, &view))
+}
+
+struct ChangeRanges<'a>(&'a Ranges, RangeChange);
+
+impl Operation for ChangeRanges<'_> {
+    type Reply = RangesView;
+
+    fn is_cluster_wide(&self) -> bool {
+        true
     }
-    ranges.change(change.clone()).await?;
-    // The client may want to write to it next.
-    if matches!(change, RangeChange::Add { .. }) {
-        ranges.await_hand_over().await;
-    }
-    if let RangeChange::Add { name, .. } = &change
-        && let Some(range) = ranges.node.settings().ranges.named(name)
-    {
-        let mut news = ranges.node.peers.groups.get(range.group).leader.subscribe();
-        let _ =
-            tokio::time::timeout(REQUEST / 2, raftwerk_channels::leadership::any(&mut news)).await;
-    }
-    list(State(ranges)).await.map_err(|_| {
-        let why = "the change has started, but this node cannot report its progress; see \
+
+    async fn execute(&self, _: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let ranges = self.0;
+        let change = prepare(ranges, self.1.clone()).await?;
+        // The migration itself checks everything except the quota.
+        let is_merge = matches!(
+            change,
+            RangeChange::Merge { .. } | RangeChange::Remove { .. }
+        );
+        if is_merge && ranges.node.quota_bytes.is_some() {
+            plan::plan(ranges, &change).await?;
+        }
+        ranges.change(change.clone()).await?;
+        // The client may want to write to it next.
+        if matches!(change, RangeChange::Add { .. }) {
+            ranges.await_hand_over().await;
+        }
+        if let RangeChange::Add { name, .. } = &change
+            && let Some(range) = ranges.node.settings().ranges.named(name)
+        {
+            let mut news = ranges.node.peers.groups.get(range.group).leader.subscribe();
+            let _ =
+                tokio::time::timeout(REQUEST / 2, raftwerk_channels::leadership::any(&mut news))
+                    .await;
+        }
+        ranges.view().await.map_err(|_| {
+            let why = "the change has started, but this node cannot report its progress; see \
                    `raftwerk range list`";
-        ApiError::new(ErrorKind::OutcomeUnknown, why)
-    })
+            ApiError::new(ErrorKind::OutcomeUnknown, why)
+        })
+    }
 }
 
 /// A removed node takes its replicas with it for good, so two removals could destroy a majority.

@@ -5,13 +5,14 @@
 
 mod ranges;
 
-use super::group::{Group, Origin};
-use super::groups::Groups;
+use super::group::{Group, Origin, Served};
+use super::groups::{Groups, Scope};
 use super::query::Query;
 use super::ranges::Ranges;
 use super::{Answer, ApiCall, no_content, stamped};
 use crate::limits::RESTORE_BYTES;
 use crate::login::secrets::random_secret;
+use crate::service::{Context, CopyStore, Internal, Operation};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Request;
@@ -32,60 +33,100 @@ pub async fn restore(
 ) -> Answer {
     let call = ApiCall::read(request, RESTORE_BYTES).await?;
     let query = call.parameters()?;
-    let group = groups.route(&call, Vec::new).await?;
+
     if query.text("do")? == Some("recover") {
-        ranges::recover(&groups, &map, &group).await?;
+        groups.request(&call, &ranges::Recover(&map)).await?;
         return Ok(no_content(groups.node.id));
     }
     if query.text("do")? == Some("find") {
         let mut response = no_content(groups.node.id);
-        if let Some(id) = groups.main.store(true).await?.unfinished_import() {
+        groups.selected(&call).await?;
+        let read = CopyStore {
+            fresh: true,
+            is_public: false,
+        };
+        let (_, main) = groups.request(&Internal(Scope::ByKeys), &read).await?;
+        if let Some(id) = main.unfinished_import() {
             response.headers_mut().insert(HEADER_RESTORE, id.into());
         }
         return Ok(response);
     }
-    let (mut step, preamble) = step(&query, &call.body)?;
+    let (step, preamble) = step(&query, &call.body)?;
     let id = match step {
         ImportStep::Abort => 0,
         _ => required(&query, "id", 1)?,
     };
-    if group.range.is_some() {
-        ranges::adapt(&groups, &group, &mut step).await?;
-    }
-    let entry = entry(id, step.clone())?;
-    group.check_alarms(&entry).await?;
-    let mut origin = call.origin();
-    let lead = match step {
-        ImportStep::Finish { revision, .. } => {
-            let now = RevisionClock::covering(revision).now();
-            revision.saturating_sub(now).max(preamble.head.lead)
-        }
-        _ => 0,
+    let import = Import {
+        map: &map,
+        id,
+        step,
+        preamble,
+        hand_over: query.number("hand_over")?,
     };
-    match (&group.range, step) {
-        (None, ImportStep::Begin) => ranges::prepare(&groups, &map, &preamble.head.ranges).await?,
-        (Some(_), ImportStep::Begin) => {
-            ranges::prepare_one(&groups, &group, query.number("hand_over")?).await?;
+    let (_, done) = groups.request(&call, &import).await?;
+    Ok(stamped(
+        no_content(done.node),
+        done.node,
+        done.term,
+        done.revision,
+    ))
+}
+
+/// One step of a restore.
+struct Import<'a> {
+    map: &'a Ranges,
+    id: u64,
+    step: ImportStep,
+    preamble: Preamble,
+    hand_over: Option<u64>,
+}
+
+impl Operation for Import<'_> {
+    type Reply = Served<()>;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (groups, group, preamble) = (cx.groups, cx.group, &self.preamble);
+        let mut step = self.step.clone();
+        if group.range.is_some() {
+            ranges::adapt(groups, group, &mut step).await?;
         }
-        (None, ImportStep::Finish { .. }) => {
-            if let Some(users) = users_of(&preamble).map_err(bad_piece)? {
-                adopt_users(&group, &call.caller, users, &entry).await?;
-                // Now that it has put the users in force, this request would not be admitted any more.
-                origin = Origin::NODE;
+        let entry = entry(self.id, step.clone())?;
+        group.check_alarms(&entry).await?;
+        let mut origin = cx.origin;
+        let lead = match step {
+            ImportStep::Finish { revision, .. } => {
+                let now = RevisionClock::covering(revision).now();
+                revision.saturating_sub(now).max(preamble.head.lead)
             }
-            ranges::finish(&groups, id, &preamble.head.ranges).await?;
+            _ => 0,
+        };
+        match (&group.range, step) {
+            (None, ImportStep::Begin) => {
+                ranges::prepare(groups, self.map, &preamble.head.ranges).await?
+            }
+            (Some(_), ImportStep::Begin) => {
+                ranges::prepare_one(groups, group, self.hand_over).await?;
+            }
+            (None, ImportStep::Finish { .. }) => {
+                if let Some(users) = users_of(preamble).map_err(bad_piece)? {
+                    adopt_users(group, origin.caller, users, &entry).await?;
+                    // Now that it has put the users in force, this request would not be admitted any more.
+                    origin = Origin::NODE;
+                }
+                ranges::finish(groups, self.id, &preamble.head.ranges).await?;
+            }
+            (None, ImportStep::Abort) => ranges::abort(groups).await?,
+            (Some(_), ImportStep::Abort) if ranges::count_keys(group).await?.is_none() => {
+                return Err(group.awaiting_keys());
+            }
+            _ => {}
         }
-        (None, ImportStep::Abort) => ranges::abort(&groups).await?,
-        (Some(_), ImportStep::Abort) if ranges::count_keys(&group).await?.is_none() => {
-            return Err(group.awaiting_keys());
+        let done = propose(group, origin, &entry).await?;
+        if lead > 0 {
+            record_lead(&groups.main, lead).await?;
         }
-        _ => {}
+        Ok(done)
     }
-    let response = submit(&group, origin, entry).await?;
-    if lead > 0 {
-        record_lead(&groups.main, lead).await?;
-    }
-    Ok(response)
 }
 
 /// Records how far a finished restore is ahead of the clock, so that later ones continue above it.
@@ -107,13 +148,16 @@ fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
     Ok(entry)
 }
 
-async fn submit(group: &Group, origin: Origin<'_>, entry: Vec<u8>) -> Answer {
+async fn propose(group: &Group, origin: Origin<'_>, entry: &[u8]) -> Result<Served<()>, ApiError> {
     let applied = group.submit(origin, entry.into()).await?;
     match applied.answer {
-        Stored::Imported { revision, .. } => {
-            let (leader, term) = (applied.leader, applied.term);
-            Ok(stamped(no_content(leader), leader, term, revision))
-        }
+        Stored::Imported { revision, .. } => Ok(Served {
+            result: (),
+            node: applied.leader,
+            term: applied.term,
+            revision,
+            age_ms: None,
+        }),
         Stored::Refused(error) => Err(super::txn::refused(error)),
         _ => Err(ApiError::wrong_result()),
     }

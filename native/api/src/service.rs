@@ -1,122 +1,134 @@
-//! The key-value service under the HTTP and etcd APIs.
+//! The service under the HTTP and etcd APIs.
 //!
-//! A handler parses its request into an [`Operation`], calls [`Groups::submit`], and encodes the typed
-//! reply. The service selects the group, checks permissions, and reroutes after key migrations. The
-//! node finds the leader and retries.
+//! A handler parses its request into an [`Operation`], submits it, and encodes the typed reply. Every
+//! operation passes through [`Groups::submit`], which selects the group, keeps the caller's identity
+//! current and reserves memory for the response. The node finds the leader, retries, and decides when
+//! and how often a request is rerouted.
 //!
 //! Permissions must be current, but confirming them with a quorum read would double the cost of a
 //! request. So a request for `main` first runs with the local settings and carries their revision
 //! ([`Origin::unconfirmed`]), which its own read or commit confirms. Only if that fails, or access is
-//! denied, does the service update the settings and run it again.
+//! denied, does the service update the settings, authenticate the caller again and repeat it.
 
+mod cost;
 mod leases;
+mod operation;
 mod read;
+mod settings;
+mod transaction;
+mod watch;
 mod write;
 
-pub use leases::{RenewLease, RevokeLease};
-pub use read::{Get, Lookup, Scan};
+pub use cost::{KEY_BYTES, TooExpensive};
+pub use leases::{LeaseIds, LeaseKeys, RenewLease, RevokeLease};
+pub(crate) use operation::{Client, Confirmation, Context, Internal, Operation};
+pub use read::{CopyStore, Get, Lookup, Scan, count_keys, read_keys};
+pub use settings::{ChangeAccess, ChangeSettings, ReadAccess};
+pub use transaction::{LargeWrite, ReadTransaction};
+pub use watch::{Subscribe, Subscription, WatchError};
 pub use write::Write;
 
-use crate::group::{Group, Origin};
+use crate::checks::Need;
+use crate::group::{Group, Origin, stale_settings};
 use crate::groups::{Groups, Scope};
-use futures_util::future::BoxFuture;
+use operation::AnyOperation;
 use raftwerk_channels::clock;
-use raftwerk_channels::node::{Caller, NodeInput};
+use raftwerk_channels::node::{self, NodeInput};
 use raftwerk_core::Span;
-use raftwerk_kv::Keys;
+use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
 use raftwerk_node::node::Rerouting;
-use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::problem::ErrorKind::{
+    Denied, NotLeader, OldMap, PreconditionFailed, Unauthenticated,
+};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Boxed, so that an operation is compiled once and its handlers' futures stay small.
-type Execution<'a, T> = BoxFuture<'a, Result<T, ApiError>>;
-
-/// A request that runs in one group.
-pub(crate) trait Operation: Sync {
-    type Reply: Send;
-
-    /// The keys by which it is routed.
-    fn keys(&self) -> Vec<Keys> {
-        Vec::new()
+impl Groups {
+    /// Executes an operation for a client, within its deadline. Returns the group that served it.
+    async fn submit(
+        &self,
+        client: &dyn Client,
+        operation: &mut dyn AnyOperation,
+    ) -> Result<Arc<Group>, ApiError> {
+        let (mut confirmed, mut rerouting) = (None, None);
+        let confirmation = operation.confirmation();
+        loop {
+            let mut origin = client.origin();
+            origin.caller = confirmed.as_ref().unwrap_or(origin.caller);
+            if confirmed.is_some() || confirmation == Confirmation::Never {
+                origin.unconfirmed = None;
+            }
+            let group = match client.scope() {
+                _ if operation.is_cluster_wide() => Arc::clone(&self.main),
+                Scope::Group(group) => Arc::clone(group),
+                Scope::Named(name) => self.named(name, origin.forwarded).await?,
+                Scope::ByKeys => self.owner(origin.forwarded, &|| operation.keys())?,
+            };
+            // Users are stored in `main`, so a range's log proves nothing about them.
+            let confirms = confirmation == Confirmation::Implicit && group.range.is_none();
+            let result = match origin.unconfirmed {
+                Some(_) if !confirms => Err(stale_settings()),
+                _ => {
+                    operation
+                        .execute(&Context {
+                            groups: self,
+                            group: &group,
+                            origin,
+                        })
+                        .await
+                }
+            };
+            let error = match result {
+                Ok(bytes) => return response::reserve(bytes).await.map(|()| group),
+                Err(error) => error,
+            };
+            match error.kind() {
+                Denied | Unauthenticated | PreconditionFailed if origin.unconfirmed.is_some() => {
+                    confirmed = Some(Box::pin(self.reauthenticate(client)).await?);
+                }
+                OldMap | NotLeader if !origin.forwarded => {
+                    rerouting = Some(Box::pin(reroute(&group, origin, rerouting, error)).await?);
+                }
+                _ => return Err(error),
+            }
+        }
     }
 
-    /// Checks and executes it. It is repeated after a permission error, `old_map` or `precondition_failed`
-    /// (stale settings), so a failed user condition belongs in the reply instead.
-    fn execute<'a>(
-        &'a self,
-        groups: &'a Groups,
-        group: &'a Arc<Group>,
-        origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply>;
+    /// Identifies a client by current settings. A password or certificate can outlive its old identity.
+    async fn reauthenticate(&self, client: &dyn Client) -> Result<Caller, ApiError> {
+        self.main.sync_settings(client.origin()).await?;
+        Ok(self
+            .users
+            .identify(client.credentials(), Need::User)
+            .await?)
+    }
 }
 
-impl Groups {
-    /// Executes an operation for the caller in `origin`. Returns the group that served it, and the reply.
-    pub async fn submit<O: Operation>(
-        &self,
-        mut origin: Origin<'_>,
-        scope: Scope<'_>,
-        operation: &O,
-    ) -> Result<(Arc<Group>, O::Reply), ApiError> {
-        let mut rerouting = None;
-        loop {
-            let group = self
-                .resolve(scope, origin.forwarded, &|| operation.keys())
-                .await?;
-            // Users are stored in `main`, so a range's log proves nothing about them.
-            if group.range.is_some() && origin.unconfirmed.is_some() {
-                origin = Box::pin(group.confirm(origin)).await?;
-            }
-            let error = match operation.execute(self, &group, origin).await {
-                Ok(reply) => return Ok((group, reply)),
-                Err(error) => error,
-            };
-            origin = Box::pin(self.prepare_retry(origin, &mut rerouting, error)).await?;
-        }
+/// Waits in the node until another attempt may succeed, or returns the final error.
+async fn reroute(
+    group: &Group,
+    origin: Origin<'_>,
+    last: Option<Rerouting>,
+    error: ApiError,
+) -> Result<Rerouting, ApiError> {
+    let left = origin
+        .deadline
+        .map(|end| Span((end - Instant::now()).as_micros() as u64));
+    let mut last = last.unwrap_or_else(|| Rerouting::new(clock::now(), left));
+    if error.kind() == NotLeader {
+        last = last.after_unreachable();
     }
-
-    /// The same retries for a request that spans groups, or streams its response.
-    pub async fn rerouted<T, F: Future<Output = Result<T, ApiError>>>(
-        &self,
-        mut origin: Origin<'_>,
-        attempt: impl Fn() -> F,
-    ) -> Result<T, ApiError> {
-        let mut rerouting = None;
-        loop {
-            let error = match Box::pin(attempt()).await {
-                Ok(reply) => return Ok(reply),
-                Err(error) => error,
-            };
-            origin = self.prepare_retry(origin, &mut rerouting, error).await?;
-        }
-    }
-
-    /// Waits until newer settings or a finished migration may change the result. Other errors are final.
-    async fn prepare_retry<'a>(
-        &self,
-        origin: Origin<'a>,
-        rerouting: &mut Option<Rerouting>,
-        error: ApiError,
-    ) -> Result<Origin<'a>, ApiError> {
-        use ErrorKind::{Denied, OldMap, PreconditionFailed, Unauthenticated};
-        match error.kind() {
-            Denied | Unauthenticated | PreconditionFailed if origin.unconfirmed.is_some() => {
-                self.main.confirm(origin).await
-            }
-            OldMap if !origin.forwarded => {
-                let left = origin
-                    .deadline
-                    .map(|end| Span((end - Instant::now()).as_micros() as u64));
-                let last = rerouting.unwrap_or_else(|| Rerouting::new(clock::now(), left));
-                let wait = |reply| NodeInput::Reroute(last, Caller::Rerouting(reply));
-                *rerouting = self.node.machine.ask(wait).await.flatten();
-                rerouting
-                    .map(|_| origin)
-                    .ok_or_else(|| self.main.with_advice_on_hand_over(error))
-            }
-            _ => Err(error),
-        }
-    }
+    let wait = |reply| NodeInput::Reroute(last, node::Caller::Rerouting(reply));
+    group
+        .node
+        .machine
+        .ask(wait)
+        .await
+        .flatten()
+        .ok_or_else(|| match error.kind() {
+            NotLeader => group.with_advice(ApiError::no_leader()),
+            _ => group.with_advice_on_hand_over(error),
+        })
 }

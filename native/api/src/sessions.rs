@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let write = Write::new(Command::OpenSession, Detail::Unbounded);
-    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
+    let (group, applied) = groups.request(&call, &write).await?;
     match applied.answer {
         Stored::SessionOpened { session: id } => {
             let session = hide_session(&group.node.settings().access, &call.caller, id);
@@ -47,7 +47,7 @@ pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     };
     let session = find_session(&groups.node.settings().access, &call.caller, session);
     let write = Write::new(Command::CloseSession { session }, Detail::Unbounded);
-    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
+    let (group, applied) = groups.request(&call, &write).await?;
     match applied.answer {
         Stored::SessionClosed => group.with_range(Ok(no_content(applied.leader))),
         Stored::UnknownSession => {

@@ -5,6 +5,7 @@ use super::group::{Group, silent};
 use super::ranges::{Ranges, range_gauges, range_metrics};
 use super::{Answer, ApiCall, health, json};
 use crate::limits::{JSON_BODY_BYTES, READY};
+use crate::service::Client;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};

@@ -66,7 +66,7 @@ pub async fn txn(
         paged: keys > 0,
         response_bytes,
     };
-    let (group, applied) = groups.submit(call.origin(), call.scope(), &write).await?;
+    let (group, applied) = groups.request(&call, &write).await?;
     match applied.answer {
         Stored::Transaction {
             succeeded,

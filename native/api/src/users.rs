@@ -1,11 +1,11 @@
 //! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
 
 use super::checks::Users;
-use super::group::Group;
 use super::groups::Groups;
 use super::query::bytes::key_text;
-use super::{Answer, ApiCall, deferred_json, json};
-use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use super::service::{ChangeAccess, ReadAccess};
+use super::{Answer, ApiCall, json};
+use crate::limits::JSON_BODY_BYTES;
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
 use axum::body::Body;
@@ -37,17 +37,15 @@ pub async fn token(
         users.logins.seconds,
     );
     // A token is valid in every range, so a client of one may name it here, too.
-    groups.route(&call, Vec::new).await?;
+    groups.selected(&call).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))
 }
 
 /// `GET /v1/access`.
-pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    main.refresh_settings(true).await?;
-    let access = &main.node.settings().access;
-    access.rights(&call.caller)?.root()?;
-    deferred_json(LIST_BYTES, || listing(access)).await
+    let (_, settings) = groups.request(&call, &ReadAccess).await?;
+    Ok(json(StatusCode::OK, &listing(&settings.access)))
 }
 
 fn listing(access: &Access) -> AccessList {
@@ -67,7 +65,7 @@ fn listing(access: &Access) -> AccessList {
 }
 
 /// `POST /v1/access`.
-pub async fn change(State(users): State<Arc<Users>>, request: Request<Body>) -> Answer {
+pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
         // Both are what a script sends if its variable is not set.
@@ -116,9 +114,7 @@ pub async fn change(State(users): State<Arc<Users>>, request: Request<Body>) -> 
             Change::Forbid(role, key, end)
         }
     };
-    users
-        .change_access::<ApiError>(&call.caller, change)
-        .await?;
+    groups.request(&call, &ChangeAccess(change)).await?.1?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -12,59 +12,47 @@ use super::groups::{Groups, HEADER_ROUTED};
 use super::kv::{limit, own_path};
 use super::query::Query;
 use super::{Answer, ApiCall, stamped};
+use crate::group::Fence;
 use crate::limits::JSON_BODY_BYTES;
-use crate::service::Lookup;
+use crate::service::{Client, Context, Operation, Subscribe};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, header};
 use feed::{Feed, Until};
 use futures_util::StreamExt;
 use raftwerk_kv::{Command, Compacted, Keys, Watch};
+use raftwerk_net::budget::response::Exempt;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::watches::WatchRefusal;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
 pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    answer(&groups, &ApiCall::read(request, JSON_BODY_BYTES).await?).await
+    serve(&groups, &ApiCall::read(request, JSON_BODY_BYTES).await?).await
 }
 
 /// The same for a request that is read already.
-pub async fn answer(groups: &Arc<Groups>, call: &ApiCall) -> Answer {
+pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> Answer {
     let query = call.parameters()?;
     let (keys, fresh) = (
         requested(&query, 0)?.keys,
         own_path(&query, "a watch")?.is_some(),
     );
-    let attempt = || routed(groups, call, &keys, fresh);
-    groups.rerouted(call.origin(), attempt).await
-}
-
-async fn routed(groups: &Arc<Groups>, call: &ApiCall, keys: &Keys, fresh: bool) -> Answer {
-    let parts = groups.parts(call, keys, fresh).await?;
-    if !parts.is_empty() {
-        return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts).await;
-    }
-    // Its id may come from a node that already knows of a range.
-    let id = call.headers.get(HEADER_LAST_EVENT);
-    if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
-        groups.main.refresh_settings(true).await?;
-        groups.check_parts(call, keys, false, &[]).await?;
-        if groups.node.settings().ranges.hand_overs > 0 && !call.names_range() {
-            return Err(range_is_gone());
-        }
-    }
-    // By older bounds than those of the node that has routed it, the watch could lack keys.
-    let routed = call.headers.get(HEADER_ROUTED);
-    let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
-    if routed > Some(groups.node.settings().ranges.generation) {
-        groups.main.refresh_settings(true).await?;
-    }
-    Ok(match open(groups, call).await? {
-        Opened::Elsewhere(response) => response,
-        Opened::Here {
+    let (_, opened) = groups
+        .request(
+            call,
+            &OpenStream {
+                groups,
+                call,
+                keys,
+                fresh,
+            },
+        )
+        .await?;
+    let mut response = match opened {
+        Opened::Encoded(response) => response,
+        Opened::Local {
             feed,
             term,
             revision,
@@ -74,45 +62,102 @@ async fn routed(groups: &Arc<Groups>, call: &ApiCall, keys: &Keys, fresh: bool) 
             response.headers_mut().insert(header::CONTENT_TYPE, form);
             stamped(response, groups.node.id, term, revision)
         }
-    })
+    };
+    // An event is charged once, for all of its watchers.
+    response.extensions_mut().insert(Exempt);
+    Ok(response)
 }
 
-/// The watch of one group.
+/// Subscribes in every group that has some of the keys, locally or through a proxy.
+struct OpenStream<'a> {
+    groups: &'a Arc<Groups>,
+    call: &'a ApiCall,
+    keys: Keys,
+    fresh: bool,
+}
+
+impl Operation for OpenStream<'_> {
+    type Reply = Opened;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (groups, call, keys) = (self.groups, self.call, &self.keys);
+        let parts = cx.parts(keys, self.fresh).await?;
+        if !parts.is_empty() {
+            return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts)
+                .await
+                .map(Opened::Encoded);
+        }
+        // Its id may come from a node that already knows of a range.
+        let id = call.headers.get(HEADER_LAST_EVENT);
+        if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+            groups.main.refresh_settings(true).await?;
+            cx.check_parts(keys, false, &[]).await?;
+            if groups.node.settings().ranges.hand_overs > 0 && !call.names_range() {
+                return Err(range_is_gone());
+            }
+        }
+        // By older bounds than those of the node that has routed it, the watch could lack keys.
+        let routed = call.headers.get(HEADER_ROUTED);
+        let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
+        if routed > Some(groups.node.settings().ranges.generation) {
+            groups.main.refresh_settings(true).await?;
+        }
+        open(groups, call).await
+    }
+}
+
 enum Opened {
-    Here {
+    Local {
         feed: Box<Feed>,
         term: u64,
         revision: u64,
     },
-    /// The events of a node that has a replica.
-    Elsewhere(Response<Body>),
+    /// The events of another node, or of several groups.
+    Encoded(Response<Body>),
 }
 
 /// Opens the watch of the range that the request names, or else of `main`.
 async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
-    let group = groups.route(call, Vec::new).await?;
+    let group = groups.selected(call).await?;
     if !group.has_store() {
         let response = group.proxy_get(call).await?;
         let closing = async move { group.closed().await };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
-        return Ok(Opened::Elsewhere(response.map(until_closed)));
+        return Ok(Opened::Encoded(response.map(until_closed)));
     }
     let query = call.parameters()?;
     let keys = requested(&query, 0)?.keys;
-    group.check_map(call.origin(), || Some(keys.clone()))?;
+    let origin = call.origin();
     let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
     let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
-    watch.keys = group.visible(call, keys);
-    let open = Lookup::watch(path, watch, after.is_none());
-    let (watcher, found) = open.at(&group, call.origin()).await?.split();
+    watch.keys = group.visible(origin, keys);
+    let fence = if call.names_range() {
+        Fence::None
+    } else {
+        Fence::Reroute
+    };
+    let subscribe = Subscribe {
+        path,
+        watch,
+        from_now: after.is_none(),
+        fence,
+    };
+    let (subscription, found) = subscribe
+        .execute(&Context {
+            groups,
+            group: &group,
+            origin,
+        })
+        .await?
+        .split();
     let until = match path {
         _ if !follow => Until::Revision(found.revision),
         Some(_) => Until::LeaderIsLost,
         None => Until::NodeStops,
     };
-    Ok(Opened::Here {
-        feed: Box::new(Feed::new(group, watcher.map_err(refused)?, until, call)),
+    Ok(Opened::Local {
+        feed: Box::new(Feed::new(group, subscription.map_err(compacted)?, until)),
         term: found.term,
         revision: found.revision,
     })
@@ -158,19 +203,6 @@ fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
         }
     }
     Ok(watch)
-}
-
-fn refused(refusal: WatchRefusal) -> ApiError {
-    match refusal {
-        WatchRefusal::Compacted(error) => compacted(error),
-        WatchRefusal::TooMany(most) => {
-            let why = format!(
-                "this node has reached its limit of {most} watches; close one or \
-                               use another node"
-            );
-            ApiError::new(ErrorKind::Overloaded, why)
-        }
-    }
 }
 
 /// The error for a watch that is resumed in a range that has handed all its keys over.

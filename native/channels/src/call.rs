@@ -10,6 +10,7 @@ use raftwerk_node::node::{Call, Failure};
 use raftwerk_node::{AdminOutcome, AppliedWrite};
 use raftwerk_wire::client::Problem;
 use std::sync::Weak;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::sync::oneshot;
 
 /// A request for the node, from a client or a peer.
@@ -28,10 +29,21 @@ pub struct PendingCall {
     pub query: Query,
     /// How to forward the request. The handler owns it, so a cancelled request is not sent.
     pub envelope: Weak<Envelope>,
-    /// A large write's reservations, held until the node drops the write.
-    pub memory: Vec<Part>,
+    /// A large write's reservation, held until the node drops the write.
+    pub memory: Part,
     /// Receives the result.
     pub reply: oneshot::Sender<CallResult>,
+}
+
+impl PendingCall {
+    /// Moves a read of keys to [`Lane::LargeReads`]. Returns whether it should be resent.
+    pub fn use_large_lane(&self) -> bool {
+        matches!(self.query, Query::Range(_))
+            && self
+                .envelope
+                .upgrade()
+                .is_some_and(|it| !it.is_large.swap(true, Relaxed))
+    }
 }
 
 impl Submission {
@@ -42,7 +54,7 @@ impl Submission {
         let pending = Box::new(PendingCall {
             query: Query::Barrier,
             envelope: Weak::new(),
-            memory: Vec::new(),
+            memory: Part::default(),
             reply,
         });
         (Submission { call, pending }, result)
@@ -84,22 +96,33 @@ pub struct Envelope {
     pub message: ForwardedRequest,
     /// Most requests are served locally, so the head is encoded only when it is sent.
     pub head: Option<Box<dyn EncodeHead>>,
+    /// The peer has reported that the response needs [`Lane::LargeReads`].
+    pub is_large: AtomicBool,
 }
 
 /// The head of a forwarded request, whose type belongs to the API.
 pub trait EncodeHead: Send + Sync {
     /// Its JSON.
-    fn encode(&self) -> Bytes;
+    fn encode(&self, is_large: bool) -> Bytes;
 }
 
 impl Envelope {
+    /// The connection for the next attempt.
+    #[must_use]
+    pub fn next_lane(&self) -> Lane {
+        if self.is_large.load(Relaxed) {
+            Lane::LargeReads
+        } else {
+            self.lane
+        }
+    }
+
     /// The message for a group, without its ID and command.
     #[must_use]
     pub fn message_for(&self, group: u32) -> ForwardedRequest {
-        let head = self
-            .head
-            .as_ref()
-            .map_or(Bytes::new(), |head| head.encode());
+        let head = self.head.as_ref().map_or(Bytes::new(), |head| {
+            head.encode(self.is_large.load(Relaxed))
+        });
         ForwardedRequest {
             group,
             head,

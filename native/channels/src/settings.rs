@@ -15,8 +15,6 @@ pub struct LocalSettings {
     revision: AtomicU64,
     /// The newest revision with users enabled that was applied, logged, or named by a peer; 0: none.
     guarded: AtomicU64,
-    /// The revision at which the token signing key last changed.
-    secret_since: AtomicU64,
     /// Until this time, the replicas of ranges may rely on the map.
     confirmed_until: AtomicU64,
 }
@@ -32,12 +30,6 @@ impl LocalSettings {
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.revision.load(SeqCst)
-    }
-
-    /// Whether all logins that were valid at this revision have been invalidated since.
-    #[must_use]
-    pub fn has_new_secret(&self, revision: u64) -> bool {
-        self.secret_since.load(SeqCst) > revision
     }
 
     /// Reports when they change.
@@ -96,9 +88,6 @@ impl LocalSettings {
         }
         if settings.access.enabled {
             self.note_guarded(settings.revision);
-        }
-        if settings.access.secret != self.get().access.secret {
-            self.secret_since.store(settings.revision, SeqCst);
         }
         self.applied.send_replace(Arc::clone(settings));
         self.revision.store(settings.revision, SeqCst);

@@ -3,186 +3,21 @@
 //! A call is always in one step, either an attempt or a wait. Each step has its own ID, so late replies
 //! are ignored.
 
+mod table;
+
+pub(super) use table::{Calls, Owner};
+
 use super::members::Asker;
-use super::rerouting::Refused;
-use super::tasks::TaskId;
 use super::{
-    Attempt, AttemptId, AttemptResult, Call, Caller, Environment, Failure, Node, Output,
-    OwnReplica, Recipient,
+    AttemptId, AttemptResult, Call, Caller, Environment, Failure, Node, Output, OwnReplica,
+    Recipient,
 };
-use crate::forward::{
-    Effect, End, Executor, FORWARDED_QUEUE_WAIT, GRACE, Leadership, Outcome, Retry, Step,
-};
-use crate::request::{AdminOutcome, AdminRequest, Reply, Request, WriteOutcome};
-use raftwerk_core::{Span, Time};
-use raftwerk_kv::{Answer, StoreError};
+use crate::forward::{Effect, End, Executor, GRACE, Leadership, Outcome, Retry, Step};
+use crate::request::{AdminRequest, ReadRefusal, Reply, Request, WriteOutcome};
+use raftwerk_core::{ReadPath, Refusal, Span, Time};
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ranges::KeyRange;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
-/// The delay before a write is offered to a full log again.
-const BACKOFF: Span = Span::millis(10);
-/// The minimum spacing of such retries, so that a large backlog cannot saturate the event loop.
-const BACKOFF_SPACING: Span = Span(50);
-
-/// For whom a call is made.
-#[derive(Clone)]
-pub(super) enum Owner<C> {
-    Caller(C),
-    Task(TaskId),
-    Confirmation,
-    Refused(Box<Refused<C>>),
-    /// The call for a lock that has this number.
-    Cleanup(u64),
-    /// The expiry of this group's shared leases.
-    Expiry(u32),
-    #[cfg(feature = "sabotage")]
-    Nobody,
-}
-
-/// The calls in progress. The driver limits how many of its callers wait.
-#[derive(Clone)]
-pub(super) struct Calls<C> {
-    /// Those that have yet to take their first step.
-    new: VecDeque<(Call, Owner<C>)>,
-    open: BTreeMap<AttemptId, Box<Open<C>>>,
-    /// When the step of each ends.
-    timers: BTreeSet<(Time, AttemptId)>,
-    /// Those whose step has ended, and how.
-    stepped: VecDeque<(Box<Open<C>>, Stepped)>,
-    last_id: u64,
-    /// When the latest backoff ends.
-    last_backoff: Time,
-    pub has_new_leaders: bool,
-}
-
-impl<C> Default for Calls<C> {
-    fn default() -> Calls<C> {
-        Calls {
-            new: VecDeque::new(),
-            open: BTreeMap::new(),
-            timers: BTreeSet::new(),
-            stepped: VecDeque::new(),
-            last_id: 0,
-            last_backoff: Time(0),
-            has_new_leaders: false,
-        }
-    }
-}
-
-#[derive(Clone)]
-struct Open<C> {
-    call: Call,
-    owner: Owner<C>,
-    retry: Retry<Box<Failure>>,
-    state: State,
-    due: Time,
-    /// When the last attempt began.
-    attempted: Time,
-    /// After this time, overload is reported to the caller.
-    queue_until: Time,
-}
-
-#[derive(Clone, Copy)]
-enum State {
-    /// The replica on this node has its request, or gets it in its next turn.
-    Here,
-    /// It waits for room in the log.
-    Backoff,
-    /// It was forwarded to the leader of a term.
-    At { node: u64, term: u64 },
-    /// The same, and a later leader is known.
-    Replaced,
-    /// It waits for a leader of a later term.
-    Waiting { term: u64 },
-}
-
-#[derive(Clone)]
-enum Stepped {
-    Answered(Box<Reply>),
-    Failed(Outcome, Box<Failure>),
-    BackoffIsOver,
-    WaitIsOver,
-}
-
-impl<C: Caller> Calls<C> {
-    pub fn deadline(&self) -> Time {
-        self.timers.first().map_or(Time::NEVER, |(due, _)| *due)
-    }
-
-    /// Whether nobody waits for the reply to an attempt any more.
-    pub fn is_abandoned(&self, now: Time, attempt: AttemptId) -> bool {
-        self.open.get(&attempt).is_none_or(|open| open.is_gone(now))
-    }
-
-    fn next_id(&mut self) -> AttemptId {
-        self.last_id += 1;
-        AttemptId(self.last_id)
-    }
-
-    fn back_off(&mut self, now: Time, mut open: Box<Open<C>>) {
-        self.last_backoff = (self.last_backoff + BACKOFF_SPACING).max(now + BACKOFF);
-        (open.state, open.due) = (State::Backoff, self.last_backoff.min(open.queue_until));
-        let id = self.next_id();
-        self.insert(id, open);
-    }
-
-    fn insert(&mut self, id: AttemptId, open: Box<Open<C>>) {
-        if open.due != Time::NEVER {
-            self.timers.insert((open.due, id));
-        }
-        self.open.insert(id, open);
-    }
-
-    fn remove(&mut self, id: AttemptId) -> Option<Box<Open<C>>> {
-        let open = self.open.remove(&id)?;
-        self.timers.remove(&(open.due, id));
-        Some(open)
-    }
-
-    /// The steps of the calls of a group.
-    fn of_group(&self, group: u32) -> Vec<(AttemptId, State)> {
-        let own = self.open.iter().filter(|(_, it)| it.call.group == group);
-        own.map(|(id, open)| (*id, open.state)).collect()
-    }
-}
-
-impl<C: Caller> Open<C> {
-    fn is_gone(&self, now: Time) -> bool {
-        match &self.owner {
-            Owner::Caller(caller) => caller.is_gone(now),
-            Owner::Refused(refused) => refused.caller.is_gone(now),
-            _ => false,
-        }
-    }
-
-    /// A peer that rejects a request without queuing it first has hit some other limit.
-    fn backs_off(&self, now: Time, why: &Failure) -> bool {
-        let was_queued =
-            matches!(self.state, State::Here) || now.since(self.attempted) >= FORWARDED_QUEUE_WAIT;
-        why.is_overload() && was_queued && now < self.queue_until
-    }
-
-    /// What a reply proves; `None`: it is the answer.
-    fn judge(&self, reply: &Reply) -> Option<Outcome> {
-        match reply {
-            _ if self.call.policy.executor == Executor::Direct => None,
-            // The store refuses this before it looks at sessions, so an earlier attempt may have been executed.
-            Reply::Write(WriteOutcome::Applied(write))
-                if write.answer == Answer::Refused(StoreError::Importing) =>
-            {
-                Some(Outcome::Refused)
-            }
-            Reply::Write(outcome) => Outcome::of_write(outcome),
-            Reply::Read(permit) => {
-                let needs_leader = self.call.policy.executor != Executor::Here;
-                permit.err().map(|why| Outcome::of_read(why, needs_leader))
-            }
-            Reply::Admin(AdminOutcome::Refused(why)) => Some(Outcome::of_refusal(*why)),
-            Reply::Admin(_) => None,
-        }
-    }
-}
+use table::{Open, State, Stepped};
 
 /// The best node for a read that any replica of a range can serve.
 pub fn holder(range: &KeyRange, leader: Option<u64>, answers: impl Fn(u64) -> bool) -> Option<u64> {
@@ -209,6 +44,14 @@ impl<C: Caller> Node<C> {
                 Owner::Caller(caller) => Some(caller),
                 _ => unreachable!("the node's own calls need a decoded reply"),
             },
+            AttemptResult::Resend => {
+                let open = self.calls.open.get(&attempt)?;
+                assert_eq!(open.call.policy.effect, Effect::None);
+                if let State::At { node, .. } = open.state {
+                    self.outputs.push_back(open.forward(attempt, node));
+                }
+                None
+            }
             AttemptResult::Failed(outcome, why) => {
                 self.fail(attempt, outcome, Failure::Reported(why));
                 None
@@ -289,6 +132,10 @@ impl<C: Caller> Node<C> {
         while let Some((_, id)) = self.calls.timers.first().copied().filter(|it| it.0 <= now) {
             self.time_out(id);
         }
+        while let Some((_, id)) = self.calls.throttle.next().filter(|it| it.0 <= now) {
+            let open = self.calls.remove(id).expect("a throttled call is open");
+            self.go_on(now, open, Stepped::BackoffIsOver, world);
+        }
         while let Some((open, stepped)) = self.calls.stepped.pop_front() {
             self.go_on(now, open, stepped, world);
         }
@@ -339,6 +186,10 @@ impl<C: Caller> Node<C> {
         let why = match self.calls.open[&id].state {
             State::Waiting { .. } => return self.end_step(id, Stepped::WaitIsOver),
             State::Backoff => return self.end_step(id, Stepped::BackoffIsOver),
+            State::Throttled => {
+                let overloaded = Reply::Write(WriteOutcome::Refused(Refusal::Overloaded));
+                return self.fail(id, Outcome::Refused, Failure::Replied(overloaded));
+            }
             State::Here => Failure::TimedOut,
             State::Replaced => Failure::Replaced,
             State::At { node, .. } => {
@@ -387,6 +238,9 @@ impl<C: Caller> Node<C> {
         // Only a write with a session waits after an attempt that may have been executed.
         let may_be_executed = open.call.policy.effect == Effect::Idempotent;
         let (state, until) = match step {
+            Step::End(end) if open.call.falls_back => {
+                return self.fall_back(now, *open, end, world);
+            }
             Step::End(end) => return self.end_call(now, open.owner, Err(end), world),
             Step::Wait { .. } if !may_be_executed && self.view().map.is_retired(group) => {
                 let end = End::Failed(Box::new(Failure::Retired));
@@ -394,21 +248,22 @@ impl<C: Caller> Node<C> {
             }
             Step::Wait { until, term } => (State::Waiting { term }, until),
             Step::At { node, term, until } => (State::At { node, term }, until),
+            Step::Here { .. }
+                if !matches!(open.state, State::Throttled)
+                    && self.calls.throttle.delays(now, &open.call) =>
+            {
+                (State::Throttled, Time(open.queue_until.0 * pace))
+            }
             Step::Here { until } => (State::Here, until),
         };
-        let (id, call) = (self.calls.next_id(), open.call.clone());
+        let id = self.calls.next_id();
         (open.state, open.attempted, open.due) = (state, now, Time(until.0.div_ceil(pace)));
-        let is_own = !matches!(open.owner, Owner::Caller(_));
+        if let State::At { node, .. } = state {
+            self.outputs.push_back(open.forward(id, node));
+        }
         self.calls.insert(id, open);
         match state {
-            State::Here => self.attempt_locally(now, id, call),
-            State::At { node, .. } => self.outputs.push_back(Output::Forward(Attempt {
-                id,
-                group,
-                node,
-                request: call.request,
-                is_own,
-            })),
+            State::Here => self.attempt_locally(now, id),
             // The next leader may have been elected during the previous attempt.
             State::Waiting { term } if self.group(group).leader.is_after(term) => {
                 self.end_step(id, Stepped::WaitIsOver)
@@ -417,7 +272,30 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    fn attempt_locally(&mut self, now: Time, id: AttemptId, call: Call) {
+    /// See [`Call::falls_back`]. If ReadIndex fails too, the caller gets the original error.
+    fn fall_back(
+        &mut self,
+        now: Time,
+        mut open: Open<C>,
+        mut end: End<Box<Failure>>,
+        world: &impl Environment,
+    ) {
+        let starting = Reply::Read(Err(ReadRefusal::Starting));
+        if let Request::Read { path, .. } = &mut open.call.request {
+            if path.is_some() {
+                end = End::Failed(Box::new(Failure::Replied(starting)));
+            } else if let End::Failed(why) = &end
+                && matches!(&**why, Failure::Replied(reply) if *reply == starting)
+            {
+                *path = Some(ReadPath::Follower);
+                return self.begin_call(open.call, open.owner);
+            }
+        }
+        self.end_call(now, open.owner, Err(end), world);
+    }
+
+    fn attempt_locally(&mut self, now: Time, id: AttemptId) {
+        let call = self.calls.open[&id].call.clone();
         let Call { group, force, .. } = call;
         if matches!(call.replica, OwnReplica::Only(replica) if !self.runs(group, replica)) {
             return self.not_begun(id);

@@ -17,8 +17,10 @@ use raftwerk_wire::record;
 pub enum Input<C> {
     /// A request from a client or a peer. The caller comes back with its reply, or in [`Output::Ended`].
     Call(Call, C),
-    /// A request was rejected because its keys are migrating. Ends with [`Output::Rerouted`].
+    /// A request was rejected by a migration, or found no replica. Ends with [`Output::Rerouted`].
     Reroute(Rerouting, C),
+    /// Delay throttled writes until this time, for a backup. It replaces any earlier pause.
+    PauseWrites(Time),
     /// An event for this group's replica. Messages are dropped until the node is admitted.
     Replica(u32, crate::Input),
     /// At startup: the WAL contains this replica of a group, or its tombstone.
@@ -78,7 +80,8 @@ impl<C: Caller> Node<C> {
                 self.start_call(now, call, Owner::Caller(caller), &())
             }
             Input::Call(call, caller) => self.begin_call(call, Owner::Caller(caller)),
-            Input::Reroute(rerouting, caller) => self.reroute(rerouting, caller),
+            Input::Reroute(rerouting, caller) => self.reroute(now, rerouting, caller),
+            Input::PauseWrites(until) => self.calls.throttle.paused_until = until,
             Input::Replica(group, input) => self.input(now, group, input),
             Input::Restore(group, replica) => self.placement.restore(group, replica),
             Input::Start(group, replica) => self.group(group).replica = Some(replica),

@@ -80,6 +80,11 @@ pub struct Call {
     pub settings: Option<u64>,
     /// For a membership change: proceed even if it risks losing quorum.
     pub force: bool,
+    /// For a write: it waits for [`Input::PauseWrites`](super::Input::PauseWrites) and for other large
+    /// writes, within [`Call::queue_for`].
+    pub is_throttled: bool,
+    /// For a stale read: use ReadIndex instead if the replica is still starting.
+    pub falls_back: bool,
 }
 
 /// Which replica on its own node a call may use.
@@ -119,6 +124,8 @@ impl Call {
             queue_for: Span(0),
             settings: None,
             force: false,
+            is_throttled: false,
+            falls_back: false,
         }
     }
 
@@ -157,6 +164,8 @@ pub enum AttemptResult<'a> {
     Replied(&'a Reply),
     /// The request succeeded, and its caller will decode the response. Not for the node's own calls.
     Succeeded,
+    /// The peer wants this read on another connection. Its timeout keeps running.
+    Resend,
     /// The peer reported an error, or the connection failed.
     Failed(Outcome, Problem),
 }

@@ -4,7 +4,7 @@
 use super::calls::Owner;
 use super::tasks::read_of_main;
 use super::{Caller, Node, Output};
-use crate::forward::REQUEST;
+use crate::forward::{FORWARD, REQUEST};
 use raftwerk_core::{Span, Time};
 use std::collections::VecDeque;
 
@@ -12,6 +12,8 @@ use std::collections::VecDeque;
 const ROUTINGS: u64 = 8;
 /// A request whose keys are being handed over is tried again this often, unless the settings change first.
 const PAUSE: Span = Span::millis(250);
+/// The delay before a stream is opened at another replica.
+const RECONNECT_DELAY: Span = Span::millis(50);
 /// No request waits longer, whatever its deadline: its rights were checked before it began to wait.
 const LONGEST: Span = Span::millis(120_000);
 /// A request gives up this long before its deadline, so that its client learns that nothing was done.
@@ -23,6 +25,8 @@ pub struct Rerouting {
     give_up: Time,
     /// The attempts that no hand-over has kept waiting.
     attempts: u64,
+    /// The last attempt reached no replica, so a newer map is not needed.
+    was_unreachable: bool,
 }
 
 impl Rerouting {
@@ -33,6 +37,16 @@ impl Rerouting {
         Rerouting {
             give_up: now + left.clamp(REQUEST, LONGEST),
             attempts: 0,
+            was_unreachable: false,
+        }
+    }
+
+    /// For a request that could not open a stream at the replica that it chose.
+    #[must_use]
+    pub fn after_unreachable(self) -> Rerouting {
+        Rerouting {
+            was_unreachable: true,
+            ..self
         }
     }
 }
@@ -51,14 +65,18 @@ pub(super) type Paused<C> = VecDeque<(Time, Box<Refused<C>>)>;
 
 impl<C: Caller> Node<C> {
     /// Lets a request wait for the newest map, or for a hand-over. Ends with an [`Output::Rerouted`].
-    pub(super) fn reroute(&mut self, rerouting: Rerouting, caller: C) {
+    pub(super) fn reroute(&mut self, now: Time, rerouting: Rerouting, caller: C) {
         let generation = self.settings().ranges.generation;
-        let refused = Refused {
+        let mut refused = Box::new(Refused {
             caller,
             rerouting,
             generation,
-        };
-        self.begin_call(read_of_main(), Owner::Refused(Box::new(refused)));
+        });
+        if std::mem::take(&mut refused.rerouting.was_unreachable) {
+            refused.rerouting.give_up = rerouting.give_up.min(now + FORWARD);
+            return self.pause(now + RECONNECT_DELAY, refused);
+        }
+        self.begin_call(read_of_main(), Owner::Refused(refused));
     }
 
     /// Its read of `main` has ended.
@@ -77,8 +95,12 @@ impl<C: Caller> Node<C> {
                 Span(PAUSE.0 * (refused.rerouting.attempts - 1) / ROUTINGS)
             }
         };
-        let at = self.paused.partition_point(|(due, _)| *due <= now + pause);
-        self.paused.insert(at, (now + pause, refused));
+        self.pause(now + pause, refused);
+    }
+
+    fn pause(&mut self, until: Time, refused: Box<Refused<C>>) {
+        let at = self.paused.partition_point(|(due, _)| *due <= until);
+        self.paused.insert(at, (until, refused));
     }
 
     /// Ends the pauses that are over.

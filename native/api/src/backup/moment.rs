@@ -200,7 +200,7 @@ impl Backup {
             }
             let envelope = self
                 .main
-                .envelope(Origin::NODE, &Operation::Backup(self.id, step));
+                .envelope(Origin::NODE, Operation::Backup(self.id, step));
             let response = self.forwarder.lock().await.ask(node, envelope);
             response.await
         };

@@ -10,7 +10,10 @@ use crate::group::{Group, Located, Origin, Served};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
+use raftwerk_channels::clock;
+use raftwerk_channels::node::{NodeHandle, NodeInput};
 use raftwerk_core::ReadPath;
+use raftwerk_core::{Span, Time};
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::Store;
 use raftwerk_net::background;
@@ -21,8 +24,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
+
+use tokio::time::{Instant, sleep_until};
 
 /// Writes are held back for at most this long.
 pub const HOLD: Duration = Duration::from_millis(200);
@@ -73,11 +76,11 @@ pub struct Size {
 }
 
 /// The copies that a node keeps, and its hold.
-#[derive(Default)]
 pub struct Pins {
+    node: Arc<NodeHandle>,
     backups: Mutex<BTreeMap<u64, Backup>>,
     /// The backup for which writes wait, and until when.
-    hold: watch::Sender<Option<(u64, Instant)>>,
+    pause: Mutex<(u64, Time)>,
 }
 
 struct Backup {
@@ -93,28 +96,29 @@ enum Pinned {
 }
 
 impl Pins {
-    /// Returns when a write may be proposed.
-    pub async fn admit_write(&self) {
-        if let Some(until) = self.held_until() {
-            // Boxed to keep the future of a write small.
-            let resumed = Box::pin(async {
-                let mut hold = self.hold.subscribe();
-                let _ = timeout_at(until, hold.wait_for(Option::is_none)).await;
-            });
-            resumed.await;
+    pub fn new(node: &Arc<NodeHandle>) -> Pins {
+        Pins {
+            node: Arc::clone(node),
+            backups: Mutex::default(),
+            pause: Mutex::default(),
         }
     }
 
-    /// Until when writes are held back, if they are.
-    pub fn held_until(&self) -> Option<Instant> {
-        let (_, until) = (*self.hold.borrow())?;
-        (Instant::now() < until).then_some(until)
+    /// Pauses writes, unless they are already paused.
+    fn pause(&self, id: u64) {
+        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        if pause.1 <= clock::now() {
+            *pause = (id, clock::now() + Span(HOLD.as_micros() as u64));
+            self.node.send(NodeInput::PauseWrites(pause.1));
+        }
     }
 
     fn resume(&self, id: u64) {
-        let is_own = |hold: &mut (u64, Instant)| hold.0 == id;
-        self.hold
-            .send_if_modified(|hold| hold.take_if(is_own).is_some());
+        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        if pause.0 == id {
+            pause.1 = Time(0);
+            self.node.send(NodeInput::PauseWrites(pause.1));
+        }
     }
 
     /// Makes room for the copies of a backup, until its node falls silent.
@@ -174,9 +178,9 @@ pub async fn pin(
     hold: bool,
 ) -> Result<Served<u64>, ApiError> {
     let pins = &group.node.pins;
-    if hold && group.leads() && pins.held_until().is_none() {
+    if hold && group.leads() {
         pins.open(id)?;
-        pins.hold.send_replace(Some((id, Instant::now() + HOLD)));
+        pins.pause(id);
     }
     let operation = Operation::Backup(id, Step::Pin { hold });
     match group

@@ -6,7 +6,8 @@
 //! A cluster that replaces a lost one writes to a subdirectory until it is restored, so that the lost
 //! cluster's last backup remains the newest file.
 
-use super::{Moment, copy_with, head_of, queued_permit};
+use super::moment::Moment;
+use super::{copy_with, head_of, queued_permit};
 use crate::groups::Groups;
 use raftwerk_disk::backup::{LOST_REVISIONS, Partial};
 use raftwerk_kv::Store;

@@ -9,6 +9,7 @@ use super::proto::authpb::{self};
 use super::{Call, pb};
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
+use crate::service::ChangeAccess;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::access::{Caller, Change, Password, Permission};
 use raftwerk_node::settings::Settings;
@@ -136,10 +137,7 @@ async fn current(call: &Call) -> Result<(Option<pb::ResponseHeader>, Arc<Setting
 async fn change(call: &Call, change: Change) -> Result<Option<pb::ResponseHeader>, Status> {
     // This also waits for an election.
     let (header, _) = current(call).await?;
-    call.etcd
-        .users
-        .change_access::<Status>(&call.caller, change)
-        .await?;
+    call.submit(&ChangeAccess(change)).await??;
     Ok(header)
 }
 

@@ -4,13 +4,14 @@
 //! as a voter is listed as such, and is promoted when it runs (`profile`).
 
 use super::{Call, pb};
-use crate::members::change_members;
+use crate::groups::Scope;
+use crate::service::Internal;
 use raftwerk_net::grpc::Code::{
     FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown,
 };
 use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Member, Settings};
-use raftwerk_wire::client::{MemberChange, MemberStatus};
+use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberStatus};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 
@@ -48,7 +49,7 @@ pub async fn add(
         }
         Ok::<_, Status>(())
     };
-    call.group.change_settings(begin).await?;
+    call.change_settings(begin).await?;
     let used = call.group.node.peers.roster.used();
     let free = |id: &u64| !used.contains(*id) && call.group.node.url(*id).is_none();
     let (id, url) = ((1..).find(free).unwrap_or_default(), peer_urls[0].clone());
@@ -63,7 +64,7 @@ pub async fn add(
         member.promote = !request.is_learner;
         Ok(())
     };
-    call.group.change_settings(record).await?;
+    call.change_settings(record).await?;
     let members = members(&call, true).await?;
     let member = Some(find(&members, id)?.clone());
     Ok(pb::MemberAddResponse {
@@ -101,7 +102,7 @@ pub async fn update(
         member.peer_urls.clone_from(&peer_urls);
         Ok::<_, Status>(())
     };
-    call.group.change_settings(record).await?;
+    call.change_settings(record).await?;
     let members = members(&call, true).await?;
     Ok(pb::MemberUpdateResponse {
         header: call.header(0),
@@ -200,8 +201,16 @@ fn unused_urls(
 
 /// Makes a change. Returns the members after it, as the leader knows them.
 async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
-    let changed = change_members(&call.group, change).await;
-    let list = changed.map_err(|error| match error.kind() {
+    let request = ChangeRequest {
+        change,
+        force: false,
+    };
+    let changed = call
+        .etcd
+        .groups
+        .request(&Internal(Scope::ByKeys), &request)
+        .await;
+    let (_, list) = changed.map_err(|error| match error.kind() {
         ErrorKind::UnknownMember => NOT_FOUND,
         ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition
             .says("etcdserver: can only promote a learner member which is in sync with leader"),
@@ -211,5 +220,5 @@ async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, St
         ErrorKind::NoLivingMajority => Unavailable.says("etcdserver: unhealthy cluster"),
         _ => error.into(),
     })?;
-    Ok(described(call, list.members))
+    Ok(described(call, list.result.members))
 }

@@ -1,9 +1,11 @@
 //! The errors of etcd, word by word: its clients look the texts up in tables. They try another
 //! member only after `Unavailable`.
 
+use crate::service::TooExpensive;
 use raftwerk_kv::{CommandError, StoreError};
 use raftwerk_net::grpc::Code::{
-    FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, Unavailable,
+    FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
+    Unavailable,
 };
 use raftwerk_net::grpc::Status;
 pub use raftwerk_net::grpc::errors::{BUSY, STOPPED, TIMED_OUT, TOO_LARGE, is_timeout};
@@ -54,6 +56,12 @@ impl From<RequestError> for Status {
             RequestError::Node(error) => error.into(),
             RequestError::Other(status) => status,
         }
+    }
+}
+
+impl From<TooExpensive> for Status {
+    fn from(error: TooExpensive) -> Status {
+        ResourceExhausted.because(error.0)
     }
 }
 

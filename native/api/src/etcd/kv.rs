@@ -114,7 +114,7 @@ async fn record_compaction(call: &Call, revision: u64) -> Result<bool, Status> {
         }
         Ok(is_new)
     };
-    call.etcd.groups.main.change_settings(record).await
+    call.change_settings(record).await
 }
 
 fn alone(operation: Operation) -> Command {

@@ -1,25 +1,19 @@
 //! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
 use super::errors::{NO_LEADER, RequestError, WRONG_ANSWER};
-use super::memory::KEY_BYTES;
 use super::methods::Requests;
 use super::{Call, pb};
 use crate::etcd::errors::refused;
 use crate::leases::random_id;
-use crate::service::{Lookup, RenewLease, RevokeLease};
+use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
 use raftwerk_net::background;
-use raftwerk_net::budget::response;
 use raftwerk_net::grpc::Status;
-use raftwerk_wire::access::Right;
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
-
-/// The memory of a lease in a list: its id, and that id encoded.
-const LEASE_BYTES: usize = 24;
 
 /// Requests of one stream that are in progress together, and so share a round to the followers.
 const TOGETHER: usize = 64;
@@ -90,12 +84,10 @@ pub async fn time_to_live(
 ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
     let id = request.id;
     let left = seconds(&call, id).await?;
-    let store = call.store(true).await?;
-    if request.keys {
-        call.group
-            .node
-            .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
-    }
+    let store = match request.keys {
+        true => call.submit(&LeaseKeys(id)).await?.0,
+        false => call.store(true).await?,
+    };
     let lease = store.lease(id).zip(left);
     let keys = match request.keys {
         true => keys_of(store.clone(), id).await?,
@@ -113,14 +105,6 @@ pub async fn time_to_live(
 
 /// The keys of a lease. There may be too many for the thread of the event loop.
 async fn keys_of(store: Store, id: i64) -> Result<Vec<Bytes>, Status> {
-    let counted = store.clone();
-    let bytes = move || {
-        counted
-            .keys_of_lease(id)
-            .map(|key| KEY_BYTES + key.len())
-            .sum()
-    };
-    response::reserve(background::run(bytes).await?).await?;
     let keys = move || {
         store
             .keys_of_lease(id)
@@ -135,9 +119,7 @@ pub async fn list(
     call: Call,
     _: pb::LeaseLeasesRequest,
 ) -> Result<pb::LeaseLeasesResponse, Status> {
-    let store = call.store(true).await?;
-    let bytes = LEASE_BYTES * store.leases().count();
-    response::reserve(bytes).await?;
+    let store = call.submit(&LeaseIds).await?;
     let leases = store.leases().map(|lease| pb::LeaseStatus { id: lease.id });
     let response = pb::LeaseLeasesResponse {
         header: call.header(store.revision()),

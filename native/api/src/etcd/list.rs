@@ -3,15 +3,14 @@
 
 use super::encode::{Encode, Shared, range_with};
 use super::errors::{LEARNER, refused};
-use super::memory::KEY_BYTES;
 use super::{Call, pb, requests, responses};
 use crate::limits::LIST_MAX;
 use crate::pieces::gather;
+use crate::service::{count_keys, read_keys};
 use prost::Message;
 use prost::encoding::message::encoded_len;
-use raftwerk_kv::{KeyValue, Keys, Range, RangeResult, Store};
+use raftwerk_kv::{KeyValue, Keys, Range, Store};
 use raftwerk_net::background;
-use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Outgoing, Status};
 use std::iter::from_fn;
 
@@ -63,38 +62,13 @@ async fn scan(call: &Call, range: Range, fresh: bool) -> Result<List, Status> {
         let outgoing = background::run(move || paged(store, range, header, count));
         return Ok(List::Paged(outgoing.await?));
     }
-    let found = read(store, range).await?;
+    let found = read_keys(store, range).await?.map_err(refused)?;
     let response = if found.items.len() > LIST_MAX {
         background::run(move || responses::range(header, found)).await?
     } else {
         responses::range(header, found)
     };
     Ok(List::Read(Shared(response)))
-}
-
-/// Reads keys when there is memory for them. The event loop runs on this thread, too, so many are read on
-/// another.
-pub async fn read(store: Store, range: Range) -> Result<RangeResult, Status> {
-    response::reserve(KEY_BYTES * store.keys_read(&range)).await?;
-    let found = if matches!(range.keys, Keys::One(_))
-        || (range.revision == 0 && count(&store, &range.keys) <= LIST_MAX as u64)
-    {
-        store.read(&range)
-    } else {
-        background::run(move || store.read(&range)).await?
-    };
-    let found = found.map_err(refused)?;
-    response::shrink(KEY_BYTES * found.items.len());
-    Ok(found)
-}
-
-/// How many of these keys exist now.
-fn count(store: &Store, keys: &Keys) -> u64 {
-    let range = Range {
-        count_only: true,
-        ..Range::of(keys.clone())
-    };
-    store.read(&range).map_or(0, |found| found.count)
 }
 
 /// The number of keys in the interval of a long list whose pages are cheap. With a filter, another order
@@ -111,7 +85,7 @@ fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
         ..Range::of(range.keys.clone())
     };
     let is_cheap = *range == plain && [0, store.revision()].contains(&range.revision);
-    Some(count(store, &range.keys)).filter(|count| is_cheap && is_long(*count))
+    Some(count_keys(store, &range.keys)).filter(|count| is_cheap && is_long(*count))
 }
 
 /// gRPC sends the length first, so the keys are read twice.

@@ -9,11 +9,13 @@ use super::proto::v3electionpb::{
 };
 use super::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use super::{Call, kv, pb, responses};
+use crate::service::WatchError;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Watch};
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::locks::{KeyUpdate, first_of};
+use raftwerk_wire::access::Right;
 
 const NO_KEY: Status = Code::Unknown.says("\"leader\" field must be provided");
 
@@ -29,7 +31,10 @@ pub async fn unlock(
     UnlockRequest { key }: UnlockRequest,
 ) -> Result<UnlockResponse, Status> {
     let update = KeyUpdate::unlock(&key);
-    let header = if call.may_read(&update.range().keys).is_ok() {
+    let may_read = call.group.node.authorize(&call.caller, |rights| {
+        rights.keys(Right::Read, &update.range().keys)
+    });
+    let header = if may_read.is_ok() {
         change(&call, update).await?.header
     } else {
         // A condition needs the right to read.
@@ -122,12 +127,14 @@ async fn transact(call: &Call, command: Command) -> Result<pb::TxnResponse, Stat
 
 /// Waits for the first change after a revision. `None`: it is compacted.
 async fn next_change(call: &Call, keys: Keys, after: u64) -> Result<Option<Change>, Status> {
-    let (_, Ok(mut watcher)) = call.watch(Watch::new(keys, after), false).await? else {
+    let (_, Ok(mut subscription)) = call.watch(Watch::new(keys, after), false).await? else {
         return Ok(None);
     };
-    let update = watcher.next().await.ok();
-    call.may_read(watcher.keys())?;
-    Ok(update.map(|mut update| update.events.swap_remove(0).change))
+    match subscription.next().await {
+        Ok(mut update) => Ok(Some(update.events.swap_remove(0).change)),
+        Err(WatchError::Compacted(_)) => Ok(None),
+        Err(WatchError::Rejected(error)) => Err(call.status(error)),
+    }
 }
 
 /// In these services, etcd keeps only the text of an error.

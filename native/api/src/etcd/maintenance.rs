@@ -7,9 +7,11 @@ use super::snapshot::{CHECKSUM, Snapshot};
 use super::{Call, responses};
 use crate::backup;
 use crate::etcd::errors::refused;
-use crate::group::Origin;
-use crate::members::transfer_to;
+use crate::group::Fence;
+use crate::groups::Scope;
+use crate::members::Transfer;
 use crate::ranges::Ranges;
+use crate::service::Internal;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Store, StoreError};
@@ -93,7 +95,7 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
             AlarmAction::Deactivate => Vec::from_iter(entry.filter(|entry| alarms.remove(entry))),
         })
     };
-    let alarms = call.group.change_settings(act).await?.into_iter();
+    let alarms = call.change_settings(act).await?.into_iter();
     let alarms = alarms.map(|(member_id, alarm)| pb::AlarmMember {
         member_id,
         alarm: alarm_type(alarm).into(),
@@ -180,22 +182,12 @@ pub fn snapshot(
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let begin = move |permit: SemaphorePermit<'static>| async move {
-        let fresh = call.has_leader();
-        let (path, query) = (
-            call.group.local_path(fresh).await,
-            backup::Source::query(fresh),
-        );
-        let found = call
-            .group
-            .read(call.origin(), path, &query)
-            .await
-            .map_err(|error| call.status(error))?;
-        let source = backup::Source::of(found.result)?;
-        call.check_again()?;
-        if call.head.range.is_empty() {
-            call.check_range(&raftwerk_kv::Keys::all())?;
-        }
-        let copy = backup::copy(&call.group, source, Default::default()).await?;
+        let fence = if call.head.range.is_empty() {
+            Fence::Always
+        } else {
+            Fence::None
+        };
+        let copy = call.submit(&backup::Export { fence }).await?;
         let snapshot = background::run(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
         let pieces = backup::stream(permit, move |to| snapshot.write(to)).boxed();
@@ -230,14 +222,12 @@ pub async fn move_leader(
     call: Call,
     request: pb::MoveLeaderRequest,
 ) -> Result<pb::MoveLeaderResponse, Status> {
+    let (groups, ranges) = (&call.etcd.groups, Ranges::new(&call.etcd.groups));
+    let transfer = Transfer(&ranges, Some(request.target_id));
     if call.names_range() {
-        let groups = &call.etcd.groups;
-        let (range, to) = (
-            groups.named(&call.head.range, false).await?,
-            request.target_id,
-        );
-        let ranges = Ranges::new(groups);
-        ranges.transfer(&range, Origin::NODE, Some(to)).await?;
+        groups
+            .request(&Internal(Scope::Named(&call.head.range)), &transfer)
+            .await?;
         return Ok(pb::MoveLeaderResponse::default());
     }
     let (status, target) = (call.group.status().await?, request.target_id);
@@ -252,7 +242,7 @@ pub async fn move_leader(
         return Err(FailedPrecondition.says("etcdserver: bad leader transferee"));
     }
     if target != status.node {
-        transfer_to(&call.group, target).await?;
+        groups.request(&Internal(Scope::ByKeys), &transfer).await?;
     }
     Ok(pb::MoveLeaderResponse::default())
 }

@@ -3,13 +3,13 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
 
-use crate::group::Group;
-use crate::members::change_members;
+use crate::group::{Group, Origin};
 use crate::members::ids::keep_used_ids;
+use crate::members::make_change;
 use crate::{ApiOptions, NodeInfo};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{FollowUp, Member, Settings};
-use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -88,7 +88,11 @@ async fn follow_up(main: &Group) -> Result<(), ApiError> {
             continue;
         };
         if due == FollowUp::Promote {
-            change_members(main, MemberChange::Promote { id }).await?;
+            let request = ChangeRequest {
+                change: MemberChange::Promote { id },
+                force: false,
+            };
+            make_change(main, Origin::NODE, &request).await?;
         }
         main.change_settings(|settings: &mut Settings| {
             match settings.members.get_mut(&id) {

@@ -4,12 +4,14 @@
 use super::errors::{TIMED_OUT, TOO_LARGE};
 use super::methods::{self, interruptible, until};
 use super::{Call, Etcd};
+use crate::service::{Context, Operation};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::client::channel::{self, CallError};
 use raftwerk_net::grpc::{Head, Messages, Outgoing, Responses, Status, deadline};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::future::pending;
@@ -18,16 +20,29 @@ use std::sync::Arc;
 /// The methods that may write and return large responses.
 const WRITES: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
 
+/// Opens a call at a replica.
+struct Connect<'a> {
+    call: &'a Call,
+    path: &'a str,
+}
+
+impl Operation for Connect<'_> {
+    type Reply = (channel::Requests, channel::Responses);
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        cx.group
+            .proxy_call(self.call.head.forwarded, self.path, &metadata(self.call))
+            .await
+    }
+}
+
 /// Returns the replica's responses.
 pub(super) async fn forward(
     call: Call,
     path: &str,
     requests: Messages,
 ) -> Result<Responses, Status> {
-    call.group.holder(call.head.forwarded)?;
-    let headers = metadata(&call);
-    let opened = call.group.proxy_call(path, &headers).await;
-    let (upstream, responses) = opened.map_err(|error| call.status(error))?;
+    let (upstream, responses) = call.submit(&Connect { call: &call, path }).await?;
     let may_write = WRITES.iter().any(|name| path.ends_with(name));
     let sending = send(requests, upstream, call.etcd.limits.value_bytes);
     let responses = until(sending, receive(responses, may_write));

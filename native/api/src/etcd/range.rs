@@ -2,11 +2,10 @@
 
 use super::errors::NO_LEADER;
 use super::{Call, proxy};
-use crate::group::Group;
+use crate::group::{Fence, Group};
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Responses, Status};
-use raftwerk_wire::access::AccessError;
 use raftwerk_wire::ranges::MAIN;
 
 /// Methods that are about the cluster, not about a store.
@@ -40,16 +39,11 @@ impl Call {
         !self.head.range.is_empty() && self.head.range != MAIN
     }
 
-    /// A client that has not chosen a store would take the silence of `main` for the absence of these keys.
-    /// So would one that has chosen `main`, once keys have been handed over.
-    pub(super) fn check_range(&self, keys: &Keys) -> Result<(), Status> {
-        if !self.head.range.is_empty() && self.group.node.settings().ranges.hand_overs == 0 {
-            return Ok(());
-        }
-        match self.group.check_claims(|| vec![keys.clone()]) {
-            // The probe counts this one refusal as healthy. An empty answer would hide a real key.
-            Err(_) if self.is_probe(keys) => Err(AccessError::Denied(String::new()).into()),
-            checked => Ok(checked?),
+    pub(super) fn fence(&self) -> Fence {
+        if self.head.range.is_empty() {
+            Fence::Always
+        } else {
+            Fence::AfterMigration
         }
     }
 

@@ -5,9 +5,10 @@
 //! page, and as in etcd, the call fails if a compaction overtakes it.
 
 use super::encode::Shared;
-use super::errors::LEARNER;
-use super::{Call, list, pb, requests, responses};
+use super::errors::{LEARNER, refused};
+use super::{Call, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
+use crate::service::read_keys;
 use futures_util::{Stream, TryStreamExt, stream};
 use raftwerk_kv::{KeyValue, Order, Range};
 use raftwerk_net::budget::{Part, response};
@@ -93,7 +94,7 @@ impl Reader {
         (self.page, self.part) = Default::default();
         let store = self.call.scan(vec![range.keys.clone()], fresh).await?;
         let revision = store.revision();
-        let found = list::read(store, range.clone()).await?;
+        let found = read_keys(store, range.clone()).await?.map_err(refused)?;
         let left = wanted - found.items.len() as u64;
         let last = found.items.last().filter(|_| found.more && left > 0);
         self.rest = last.map(|last| Range {

@@ -6,7 +6,6 @@
 
 use super::encode::Shared;
 use super::errors::{COMPACTED, STOPPED};
-use super::memory::KEY_BYTES;
 use super::methods::Requests;
 use super::pb::watch_create_request::FilterType;
 use super::pb::watch_request::RequestUnion;
@@ -14,13 +13,12 @@ use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
 use super::{Call, requests, responses};
 use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_EVENTS, ETCD_WATCH_PROGRESS};
+use crate::service::{Subscription, WatchError};
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
-use raftwerk_channels::watches::Watcher;
-use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Watch};
+use raftwerk_kv::{Compacted, Event, Keys, Watch};
 use raftwerk_net::background;
-use raftwerk_net::budget::response;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
 use std::collections::{BTreeMap, VecDeque};
@@ -64,7 +62,7 @@ struct WatchStream {
 }
 
 struct OpenWatch {
-    watcher: Watcher,
+    subscription: Subscription,
     /// It begins after this revision.
     after: u64,
     fragments: bool,
@@ -180,13 +178,13 @@ impl WatchStream {
         };
         let keys = requests::keys(key, &request.range_end)?;
         if matches!(&keys, Keys::Between(first, end) if end <= first) {
-            return Ok(self.refusal("mvcc: watcher range is empty"));
+            return Ok(self.rejection("mvcc: watcher range is empty"));
         }
         if request.watch_id != 0 && self.watches.contains_key(&request.watch_id) {
-            return Ok(self.refusal("mvcc: duplicate watch ID provided on the WatchStream"));
+            return Ok(self.rejection("mvcc: duplicate watch ID provided on the WatchStream"));
         }
         let Ok(start) = u64::try_from(request.start_revision) else {
-            return Ok(self.refusal(&COMPACTED.message));
+            return Ok(self.rejection(&COMPACTED.message));
         };
         let after = start.saturating_sub(1);
         let mut watch = Watch::new(keys, after);
@@ -200,20 +198,20 @@ impl WatchStream {
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
             opened = self.call.watch(watch, false).await;
         }
-        let (revision, watcher) = match opened {
+        let (revision, subscription) = match opened {
             Ok(opened) => opened,
             Err(status) if status.code == Code::Unavailable => return Err(status),
-            Err(status) => return Ok(self.refusal(&reason(status))),
+            Err(status) => return Ok(self.rejection(&reason(status))),
         };
         let id = match request.watch_id {
             0 => self.free_id(),
             id => id,
         };
-        match watcher {
+        match subscription {
             Err(compacted) => self.follows = Some(self.compacted(id, compacted)),
-            Ok(watcher) => {
+            Ok(subscription) => {
                 let watch = OpenWatch {
-                    watcher,
+                    subscription,
                     after,
                     fragments: request.fragment,
                     wants_progress: request.progress_notify,
@@ -251,8 +249,10 @@ impl WatchStream {
 
     /// Wakes the watches that have lost keys to a range, so that they are cancelled.
     fn wake_taken(&mut self) {
-        let is_taken = |watch: &OpenWatch| self.call.check_range(watch.watcher.keys()).is_err();
-        let taken = self.watches.iter().filter(|(_, watch)| is_taken(watch));
+        let taken = self
+            .watches
+            .iter()
+            .filter(|(_, watch)| watch.subscription.has_lost_keys());
         let taken: Vec<i64> = taken.map(|(id, _)| *id).collect();
         taken.into_iter().for_each(|id| self.make_due(id));
     }
@@ -272,79 +272,36 @@ impl WatchStream {
     async fn events(&mut self, id: i64) -> Option<WatchResponse> {
         let watch = self.watches.get_mut(&id)?;
         watch.is_due = false;
-        let (mut events, mut bytes, mut fragment) = (Vec::new(), 0, false);
-        // How many events belong to revisions that are complete.
-        let mut whole = 0;
-        let mut is_full = false;
-        while !is_full {
-            if fragment && !response::is_reserved() {
-                let mut rest = watch.watcher.rest_of_revision();
-                if watch.fragments {
-                    rest = rest.min(ETCD_WATCH_BYTES / EVENT_BYTES);
-                }
-                // An event may have its key twice, as it is and as it was.
-                response::wait(2 * KEY_BYTES * (events.len() + rest)).await;
-            } else if fragment {
-                // The event loop runs on this thread, too.
-                tokio::task::consume_budget().await;
-            }
-            match watch.watcher.try_next() {
-                Ok(Some(update)) => {
-                    bytes += update.events.iter().map(Event::bytes).sum::<usize>();
-                    events.extend(update.events.into_iter().map(responses::event));
-                    fragment = update.fragment;
-                    whole = if fragment { whole } else { events.len() };
-                    self.newest = self.newest.max(update.revision);
-                    is_full = match fragment {
-                        true => watch.fragments && bytes >= ETCD_WATCH_BYTES,
-                        false => {
-                            bytes >= ETCD_WATCH_BYTES
-                                || events.len() >= ETCD_WATCH_EVENTS
-                                || response::is_reserved()
-                        }
-                    };
-                }
-                Ok(None) => break,
-                Err(compacted) => {
-                    let may_read = self.call.may_read(watch.watcher.keys()).is_ok();
-                    self.watches.remove(&id);
-                    self.follows = Some(self.compacted(id, compacted));
-                    events.truncate(whole);
-                    if events.is_empty() || !may_read {
-                        return self.follows.take();
-                    }
-                    return Some(self.with_events(id, events));
-                }
-            }
-        }
-        // After the read: the settings are then at least as new as the events.
-        let keys = watch.watcher.keys();
-        let allowed = self.call.may_read(keys).map_err(Status::from);
-        if let Err(status) = allowed.and_then(|()| self.call.check_range(keys)) {
-            self.watches.remove(&id);
-            let ended = self.refusal(&reason(status));
-            return Some(WatchResponse {
-                watch_id: id,
-                created: false,
-                ..ended
-            });
+        let batch = match watch
+            .subscription
+            .next_batch(watch.fragments, responses::event)
+            .await
+        {
+            Ok(batch) => batch,
+            Err(error) => return Some(self.cancel(id, error)),
+        };
+        let (events, fragment) = (batch.events, batch.fragment);
+        self.newest = self.newest.max(batch.revision);
+        if let Some(compacted) = batch.compacted {
+            self.follows = Some(self.cancel(id, WatchError::Compacted(compacted)));
+            return Some(self.with_events(id, events));
         }
         if !std::mem::replace(&mut watch.is_sleeping, true) {
             self.sleeping
-                .push(watch.watcher.woken().map(move |()| id).boxed());
+                .push(watch.subscription.woken().map(move |()| id).boxed());
         }
         if events.is_empty() && (watch.silence < 2 || watch.after > self.call.revision()) {
             return None;
         }
         watch.silence = 0;
         if events.is_empty() {
-            let progress = watch.watcher.progress();
+            let progress = watch.subscription.progress();
             self.newest = self.newest.max(progress);
             return Some(self.response_at(id, progress));
         }
         if fragment {
             self.unfinished = Some(id);
-        } else if is_full {
+        } else if batch.is_full {
             self.make_due(id);
         }
         Some(WatchResponse {
@@ -353,12 +310,24 @@ impl WatchStream {
         })
     }
 
+    fn cancel(&mut self, id: i64, error: WatchError) -> WatchResponse {
+        self.watches.remove(&id);
+        match error {
+            WatchError::Compacted(compacted) => self.compacted(id, compacted),
+            WatchError::Rejected(error) => WatchResponse {
+                watch_id: id,
+                created: false,
+                ..self.rejection(&reason(self.call.status(error)))
+            },
+        }
+    }
+
     /// Answers a request for progress if all watches have come that far, or lets them read.
     fn progress(&mut self) -> Option<WatchResponse> {
         let behind = self
             .watches
             .iter()
-            .filter(|(_, watch)| watch.watcher.progress() < self.newest);
+            .filter(|(_, watch)| watch.subscription.progress() < self.newest);
         let behind: Vec<i64> = behind.map(|(id, _)| *id).collect();
         if behind.is_empty() {
             self.progress_rounds = 0;
@@ -391,7 +360,7 @@ impl WatchStream {
         }
     }
 
-    fn refusal(&self, why: &str) -> WatchResponse {
+    fn rejection(&self, why: &str) -> WatchResponse {
         WatchResponse {
             created: true,
             canceled: true,

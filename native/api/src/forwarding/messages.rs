@@ -10,9 +10,10 @@ use raftwerk_kv::Range;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::client::ChangeRequest;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// An operation, and what the other node needs in order to check it.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Head<O> {
     /// The sender has identified it.
     pub caller: Caller,
@@ -32,11 +33,12 @@ pub enum Operation {
         paged: bool,
     },
     /// Reads a page of keys. Unlike in a transaction, the bounds may be longer than any key. Unless
-    /// `long` is set, an answer that is not small is refused as too large, since it would delay others.
+    /// `large` is set, a large response is rejected, because it would delay others.
     Range {
         path: Option<ReadPath>,
         range: Range,
-        long: bool,
+        #[serde(rename = "long")]
+        large: bool,
     },
     /// Reads the keys of a lease. Its times are fields of the reply.
     Lease(i64),
@@ -60,8 +62,12 @@ pub enum Operation {
 }
 
 impl EncodeHead for Head<Operation> {
-    fn encode(&self) -> Bytes {
-        serde_json::to_vec(self)
+    fn encode(&self, is_large: bool) -> Bytes {
+        let mut head = Cow::Borrowed(self);
+        if is_large && let Operation::Range { large, .. } = &mut head.to_mut().operation {
+            *large = true;
+        }
+        serde_json::to_vec(&*head)
             .expect("all keys are strings")
             .into()
     }
@@ -73,7 +79,7 @@ impl Operation {
         use Operation::*;
         match self {
             Write { paged: false }
-            | Range { long: false, .. }
+            | Range { large: false, .. }
             | KeepAlive(_)
             | LeaseToChange(_)
             | StaleLease(_)
@@ -103,7 +109,7 @@ mod tests {
             let read = Operation::Range {
                 path: None,
                 range: Range::of(raftwerk_kv::Keys::all()),
-                long: large,
+                large,
             };
             for operation in [read, Operation::Write { paged: large }] {
                 assert_eq!(operation.lane() != Operation::KeepAlive(7).lane(), large);

@@ -26,7 +26,7 @@ impl Group {
             leader => leader,
         };
         if let Request::Write(_) = call.request {
-            call.settings = origin.unconfirmed;
+            (call.settings, call.is_throttled) = (origin.unconfirmed, true);
             if origin.has_session {
                 call.policy.effect = Effect::Idempotent;
             }
@@ -47,7 +47,7 @@ impl Group {
         call: Call,
         query: Query,
         envelope: Option<Envelope>,
-        memory: Vec<Part>,
+        memory: Part,
     ) -> impl Future<Output = Result<Completion, ApiError>> + use<'_> {
         let (kind, envelope) = (Kind::of(&call.request), envelope.map(Arc::new));
         let (forwarded, queue_timeout) = (origin.forwarded, origin.queue_timeout());
@@ -79,16 +79,18 @@ impl Group {
     }
 
     /// The wire form of an operation that the receiver authorizes.
-    pub fn envelope(&self, origin: Origin, operation: &Operation) -> Envelope {
+    pub fn envelope(&self, origin: Origin, operation: Operation) -> Envelope {
+        let lane = operation.lane();
         let settings = &self.node.local_settings;
         let head = Head {
             caller: origin.caller.clone(),
             settings: settings.may_need_users().then(|| settings.get().revision),
             names_range: origin.names_range,
-            operation: operation.clone(),
+            operation,
         };
         Envelope {
-            lane: operation.lane(),
+            lane,
+            is_large: false.into(),
             head: Some(Box::new(head)),
             message: ForwardedRequest {
                 settings: origin.unconfirmed,
@@ -107,9 +109,9 @@ impl Group {
     ) -> Result<Served<T>, ApiError> {
         let mut call = self.prepare(origin, Request::Admin(request));
         call.force = matches!(operation, Operation::Change(change) if change.force);
-        let envelope = Some(self.envelope(origin, operation));
+        let envelope = Some(self.envelope(origin, operation.clone()));
         match self
-            .call(origin, call, Query::Barrier, envelope, Vec::new())
+            .call(origin, call, Query::Barrier, envelope, Part::default())
             .await?
         {
             Completion::Admin(AdminOutcome::Ended(end)) => Ok(Served {

@@ -1,13 +1,26 @@
 //! Which keys a request may use in a group, now that the map may have changed since it was routed.
 
 use super::{Group, Origin};
-use crate::groups::{HEADER_ROUTED, old_map, wrong_range};
-use crate::{Answer, ApiCall};
+use crate::Answer;
+use crate::groups::{old_map, wrong_range};
 use axum::body::Body;
 use axum::http::Response;
 use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::ranges::HEADER_RANGE;
+
+/// How `main` treats a read or watch of keys that belong to a range.
+#[derive(Clone, Copy)]
+pub enum Fence {
+    /// No check beyond [`Group::check_map`].
+    None,
+    /// It fails with `old_map`, and is rerouted.
+    Reroute,
+    /// It fails with `wrong_range`, because an empty result would suggest that the keys do not exist.
+    Always,
+    /// The same once any keys have migrated, for a client that selected `main`.
+    AfterMigration,
+}
 
 impl Origin<'_> {
     /// The error for keys that a hand-over has taken from a store, for now or for good.
@@ -33,6 +46,16 @@ impl Origin<'_> {
 }
 
 impl Group {
+    pub fn check_fence(&self, fence: Fence, keys: &Keys) -> Result<(), ApiError> {
+        let check = || self.check_claims(|| vec![keys.clone()]);
+        match fence {
+            Fence::None => Ok(()),
+            Fence::Reroute => check().map_err(|_| old_map()),
+            Fence::AfterMigration if self.node.settings().ranges.hand_overs == 0 => Ok(()),
+            Fence::Always | Fence::AfterMigration => check(),
+        }
+    }
+
     /// Refuses keys of a range that a client has sent to `main` by name.
     pub fn check_claims(&self, keys: impl FnOnce() -> Vec<Keys>) -> Result<(), ApiError> {
         let settings = self.node.settings();
@@ -70,9 +93,9 @@ impl Group {
     }
 
     /// The part of these keys that a request may see here.
-    pub fn visible(&self, call: &ApiCall, keys: Keys) -> Keys {
+    pub fn visible(&self, origin: Origin, keys: Keys) -> Keys {
         match &self.range {
-            Some(range) if !call.names_range() || call.headers.contains_key(HEADER_ROUTED) => {
+            Some(range) if !origin.names_range => {
                 let nothing = || Keys::Between(Default::default(), Default::default());
                 keys.overlap(&range.keys).unwrap_or_else(nothing)
             }

@@ -2,13 +2,18 @@
 
 use super::Kind;
 use crate::ApiCall;
+use crate::checks;
 use crate::forwarding::Reply;
+use crate::groups::Scope;
 use crate::limits::FORWARDED_QUEUE_WAIT;
+use crate::login::Credentials;
+use crate::service::Client;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::forward::Patience;
 use raftwerk_wire::client::HEADER_SESSION;
+use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -54,8 +59,18 @@ impl Origin<'_> {
     }
 }
 
-impl ApiCall {
-    pub fn origin(&self) -> Origin<'_> {
+impl Client for ApiCall {
+    fn scope(&self) -> Scope<'_> {
+        self.headers
+            .get(HEADER_RANGE)
+            .map_or(Scope::ByKeys, |name| Scope::Named(name.as_bytes()))
+    }
+
+    fn credentials(&self) -> Credentials {
+        checks::credentials(self.path(), &self.headers, self.remote.as_deref())
+    }
+
+    fn origin(&self) -> Origin<'_> {
         Origin {
             caller: &self.caller,
             forwarded: self.forwarded(),

@@ -83,18 +83,6 @@ impl Group {
         }
     }
 
-    /// Brings the settings up to date for a request that cannot confirm them by itself.
-    pub async fn confirm<'a>(&self, mut origin: Origin<'a>) -> Result<Origin<'a>, ApiError> {
-        if let Some(revision) = origin.unconfirmed.take() {
-            self.main().sync_settings(origin).await?;
-            let settings = &self.node.local_settings;
-            if settings.may_need_users() && settings.has_new_secret(revision) {
-                return Err(AccessError::BadToken.into());
-            }
-        }
-        Ok(origin)
-    }
-
     /// A lease has no owner, so a check that involves one needs the store to find its keys. Without a
     /// local replica the request is forwarded, and checked again there.
     async fn check(

@@ -3,7 +3,7 @@
 
 use super::Group;
 use crate::groups::{HEADER_ROUTED, address};
-use crate::limits::{CONNECT, FORWARD, RETRY_DELAY};
+use crate::limits::{CONNECT, FORWARD};
 use crate::login::Logins;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue, Request, header};
@@ -16,7 +16,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::watch::HEADER_LAST_EVENT;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Largest error response that is read from a replica.
 const PROBLEM_BYTES: usize = 256 << 10;
@@ -32,21 +32,30 @@ impl Group {
         best.ok_or_else(none)
     }
 
-    /// Proxies a `GET` with a streaming response, retrying until a replica responds.
+    /// Proxies a `GET` with a streaming response.
     pub async fn proxy_get(&self, call: &ApiCall) -> Answer {
-        self.holder(call.forwarded())?;
+        let node = self.holder(call.forwarded())?;
         check_size(&call.target, &self.proxy_headers(call))?;
-        self.connect(|node| self.get_at(node, call)).await?
+        self.node.takes_part(false)?;
+        let opened = timeout(FORWARD, self.get_at(node, call)).await;
+        opened
+            .map_err(|_| self.with_advice(ApiError::no_leader()))?
+            .ok_or_else(|| self.unreachable())?
     }
 
     /// Opens a gRPC call at a replica. Retrying is safe, because no message has been sent yet.
     pub async fn proxy_call(
         &self,
+        forwarded: bool,
         path: &str,
         headers: &HeaderMap,
     ) -> Result<(Requests, Responses), ApiError> {
+        let node = self.holder(forwarded)?;
         check_size(path, headers)?;
-        self.connect(|node| self.call_at(node, path, headers)).await
+        self.node.takes_part(false)?;
+        self.call_at(node, path, headers)
+            .await
+            .ok_or_else(|| self.unreachable())
     }
 
     /// A fresh token for `caller`. The request's own token may have expired when a watch reconnects.
@@ -55,27 +64,12 @@ impl Group {
         token.ok()?.try_into().ok()
     }
 
-    /// Opens a stream at the best replica, retrying while none is reachable.
-    async fn connect<T, F: Future<Output = Option<T>>>(
-        &self,
-        open: impl Fn(u64) -> F,
-    ) -> Result<T, ApiError> {
-        self.node.takes_part(false)?;
-        let attempts = async {
-            loop {
-                if let Ok(node) = self.holder(false)
-                    && let Some(stream) = open(node).await
-                {
-                    return Ok(stream);
-                }
-                if self.node.settings().ranges.is_retired(self.number()) {
-                    return Err(crate::old_map());
-                }
-                sleep(RETRY_DELAY / 4).await;
-            }
-        };
-        let opened = Box::pin(timeout(FORWARD, attempts)).await;
-        opened.unwrap_or_else(|_| Err(self.with_advice(ApiError::no_leader())))
+    /// The service reroutes after either of these errors.
+    fn unreachable(&self) -> ApiError {
+        match self.node.settings().ranges.is_retired(self.number()) {
+            true => crate::old_map(),
+            false => ApiError::not_leader(),
+        }
     }
 
     async fn call_at(

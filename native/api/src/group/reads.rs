@@ -13,6 +13,7 @@ use raftwerk_channels::inbox::answer::{QueryResult, ReadResult, TimeToLive};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::background;
+use raftwerk_net::budget::Part;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Executor;
 use raftwerk_node::{Request, Subject};
@@ -34,46 +35,24 @@ impl Group {
     pub async fn read(
         &self,
         origin: Origin<'_>,
-        mut path: Option<ReadPath>,
+        path: Option<ReadPath>,
         query: &Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        let (mut long, mut starting) = (false, None);
-        loop {
-            let result = {
-                let call = self.prepare(
-                    origin,
-                    Request::Read {
-                        path,
-                        subject: query.subject(),
-                    },
-                );
-                let envelope = match call.policy.executor {
-                    Executor::Here | Executor::LeaderHere | Executor::Direct => None,
-                    Executor::Leader | Executor::Any => {
-                        Some(self.query_envelope(origin, path, query, long)?)
-                    }
-                };
-                self.call(origin, call, query.clone(), envelope, Vec::new())
+        let result = {
+            let subject = query.subject();
+            let mut call = self.prepare(origin, Request::Read { path, subject });
+            // Splits and moves start replicas on running nodes, which clients should not notice.
+            call.falls_back = path.is_none() && self.range.is_some();
+            let envelope = match call.policy.executor {
+                Executor::Here | Executor::LeaderHere | Executor::Direct => None,
+                Executor::Leader | Executor::Any => Some(self.query_envelope(origin, path, query)?),
             };
-            let error = match result.await {
-                Ok(Completion::Read(found)) => {
-                    return self.served(origin, query.keys().as_ref(), found);
-                }
-                Ok(Completion::Forwarded(node, reply)) => {
-                    return results::decode(query, node, &reply);
-                }
-                Ok(_) => unreachable!("a reply matches its request"),
-                Err(error) => error,
-            };
-            match error.kind() {
-                // Only the other node knows which connection the response needs.
-                ErrorKind::AnswerTooLarge if !long => long = true,
-                // Splits and moves start replicas on running nodes, which clients should not notice.
-                ErrorKind::Starting if path.is_none() && self.range.is_some() => {
-                    (path, starting) = (Some(ReadPath::Follower), Some(error))
-                }
-                _ => return Err(starting.unwrap_or(error)),
-            }
+            self.call(origin, call, query.clone(), envelope, Part::default())
+        };
+        match result.await? {
+            Completion::Read(found) => self.served(origin, query.keys().as_ref(), found),
+            Completion::Forwarded(node, reply) => results::decode(query, node, &reply),
+            _ => unreachable!("a reply matches its request"),
         }
     }
 
@@ -157,10 +136,10 @@ impl Group {
                 subject: Subject::Store,
             },
         );
-        let envelope = Some(self.envelope(origin, operation));
+        let envelope = Some(self.envelope(origin, operation.clone()));
         Ok(
             match self
-                .call(origin, call, Query::All, envelope, Vec::new())
+                .call(origin, call, Query::All, envelope, Part::default())
                 .await?
             {
                 Completion::Read(found) => {

@@ -15,10 +15,15 @@ use raftwerk_wire::lease::LeaseList;
 /// The result type of some [`Query`].
 pub trait FromResult: Send + Sized + 'static {
     fn from_result(result: QueryResult) -> Self;
+
+    /// The memory to reserve before it is encoded.
+    fn response_bytes(&self) -> usize {
+        0
+    }
 }
 
 macro_rules! from_result {
-    ($($variant:ident($type:ty),)*) => {$(
+    ($($variant:ident($type:ty) $(sized by $bytes:ident)?,)*) => {$(
         impl FromResult for $type {
             fn from_result(result: QueryResult) -> Self {
                 match result {
@@ -26,6 +31,10 @@ macro_rules! from_result {
                     _ => unreachable!("a result matches its query"),
                 }
             }
+
+            $(fn response_bytes(&self) -> usize {
+                $bytes(self)
+            })?
         }
     )*};
 }
@@ -33,11 +42,17 @@ macro_rules! from_result {
 from_result! {
     Range(Result<RangeResult, StoreError>),
     Kept(Option<Lease>),
-    Lease(Option<LeaseState>),
+    Lease(Option<LeaseState>) sized by lease_bytes,
     LeaseTime(TimeToLive),
     Leases(LeaseList),
     Watcher(Result<Watcher, WatchRefusal>),
     All(Box<Store>),
+}
+
+fn lease_bytes(lease: &Option<LeaseState>) -> usize {
+    lease
+        .as_ref()
+        .map_or(0, |lease| crate::kv::json_bound(&lease.items))
 }
 
 impl Served<QueryResult> {
@@ -47,19 +62,18 @@ impl Served<QueryResult> {
 }
 
 impl Group {
-    /// The wire form of a query. `long` selects the connection for large responses.
+    /// The wire form of a query.
     pub(super) fn query_envelope(
         &self,
         origin: Origin,
         path: Option<ReadPath>,
         query: &Query,
-        long: bool,
     ) -> Result<Envelope, ApiError> {
         let operation = match *query {
             Query::Range(ref range) => Operation::Range {
                 path,
                 range: range.clone(),
-                long,
+                large: false,
             },
             Query::KeepAlive(id) => Operation::KeepAlive(id),
             Query::LeaseToChange(id) if path.is_none() => Operation::StaleLease(id),
@@ -76,7 +90,7 @@ impl Group {
                 return Err(ApiError::stopping());
             }
         };
-        Ok(self.envelope(origin, &operation))
+        Ok(self.envelope(origin, operation))
     }
 }
 

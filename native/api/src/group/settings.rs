@@ -17,7 +17,7 @@ impl Group {
         Ok(())
     }
 
-    pub(super) async fn sync_settings(&self, origin: Origin<'_>) -> Result<(), ApiError> {
+    pub async fn sync_settings(&self, origin: Origin<'_>) -> Result<(), ApiError> {
         // After a 504, a client would not know that its write was never begun.
         self.barrier(origin)
             .await
@@ -27,23 +27,29 @@ impl Group {
             })
     }
 
-    /// Changes the newest settings, and starts again if another change came between. Nothing is
-    /// written if they stay the same.
-    ///
-    /// # Errors
-    /// That of `change`, or of the cluster.
-    pub async fn change_settings<T, E: From<ApiError>>(
+    /// [`Group::update_settings`] for the node's own tasks. Returns the result of `change`.
+    pub async fn change_settings<T: Send>(
         &self,
-        change: impl Fn(&mut Settings) -> Result<T, E>,
-    ) -> Result<T, E> {
+        change: impl Fn(&mut Settings) -> Result<T, ApiError> + Sync,
+    ) -> Result<T, ApiError> {
+        let mut result = None;
+        let mut update = |settings: &mut Settings| result.insert(change(settings)).is_ok();
+        self.update_settings(&mut update).await?;
+        result.expect("the function has run")
+    }
+
+    /// Updates the settings by compare-and-swap, unless `change` returns false or changes nothing.
+    pub async fn update_settings(
+        &self,
+        change: &mut (dyn FnMut(&mut Settings) -> bool + Send),
+    ) -> Result<(), ApiError> {
         let until = Instant::now() + REQUEST;
         while Instant::now() < until {
             self.barrier(Origin::NODE).await?;
             let before = self.node.settings();
             let mut after = Settings::clone(&before);
-            let result = change(&mut after)?;
-            if after == *before {
-                return Ok(result);
+            if !change(&mut after) || after == *before {
+                return Ok(());
             }
             let value = serde_json::to_vec(&after).expect("all keys are texts or numbers");
             let command = Command::SetSettings {
@@ -51,18 +57,18 @@ impl Group {
                 value: value.into(),
             };
             if command.validate().is_err() {
-                return Err(settings_too_large().into());
+                return Err(settings_too_large());
             }
             if let Answer::Compared {
                 succeeded: true, ..
             } = self.execute(command).await?
             {
-                return Ok(result);
+                return Ok(());
             }
         }
         let why = "conflict with concurrent settings changes. Nothing was changed; try again \
                    shortly";
-        Err(ApiError::new(ErrorKind::Overloaded, why).into())
+        Err(ApiError::new(ErrorKind::Overloaded, why))
     }
 }
 

@@ -53,20 +53,20 @@ impl Group {
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
-        let mut memory = Vec::new();
-        if entry.len() > BUDGET_SMALL || self.node.pins.held_until().is_some() {
+        let mut memory = Part::default();
+        if entry.len() > BUDGET_SMALL && !origin.forwarded {
             let admitted = Box::pin(timeout(
                 origin.queue_timeout(),
-                self.admit(origin, entry.len()),
+                self.large_writes.wait(entry.len()),
             ));
             memory = admitted.await.map_err(|_| error(Refusal::Overloaded))?;
         }
-        let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
-        let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
-        match self
-            .call(origin, call, Query::Barrier, envelope, memory)
-            .await?
-        {
+        let result = {
+            let call = self.prepare(origin, raftwerk_node::Request::Write(entry));
+            let envelope = (!origin.forwarded).then(|| self.write_envelope(origin, lane));
+            self.call(origin, call, Query::Barrier, envelope, memory)
+        };
+        match result.await? {
             Completion::Written(applied) => match applied.answer {
                 Answer::Deleted { revision: 1, .. } | Answer::LeasesRevoked { revision: 1, .. }
                     if self.was_recovered() =>
@@ -83,25 +83,12 @@ impl Group {
         }
     }
 
-    /// Limits the large writes ahead of a small one in the log, and pauses writes for a backup.
-    async fn admit(&self, origin: Origin<'_>, bytes: usize) -> Vec<Part> {
-        let mut memory = Vec::new();
-        if !origin.forwarded {
-            memory.push(self.begun.wait(bytes).await);
-        }
-        if self.leads() {
-            memory.push(self.uncommitted.wait(bytes).await);
-            self.node.pins.admit_write().await;
-        }
-        memory
-    }
-
     fn write_envelope(&self, origin: Origin, lane: Lane) -> Envelope {
         let paged = lane == Lane::PagedWrites;
         if paged || !self.has_checked(origin) {
             return Envelope {
                 lane,
-                ..self.envelope(origin, &Operation::Write { paged })
+                ..self.envelope(origin, Operation::Write { paged })
             };
         }
         let mut envelope = Envelope {

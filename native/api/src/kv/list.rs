@@ -1,16 +1,16 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
 use super::{fitting, json_bound, limit_of, long_page, merged, path_of};
-use crate::group::{Group, Served};
+use crate::group::{Group, Origin, Served};
 use crate::groups::{Groups, across};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::query::{Query, bytes};
-use crate::service::Lookup;
+use crate::service::{Context, Lookup, Operation};
 use crate::txn::refused;
-use crate::{Answer, ApiCall, deferred_json};
+use crate::{Answer, ApiCall, json};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::Request;
+use axum::http::{Request, StatusCode};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Page, Payload, Range};
 use raftwerk_net::limits::BUDGET_MEDIUM;
@@ -30,7 +30,7 @@ pub struct Listing {
 
 impl Listing {
     /// The keys that are left for this page and those after it.
-    pub fn keys(&self) -> Keys {
+    pub fn remaining(&self) -> Keys {
         Keys::prefix(&self.prefix).after(self.after.as_deref())
     }
 }
@@ -51,24 +51,59 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
         past,
         limit,
     };
-    let attempt = || routed(&groups, &call, &listing);
-    groups.rerouted(call.origin(), attempt).await
+    match groups.request(&call, &listing).await?.1 {
+        Listed::Merged(merged) => Ok(json(StatusCode::OK, &merged.page)),
+        Listed::Single(group, found) => {
+            let (page, served) = found.split();
+            let response = match json_bound(&page.items) {
+                ..=BUDGET_MEDIUM => json(StatusCode::OK, &shown(&page)),
+                _ => long_page::respond(page).await?,
+            };
+            group.with_range(Ok(served.stamp(response, path)))
+        }
+    }
 }
 
-async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
-    let keys = Keys::prefix(&listing.prefix);
-    match &groups.parts(call, &keys, false).await?[..] {
-        [one, other, ..] if listing.past.is_some() => Err(across(one, other)),
-        parts @ [_, _, ..] => {
-            let page = merged::page(groups, call, listing, parts).await;
-            groups
-                .check_parts(call, &keys, listing.path.is_some(), parts)
-                .await?;
-            page
+/// A page from one group, or from several.
+pub enum Listed {
+    Single(Arc<Group>, Served<Page>),
+    Merged(merged::Merged),
+}
+
+impl Operation for Listing {
+    type Reply = Listed;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let keys = Keys::prefix(&self.prefix);
+        match &cx.parts(&keys, false).await?[..] {
+            [one, other, ..] if self.past.is_some() => Err(across(one, other)),
+            parts @ [_, _, ..] => {
+                let page = merged::page(cx, self, parts).await;
+                cx.check_parts(&keys, self.path.is_some(), parts).await?;
+                page.map(Listed::Merged)
+            }
+            _ => {
+                let group = cx.single(&keys)?;
+                let page = read(&group, cx.origin, self).await?;
+                Ok(Listed::Single(group, page))
+            }
         }
-        _ => {
-            let group = groups.route(call, || vec![keys.clone()]).await?;
-            group.with_range(page(&group, call, listing).await)
+    }
+
+    fn response_bytes(reply: &Listed) -> usize {
+        match reply {
+            Listed::Merged(merged) => merged.bytes,
+            Listed::Single(group, page) => match json_bound(&page.result.items) {
+                bytes @ ..=BUDGET_MEDIUM => bytes,
+                // A large page is streamed, so only values copied from another node take memory.
+                _ if page.node == group.node.id => 0,
+                _ => page
+                    .result
+                    .items
+                    .iter()
+                    .map(|kv| kv.key.len() + kv.value.len())
+                    .sum(),
+            },
         }
     }
 }
@@ -76,16 +111,16 @@ async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
 /// The page of one group.
 pub async fn read(
     group: &Group,
-    call: &ApiCall,
+    origin: Origin<'_>,
     listing: &Listing,
 ) -> Result<Served<Page>, ApiError> {
     let range = Range {
         revision: listing.past.unwrap_or(0),
         limit: listing.limit as u64,
-        ..Range::of(group.visible(call, listing.keys()))
+        ..Range::of(group.visible(origin, listing.remaining()))
     };
     let (found, mut served) = Lookup::page(listing.path, range)
-        .at(group, call.origin())
+        .at(group, origin)
         .await?
         .split();
     let found = found.map_err(refused)?;
@@ -96,17 +131,6 @@ pub async fn read(
     };
     served.revision = page.revision;
     Ok(served.with(page))
-}
-
-async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
-    let (page, served) = read(group, call, listing).await?.split();
-    let bytes = json_bound(&page.items);
-    let response = if bytes <= BUDGET_MEDIUM {
-        deferred_json(bytes, || shown(&page)).await?
-    } else {
-        long_page::respond(page, served.node != group.node.id).await?
-    };
-    Ok(served.stamp(response, listing.path))
 }
 
 /// As much of a page as fits into an answer.

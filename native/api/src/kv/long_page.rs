@@ -13,7 +13,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use raftwerk_kv::{KeyValue, Page, Payload};
 use raftwerk_net::background;
-use raftwerk_net::budget::{Part, response};
+use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::problem::ApiError;
 use serde::Serialize;
@@ -22,10 +22,8 @@ use std::iter::{from_fn, once};
 /// Bytes of a value that are encoded at a time: a multiple of three, which needs no padding in base64.
 const STEP: usize = 6 << 10;
 
-/// The response. If the page `is_copy` from another node, its values take memory until it is sent.
-pub async fn respond(page: Page, is_copy: bool) -> Answer {
-    let copied = page.items.iter().filter(|_| is_copy);
-    response::reserve(copied.map(|kv| kv.key.len() + kv.value.len()).sum()).await?;
+/// Streams a page.
+pub async fn respond(page: Page) -> Answer {
     let measured = background::run(move || encode(page)).await;
     let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
     let headers = [

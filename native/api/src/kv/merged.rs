@@ -3,13 +3,13 @@
 
 use super::json_length;
 use super::list::{self, Listing};
-use crate::groups::Groups;
 use crate::limits::LIST_BYTES;
 use crate::query::bytes;
-use crate::{Answer, ApiCall, deferred_json};
+use crate::service::Context;
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Merging copies keys and values. Beyond this many bytes, a request needs one of [`LARGE_MERGES`].
 const SMALL_MERGE_BYTES: usize = 32 << 10;
@@ -17,6 +17,13 @@ const SMALL_MERGE_BYTES: usize = 32 << 10;
 /// Bounds the copies that are not charged yet. Reserving response memory up front could deadlock,
 /// because a forwarded read waits for the same budget.
 static LARGE_MERGES: Semaphore = Semaphore::const_new(4);
+
+/// A merged page, and the length of its JSON.
+pub struct Merged {
+    pub page: ListPage,
+    pub bytes: usize,
+    _permit: Option<SemaphorePermit<'static>>,
+}
 
 /// The keys so far.
 #[derive(Default)]
@@ -54,27 +61,30 @@ impl Merger {
 }
 
 /// Reads only those groups that can still reach into the page.
-pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[String]) -> Answer {
+pub async fn page(
+    cx: &Context<'_>,
+    listing: &Listing,
+    parts: &[String],
+) -> Result<Merged, ApiError> {
     let (mut merger, mut revisions, settings) =
-        (Merger::default(), Vec::new(), groups.node.settings());
-    let permit = OnceCell::new();
+        (Merger::default(), Vec::new(), cx.groups.node.settings());
+    let mut permit = None;
     for name in parts {
         if let Some(range) = settings.ranges.named(name)
             && (merger.is_beyond(range.from.as_bytes())
-                || range.keys().overlap(&listing.keys()).is_none())
+                || range.keys().overlap(&listing.remaining()).is_none())
         {
             continue;
         }
-        let group = groups.named(name.as_bytes(), false).await?;
-        let part = call.part(name);
-        let found = list::read(&group, &part, listing).await?.result;
+        let (group, origin) = cx.part(name).await?;
+        let found = list::read(&group, origin, listing).await?.result;
         let bytes: usize = found
             .items
             .iter()
             .map(|kv| size_of::<Item>() + kv.key.len() + kv.value.len())
             .sum();
-        if merger.bytes + bytes > SMALL_MERGE_BYTES {
-            permit.get_or_init(|| LARGE_MERGES.acquire()).await;
+        if merger.bytes + bytes > SMALL_MERGE_BYTES && permit.is_none() {
+            permit = LARGE_MERGES.acquire().await.ok();
         }
         let page = list::shown(&found);
         revisions.push(RangeRevision {
@@ -90,5 +100,9 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
         revision: 0,
         revisions,
     };
-    deferred_json(merger.bytes, || page).await
+    Ok(Merged {
+        page,
+        bytes: merger.bytes,
+        _permit: permit,
+    })
 }

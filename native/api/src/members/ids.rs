@@ -4,7 +4,9 @@
 //! leaves only a gap: it becomes a member by a second request.
 
 use crate::group::Group;
+use crate::groups::{Groups, Scope};
 use crate::limits::MAX_NODE_ID;
+use crate::service::{ChangeSettings, Internal};
 use crate::{Answer, json};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -19,7 +21,8 @@ use std::time::Duration;
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers with the id.
-pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
+pub async fn reserve(State(groups): State<Arc<Groups>>) -> Answer {
+    let main = &groups.main;
     let members = main.status_with_members().await?.members;
     let next = |settings: &mut Settings| {
         let (links, roster) = (&main.node.peers.links, &main.node.peers.roster);
@@ -33,7 +36,10 @@ pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
         }
         Ok(settings.last_id)
     };
-    Ok(json(StatusCode::OK, &main.change_settings(next).await?))
+    let (_, id) = groups
+        .request(&Internal(Scope::ByKeys), &ChangeSettings(&next))
+        .await?;
+    Ok(json(StatusCode::OK, &id?))
 }
 
 /// Copies the used IDs to the settings. A node that catches up from a snapshot then also knows the members

@@ -2,7 +2,7 @@
 
 use super::Ranges;
 use crate::group::{Group, Origin, Served};
-use crate::members::hand_over;
+use crate::members::transfer_leadership;
 use raftwerk_net::problem::ApiError;
 
 use raftwerk_wire::client::Transferred;
@@ -19,7 +19,7 @@ impl Ranges {
         origin: Origin<'_>,
         to: Option<u64>,
     ) -> Result<Served<Transferred>, ApiError> {
-        let done = hand_over(group, origin, to).await?;
+        let done = transfer_leadership(group, origin, to).await?;
         let leader = done.result.leader;
         for _ in 0..ATTEMPTS {
             let mut map = self.node.settings().ranges.clone();

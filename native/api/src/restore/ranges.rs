@@ -4,10 +4,11 @@
 //! end in the same request as that of `main`, and before it: so their keys do not show before the users are
 //! in force, and `main` is importing as long as anything is left to do.
 
-use super::{entry, submit};
+use super::{entry, propose};
 use crate::group::{Group, Origin};
-use crate::groups::{Groups, old_map};
+use crate::groups::{Groups, Scope, old_map};
 use crate::ranges::Ranges;
+use crate::service::{Context, Internal, Operation};
 use futures_util::future::try_join_all;
 use raftwerk_disk::backup::{RevisionClock, SavedRange};
 use raftwerk_kv::{ImportStep, Keys};
@@ -46,43 +47,50 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
     for range in saved {
         // Placement may change the map at the same time.
         groups
-            .rerouted(Origin::NODE, || add(groups, map, range))
+            .request(&Internal(Scope::ByKeys), &AddRange(map, range))
             .await?;
     }
     Ok(())
 }
 
 /// Adds a range unless it exists, and restores its span.
-async fn add(groups: &Groups, map: &Ranges, saved: &SavedRange) -> Result<(), ApiError> {
-    let SavedRange { name, from, to, .. } = saved.clone();
-    let change = RangeChange::Add { name, from, to };
-    // A new cluster has no revisions to preserve, so it needs no migration.
-    if groups.main.store(true).await?.revision() > 1 {
-        map.change(change.clone()).await?;
-        map.await_hand_over().await;
+struct AddRange<'a>(&'a Ranges, &'a SavedRange);
+
+impl Operation for AddRange<'_> {
+    type Reply = ();
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (groups, AddRange(map, saved)) = (cx.groups, self);
+        let SavedRange { name, from, to, .. } = SavedRange::clone(saved);
+        let change = RangeChange::Add { name, from, to };
+        // A new cluster has no revisions to preserve, so it needs no migration.
+        if groups.main.store(true).await?.revision() > 1 {
+            map.change(change.clone()).await?;
+            map.await_hand_over().await;
+        }
+        let view = map.view().await?;
+        if view.map.hand_over.is_some() {
+            return Err(old_map());
+        }
+        let impossible = |why| {
+            ApiError::new(
+                ErrorKind::NotPossible,
+                format!("{why}. No keys were restored"),
+            )
+        };
+        let mut next = view.map.clone();
+        if let Some(decision) = view.request(&change).map_err(impossible)? {
+            next.apply(&decision);
+        }
+        for range in next.ranges.iter_mut().filter(|range| saved.is(range)) {
+            range.span = saved.span.clone().or(range.span.take());
+        }
+        if next == view.map {
+            return Ok(());
+        }
+        next.generation = view.map.generation + 1;
+        map.propose(next).await
     }
-    let view = map.view().await?;
-    if view.map.hand_over.is_some() {
-        return Err(old_map());
-    }
-    let impossible = |why| {
-        ApiError::new(
-            ErrorKind::NotPossible,
-            format!("{why}. No keys were restored"),
-        )
-    };
-    let mut next = view.map.clone();
-    if let Some(decision) = view.request(&change).map_err(impossible)? {
-        next.apply(&decision);
-    }
-    for range in next.ranges.iter_mut().filter(|range| saved.is(range)) {
-        range.span = saved.span.clone().or(range.span.take());
-    }
-    if next == view.map {
-        return Ok(());
-    }
-    next.generation = view.map.generation + 1;
-    map.propose(next).await
 }
 
 /// Tells a recovered range what its old group knew about hand-overs. Its bounds cannot change until it has its
@@ -141,7 +149,7 @@ pub async fn finish(groups: &Groups, id: u64, ranges: &[SavedRange]) -> Result<(
         let group = groups.named(range.name.as_bytes(), false).await?;
         let (keys, revision) = (range.keys, range.revision);
         let entry = entry(id, ImportStep::Finish { keys, revision })?;
-        submit(&group, Origin::NODE, entry).await.map(drop)
+        propose(&group, Origin::NODE, &entry).await.map(drop)
     });
     try_join_all(Vec::from_iter(finished)).await.map(drop)
 }
@@ -160,7 +168,7 @@ pub async fn abort(groups: &Groups) -> Result<(), ApiError> {
 
 async fn abort_in(group: &Group) -> Result<(), ApiError> {
     let entry = entry(0, ImportStep::Abort)?;
-    submit(group, Origin::NODE, entry).await.map(drop)
+    propose(group, Origin::NODE, &entry).await.map(drop)
 }
 
 /// How many keys a range has; `None`: it was recovered, and waits for them.
@@ -173,31 +181,38 @@ pub async fn count_keys(group: &Group) -> Result<Option<u64>, ApiError> {
 }
 
 /// Gives a range that has lost its majority a new group, which waits for a restore.
-pub async fn recover(groups: &Groups, map: &Ranges, group: &Group) -> Result<(), ApiError> {
-    let impossible = |why: &str| {
-        let why = format!("{why}. Nothing was changed");
-        ApiError::new(ErrorKind::NotPossible, why)
-    };
-    let main = groups.main.store(true).await?;
-    let view = map.view().await?;
-    let range = view.map.group(group.number());
-    let range = range.ok_or_else(|| {
-        impossible(
-            "specify a range; to recover main, use `raftwerk \
-                                                recover`",
-        )
-    })?;
-    if !view.has_lost_majority(range) {
-        return match count_keys(group).await? {
-            // The step was repeated.
-            None => Ok(()),
-            Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
+pub struct Recover<'a>(pub &'a Ranges);
+
+impl Operation for Recover<'_> {
+    type Reply = ();
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (groups, group, map) = (cx.groups, cx.group, self.0);
+        let impossible = |why: &str| {
+            let why = format!("{why}. Nothing was changed");
+            ApiError::new(ErrorKind::NotPossible, why)
         };
+        let main = groups.main.store(true).await?;
+        let view = map.view().await?;
+        let range = view.map.group(group.number());
+        let range = range.ok_or_else(|| {
+            impossible(
+                "specify a range; to recover main, use `raftwerk \
+                                                recover`",
+            )
+        })?;
+        if !view.has_lost_majority(range) {
+            return match count_keys(group).await? {
+                // The step was repeated.
+                None => Ok(()),
+                Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
+            };
+        }
+        let next = view.recover(range).map_err(|why| impossible(&why))?;
+        if !main.is_importing() {
+            // This changes nothing but the feature level: an older member would misread the new map.
+            abort_in(&groups.main).await?;
+        }
+        map.propose(next).await
     }
-    let next = view.recover(range).map_err(|why| impossible(&why))?;
-    if !main.is_importing() {
-        // This changes nothing but the feature level: an older member would misread the new map.
-        abort_in(&groups.main).await?;
-    }
-    map.propose(next).await
 }

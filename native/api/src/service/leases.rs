@@ -1,13 +1,14 @@
-//! Renews and revokes leases, including those that several groups share (`lease_copies`).
+//! Renews, revokes and lists leases, including those that several groups share (`lease_copies`).
 
-use super::{Execution, Operation};
-use crate::group::{Group, Origin, Served};
-use crate::groups::Groups;
+use super::{Context, KEY_BYTES, Operation};
+use crate::group::Served;
 use crate::lease_copies::Revoked;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Lease};
-use std::sync::Arc;
+use raftwerk_kv::{Command, Lease, Store};
+use raftwerk_net::background;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::access::Right;
 
 /// Restarts the TTL of a lease. The reply has the lease, unless it has expired or was revoked.
 pub struct RenewLease(pub i64);
@@ -15,31 +16,24 @@ pub struct RenewLease(pub i64);
 impl Operation for RenewLease {
     type Reply = Served<Option<Lease>>;
 
-    fn execute<'a>(
-        &'a self,
-        groups: &'a Groups,
-        group: &'a Arc<Group>,
-        origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply> {
-        Box::pin(async move {
-            let group = groups.serving_lease(group, self.0).await;
-            let renewal =
-                group.read_checked(origin, Some(ReadPath::Leader), Query::KeepAlive(self.0));
-            let mut renewed: Self::Reply = renewal.await?.typed();
-            match &renewed.result {
-                Some(lease) if lease.copies.is_some() => {
-                    let is_alive =
-                        Box::pin(groups.renew_copies(&group, origin.caller, self.0)).await?;
-                    renewed.result.take_if(|_| !is_alive);
-                }
-                // A client that learns of the expiry must not find the keys at this node afterwards.
-                None if group.has_store() && renewed.node != group.node.id => {
-                    group.barrier(origin).await?
-                }
-                _ => {}
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let group = cx.groups.serving_lease(cx.group, self.0).await;
+        let renewal =
+            group.read_checked(cx.origin, Some(ReadPath::Leader), Query::KeepAlive(self.0));
+        let mut renewed: Self::Reply = renewal.await?.typed();
+        match &renewed.result {
+            Some(lease) if lease.copies.is_some() => {
+                let is_alive =
+                    Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0)).await?;
+                renewed.result.take_if(|_| !is_alive);
             }
-            Ok(renewed)
-        })
+            // A client that learns of the expiry must not find the keys at this node afterwards.
+            None if group.has_store() && renewed.node != group.node.id => {
+                group.barrier(cx.origin).await?
+            }
+            _ => {}
+        }
+        Ok(renewed)
     }
 }
 
@@ -49,19 +43,70 @@ pub struct RevokeLease(pub i64);
 impl Operation for RevokeLease {
     type Reply = Option<Revoked>;
 
-    fn execute<'a>(
-        &'a self,
-        groups: &'a Groups,
-        group: &'a Arc<Group>,
-        origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply> {
-        Box::pin(async move {
-            let group = groups.serving_lease(group, self.0).await;
-            let command = Command::RevokeLeases {
-                leases: vec![self.0],
-            };
-            group.check_command(origin.caller, &command).await?;
-            groups.revoke_lease(&group, origin, self.0).await
-        })
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let group = cx.groups.serving_lease(cx.group, self.0).await;
+        let command = Command::RevokeLeases {
+            leases: vec![self.0],
+        };
+        group.check_command(cx.origin.caller, &command).await?;
+        cx.groups.revoke_lease(&group, cx.origin, self.0).await
+    }
+}
+
+/// Takes a copy of the store from which the caller may list a lease's keys.
+pub struct LeaseKeys(pub i64);
+
+impl Operation for LeaseKeys {
+    /// The copy, and the size of that list.
+    type Reply = (Store, usize);
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (id, store) = (
+            self.0,
+            cx.group
+                .copy(cx.origin, Some(ReadPath::Follower))
+                .await?
+                .result,
+        );
+        cx.group.node.authorize(cx.origin.caller, |rights| {
+            rights.lease(Right::Read, id, &store)
+        })?;
+        let measured = background::run(move || {
+            let bytes = store
+                .keys_of_lease(id)
+                .map(|key| KEY_BYTES + key.len())
+                .sum();
+            (store, bytes)
+        });
+        measured.await.map_err(|_| ApiError::stopping())
+    }
+
+    fn response_bytes(reply: &Self::Reply) -> usize {
+        reply.1
+    }
+}
+
+/// Takes a copy of the store from which to list all lease IDs.
+pub struct LeaseIds;
+
+impl Operation for LeaseIds {
+    type Reply = Store;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let store = cx
+            .group
+            .copy(cx.origin, Some(ReadPath::Follower))
+            .await?
+            .result;
+        cx.group
+            .node
+            .authorize(cx.origin.caller, |rights| rights.root())?;
+        Ok(store)
+    }
+
+    fn response_bytes(store: &Store) -> usize {
+        /// An ID and its encoding.
+        const LEASE_BYTES: usize = 24;
+        LEASE_BYTES * store.leases().count()
     }
 }

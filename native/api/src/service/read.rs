@@ -1,23 +1,24 @@
 //! Reads. Point reads are answered in the event loop, and scans get a copy of the store.
 
-use super::{Execution, Operation};
-use crate::group::{FromResult, Group, Origin, Served};
-use crate::groups::Groups;
+use super::{Confirmation, Context, KEY_BYTES, Operation};
+use crate::group::{Fence, FromResult, Group, Origin, Served};
+use crate::limits::LIST_MAX;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::{LeaseState, TimeToLive};
-use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError, Watch};
-use raftwerk_node::watches::WatchRefusal;
+use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
+use raftwerk_net::background;
+use raftwerk_net::budget::response;
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::lease::LeaseList;
 use std::marker::PhantomData;
-use std::sync::Arc;
 
 /// Reads one key.
 pub struct Get {
     pub path: Option<ReadPath>,
     pub range: Range,
+    pub fence: Fence,
 }
 
 impl Operation for Get {
@@ -27,20 +28,23 @@ impl Operation for Get {
         vec![self.range.keys.clone()]
     }
 
-    fn execute<'a>(
-        &'a self,
-        _: &'a Groups,
-        group: &'a Arc<Group>,
-        origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply> {
-        Box::pin(async move {
-            let query = Query::Range(self.range.clone());
-            let found: Self::Reply = group.read_checked(origin, self.path, query).await?.typed();
-            if found.result.as_ref().is_ok_and(|found| found.count == 0) {
-                group.check_sibling_read(&self.range.keys).await?;
-            }
-            Ok(found)
-        })
+    fn confirmation(&self) -> Confirmation {
+        self.path
+            .map_or(Confirmation::Never, |_| Confirmation::Implicit)
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let group = cx.group;
+        let query = Query::Range(self.range.clone());
+        let found: Self::Reply = group
+            .read_checked(cx.origin, self.path, query)
+            .await?
+            .typed();
+        if found.result.as_ref().is_ok_and(|found| found.count == 0) {
+            group.check_sibling_read(&self.range.keys).await?;
+        }
+        group.check_fence(self.fence, &self.range.keys)?;
+        Ok(found)
     }
 }
 
@@ -48,6 +52,9 @@ impl Operation for Get {
 pub struct Scan {
     pub path: Option<ReadPath>,
     pub keys: Vec<Keys>,
+    pub fence: Fence,
+    /// A health probe may read a key of a sibling range.
+    pub is_probe: bool,
 }
 
 impl Operation for Scan {
@@ -57,25 +64,85 @@ impl Operation for Scan {
         self.keys.clone()
     }
 
-    fn execute<'a>(
-        &'a self,
-        _: &'a Groups,
-        group: &'a Arc<Group>,
-        origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply> {
-        Box::pin(async move {
-            let store = group.copy(origin, self.path).await?.result;
-            group.check_settings(origin)?;
-            group.node.authorize(origin.caller, |rights| {
-                self.keys
-                    .iter()
-                    .try_for_each(|keys| rights.keys(Right::Read, keys))
-            })?;
-            for keys in &self.keys {
-                store.check_keys(keys).map_err(crate::txn::refused)?;
+    fn confirmation(&self) -> Confirmation {
+        self.path
+            .map_or(Confirmation::Never, |_| Confirmation::Implicit)
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let group = cx.group;
+        let store = group.copy(cx.origin, self.path).await?.result;
+        group.check_settings(cx.origin)?;
+        group.node.authorize(cx.origin.caller, |rights| {
+            self.keys
+                .iter()
+                .try_for_each(|keys| rights.keys(Right::Read, keys))
+        })?;
+        for keys in &self.keys {
+            store.check_keys(keys).map_err(crate::txn::refused)?;
+        }
+        for keys in &self.keys {
+            group.check_fence(self.fence, keys)?;
+            if !self.is_probe {
+                group.check_sibling_read(keys).await?;
             }
-            Ok(store)
-        })
+        }
+        Ok(store)
+    }
+}
+
+/// Reads from the result of a [`Scan`] once there is memory. Large reads run in the background.
+pub async fn read_keys(
+    store: Store,
+    range: Range,
+) -> Result<Result<RangeResult, StoreError>, ApiError> {
+    response::reserve(KEY_BYTES * store.keys_read(&range)).await?;
+    let found = if matches!(range.keys, Keys::One(_))
+        || (range.revision == 0 && count_keys(&store, &range.keys) <= LIST_MAX as u64)
+    {
+        store.read(&range)
+    } else {
+        background::run(move || store.read(&range))
+            .await
+            .map_err(|_| ApiError::stopping())?
+    };
+    // A lock call may wait for long after this read.
+    response::shrink(
+        found
+            .as_ref()
+            .map_or(0, |found| KEY_BYTES * found.items.len()),
+    );
+    Ok(found)
+}
+
+/// How many of these keys currently exist.
+pub fn count_keys(store: &Store, keys: &Keys) -> u64 {
+    let range = Range {
+        count_only: true,
+        ..Range::of(keys.clone())
+    };
+    store.read(&range).map_or(0, |found| found.count)
+}
+
+/// Takes a copy of the local store, for a request that returns no keys.
+pub struct CopyStore {
+    /// Whether the read is linearizable.
+    pub fresh: bool,
+    /// The request needs no authentication.
+    pub is_public: bool,
+}
+
+impl Operation for CopyStore {
+    type Reply = Store;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let path = cx.group.local_path(self.fresh).await;
+        let store = cx.group.copy(cx.origin, path).await?.result;
+        // The node may have learned only now that authentication is enabled.
+        if !self.is_public {
+            cx.group.node.authorize(cx.origin.caller, |_| Ok(()))?;
+        }
+        Ok(store)
     }
 }
 
@@ -105,24 +172,11 @@ impl Lookup<()> {
     pub fn page(path: Option<ReadPath>, range: Range) -> Lookup<Result<RangeResult, StoreError>> {
         Lookup(path, Query::Range(range), PhantomData)
     }
-
-    /// Opens a watch at the local replica.
-    pub fn watch(
-        path: Option<ReadPath>,
-        watch: Watch,
-        from_now: bool,
-    ) -> Lookup<Result<Watcher, WatchRefusal>> {
-        Lookup(path, Query::Watch { watch, from_now }, PhantomData)
-    }
 }
 
 impl<T: FromResult> Lookup<T> {
     /// Runs it once, as one part of a request that spans groups.
-    pub async fn at(
-        &self,
-        group: &Group,
-        origin: Origin<'_>,
-    ) -> Result<Served<T>, raftwerk_net::problem::ApiError> {
+    pub async fn at(&self, group: &Group, origin: Origin<'_>) -> Result<Served<T>, ApiError> {
         Ok(group
             .read_checked(origin, self.0, self.1.clone())
             .await?
@@ -133,12 +187,11 @@ impl<T: FromResult> Lookup<T> {
 impl<T: FromResult> Operation for Lookup<T> {
     type Reply = Served<T>;
 
-    fn execute<'a>(
-        &'a self,
-        _: &'a Groups,
-        group: &'a Arc<Group>,
-        origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply> {
-        Box::pin(self.at(group, origin))
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        self.at(cx.group, cx.origin).await
+    }
+
+    fn response_bytes(reply: &Self::Reply) -> usize {
+        reply.result.response_bytes()
     }
 }

@@ -1,8 +1,8 @@
 //! Writes: the checks for range, permissions and leases, and the reservation for the response.
 
-use super::{Execution, Operation};
-use crate::group::{Group, Origin};
-use crate::groups::{Groups, leases_of, wrong_range};
+use super::{Confirmation, Context, Operation};
+use crate::group::{Group, Origin, stale_settings};
+use crate::groups::{leases_of, wrong_range};
 use raftwerk_channels::call::Lane;
 use raftwerk_kv::{
     Answer, Command, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError, keys_of,
@@ -13,7 +13,6 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::problem::ErrorKind;
-use std::sync::Arc;
 
 /// Executes a valid command.
 pub struct Write {
@@ -37,11 +36,53 @@ impl Write {
         }
     }
 
+    /// Checks the write, reserves `response_bytes`, and hands it to the node.
+    pub(super) async fn propose(
+        &self,
+        cx: &Context<'_>,
+        response_bytes: usize,
+    ) -> Result<AppliedWrite, ApiError> {
+        let group = cx.group;
+        let command = &self.request.command;
+        if let Err(error) = self.check_scope(group, cx.origin) {
+            Box::pin(self.void_sequence(&cx.groups.main)).await?;
+            return Err(error);
+        }
+        // This wait can be long, so permissions are checked both before and after it.
+        if response_bytes > BUDGET_SMALL {
+            self.authorize(cx).await?;
+            response::reserve(response_bytes).await?;
+        }
+        response::mark_write();
+        self.authorize(cx).await?;
+        if let Err(error) = group.check_sibling_write(command).await {
+            if error.kind() == ErrorKind::WrongRange {
+                Box::pin(self.void_sequence(group)).await?;
+            }
+            return Err(error);
+        }
+        cx.groups
+            .check_copies(group, cx.origin.caller, command)
+            .await?;
+        let lane = match response_bytes {
+            _ if self.paged => Lane::PagedWrites,
+            ..=BUDGET_SMALL => Lane::Small,
+            _ => Lane::LargeWrites,
+        };
+        let entry = self.request.encode_with(self.detail).into();
+        group.write(cx.origin, entry, lane).await
+    }
+
     fn uses_leases(&self) -> bool {
         matches!(&self.request.command, Command::Transaction(all) if !leases_of(all).is_empty())
     }
 
-    async fn authorize(&self, group: &Group, origin: Origin<'_>) -> Result<(), ApiError> {
+    pub(super) async fn authorize(&self, cx: &Context<'_>) -> Result<(), ApiError> {
+        let (group, origin) = (cx.group, &cx.origin);
+        // Permission to use a lease depends on its keys, which the settings revision does not cover.
+        if origin.unconfirmed.is_some() && self.uses_leases() && !cx.groups.is_root(origin.caller) {
+            return Err(stale_settings());
+        }
         group
             .check_command(origin.caller, &self.request.command)
             .await?;
@@ -97,45 +138,15 @@ impl Operation for Write {
         keys_of(&self.request.command)
     }
 
-    fn execute<'a>(
-        &'a self,
-        groups: &'a Groups,
-        group: &'a Arc<Group>,
-        mut origin: Origin<'a>,
-    ) -> Execution<'a, Self::Reply> {
-        Box::pin(async move {
-            let command = &self.request.command;
-            if let Err(error) = self.check_scope(group, origin) {
-                Box::pin(self.void_sequence(&groups.main)).await?;
-                return Err(error);
-            }
-            // Permission to use a lease depends on its keys, which the settings revision does not cover.
-            if origin.unconfirmed.is_some() && self.uses_leases() && !groups.is_root(origin.caller)
-            {
-                origin = Box::pin(group.confirm(origin)).await?;
-            }
-            // This wait can be long, so permissions are checked both before and after it.
-            if self.response_bytes > BUDGET_SMALL {
-                self.authorize(group, origin).await?;
-                response::reserve(self.response_bytes).await?;
-            }
-            response::mark_write();
-            self.authorize(group, origin).await?;
-            if let Err(error) = group.check_sibling_write(command).await {
-                if error.kind() == ErrorKind::WrongRange {
-                    Box::pin(self.void_sequence(group)).await?;
-                }
-                return Err(error);
-            }
-            groups.check_copies(group, origin.caller, command).await?;
-            let lane = match self.response_bytes {
-                _ if self.paged => Lane::PagedWrites,
-                ..=BUDGET_SMALL => Lane::Small,
-                _ => Lane::LargeWrites,
-            };
-            let entry = self.request.encode_with(self.detail).into();
-            group.write(origin, entry, lane).await
-        })
+    fn confirmation(&self) -> Confirmation {
+        Confirmation::Implicit
+    }
+
+    fn execute(
+        &self,
+        cx: &Context<'_>,
+    ) -> impl Future<Output = Result<AppliedWrite, ApiError>> + Send {
+        self.propose(cx, self.response_bytes)
     }
 }
 

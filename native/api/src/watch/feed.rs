@@ -1,16 +1,12 @@
-//! A watch of this node's store, with the checks that end it: rights, ranges, and contact with the leader.
+//! Adds progress events to a subscription, and ends it at a revision or when the node is cut off.
 
 use super::compacted;
-use crate::ApiCall;
 use crate::group::Group;
-use crate::groups::old_map;
 use crate::limits::{LEADERLESS, WATCH_PROGRESS};
+use crate::service::{Subscription, WatchError};
 use raftwerk_channels::leadership;
-use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::Update;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Caller;
-use raftwerk_wire::access::Right;
 use std::sync::Arc;
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
@@ -36,25 +32,20 @@ pub enum Item {
 /// An open watch.
 pub struct Feed {
     group: Arc<Group>,
-    watcher: Watcher,
+    subscription: Subscription,
     until: Until,
-    caller: Caller,
-    /// Its keys were routed to `main`, and a new range may take some of them.
-    is_routed: bool,
     begun: bool,
     ended: bool,
 }
 
 impl Feed {
-    pub fn new(group: Arc<Group>, watcher: Watcher, until: Until, call: &ApiCall) -> Feed {
+    pub fn new(group: Arc<Group>, subscription: Subscription, until: Until) -> Feed {
         Feed {
-            ended: matches!(until, Until::Revision(last) if watcher.progress() >= last),
+            ended: matches!(until, Until::Revision(last) if subscription.progress() >= last),
             begun: false,
             group,
-            watcher,
+            subscription,
             until,
-            caller: call.caller.clone(),
-            is_routed: !call.names_range(),
         }
     }
 
@@ -62,7 +53,7 @@ impl Feed {
     /// its last revision, or has failed before.
     pub async fn next(&mut self) -> Result<Option<Item>, ApiError> {
         if !std::mem::replace(&mut self.begun, true) {
-            return Ok(Some(Item::Progress(self.watcher.progress())));
+            return Ok(Some(Item::Progress(self.subscription.progress())));
         }
         if self.ended {
             return Ok(None);
@@ -81,26 +72,19 @@ impl Feed {
 
     async fn item(&mut self) -> Result<Item, ApiError> {
         let update = if let Until::Revision(last) = self.until {
-            let update = self.watcher.try_next().map_err(compacted)?;
+            let update = self.subscription.try_next()?;
             let Some(update) = update.filter(|update| update.revision <= last) else {
                 self.ended = true;
                 return Ok(Item::Progress(last));
             };
             Some(update)
-        } else if let Ok(update) = timeout(WATCH_PROGRESS, self.watcher.next()).await {
-            Some(update.map_err(compacted)?)
+        } else if let Ok(update) = timeout(WATCH_PROGRESS, self.subscription.next()).await {
+            Some(update?)
         } else {
             self.check_node().await?;
-            self.watcher.try_next().map_err(compacted)?
+            self.subscription.try_next()?
         };
-        let keys = self.watcher.keys();
-        if self.is_routed && self.group.check_claims(|| vec![keys.clone()]).is_err() {
-            return Err(old_map());
-        }
-        self.group
-            .node
-            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))?;
-        Ok(update.map_or(Item::Progress(self.watcher.progress()), Item::Changes))
+        Ok(update.map_or(Item::Progress(self.subscription.progress()), Item::Changes))
     }
 
     /// Checks that this node still learns of changes.
@@ -114,5 +98,14 @@ impl Feed {
             known.map_err(|_| ApiError::no_leader())?;
         }
         Ok(())
+    }
+}
+
+impl From<WatchError> for ApiError {
+    fn from(error: WatchError) -> ApiError {
+        match error {
+            WatchError::Compacted(error) => compacted(error),
+            WatchError::Rejected(error) => error,
+        }
     }
 }

@@ -214,11 +214,14 @@ impl Part {
                 // The client has not named it: this node has, by a map that is old now.
                 Err(why) if why.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
                 Err(why)
-                    if why.kind().status() < 503
+                    if (why.kind().status() < 503 && why.kind() != ErrorKind::NotLeader)
                         || why.kind() == ErrorKind::OldMap
                         || failing.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
                 {
-                    return Err(why);
+                    return Err(match why.kind() {
+                        ErrorKind::NotLeader => ApiError::no_leader(),
+                        _ => why,
+                    });
                 }
                 Err(_) => self.source = None,
             }

@@ -33,8 +33,8 @@ pub enum Source {
 impl Source {
     pub fn new(opened: Opened) -> Source {
         match opened {
-            Opened::Here { feed, .. } => Source::Local(Box::new(Stream::new(*feed)), None),
-            Opened::Elsewhere(response) => Source::Remote(Events::new(response.into_body())),
+            Opened::Local { feed, .. } => Source::Local(Box::new(Stream::new(*feed)), None),
+            Opened::Encoded(response) => Source::Remote(Events::new(response.into_body())),
         }
     }
 

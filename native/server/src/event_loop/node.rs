@@ -14,6 +14,7 @@ use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Environment, MAIN, 
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_node::{Reply, WriteOutcome};
 use raftwerk_peers::Peers;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use tracing::{debug, info, warn};
 
@@ -72,7 +73,15 @@ impl EventLoop {
                 }
                 Err(error) => AttemptResult::Failed(Outcome::Unknown, error.problem().clone()),
             },
-            Err(failure) => AttemptResult::Failed(failure.0, failure.1),
+            Err(failure) => match self.node.caller(attempt) {
+                Some(Caller::Call(pending))
+                    if failure.1.error_kind() == ErrorKind::AnswerTooLarge
+                        && pending.use_large_lane() =>
+                {
+                    AttemptResult::Resend
+                }
+                _ => AttemptResult::Failed(failure.0, failure.1),
+            },
         };
         self.own_attempts.remove(&attempt);
         self.node.complete(attempt, result);

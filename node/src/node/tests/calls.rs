@@ -1,4 +1,4 @@
-//! Writes that depend on a settings revision, and writes that find the log full.
+//! Writes that depend on a settings revision, and writes that have to queue.
 
 use super::*;
 
@@ -89,4 +89,79 @@ fn a_burst_waits_for_room_in_the_log_only_if_it_may_queue() {
         rig.until(|rig| rig.answers.len() == BURST);
         assert_eq!(rig.answers.iter().all(Result::is_ok), all_succeed);
     }
+}
+
+fn throttled_put(bytes: usize) -> Call {
+    let entry = raftwerk_kv::Request::from(Command::put("a", "v".repeat(bytes))).encode();
+    Call {
+        is_throttled: true,
+        queue_for: Span::millis(15_000),
+        ..Call::new(MAIN, Request::Write(entry.into()), Patience::Election)
+    }
+}
+
+/// A cluster that has lost its leader, and the node that will win the election.
+fn before_election() -> (Rig, usize) {
+    let start = || {
+        let (mut rig, old) = Rig::settled();
+        rig.silent = Some(old);
+        rig
+    };
+    let winner = |rig: &Rig| {
+        (0..3).find(|&at| {
+            Some(at) != rig.silent && rig.nodes[at].groups[0].leader.leader == Some(at as u64 + 1)
+        })
+    };
+    let (mut trial, mut rig) = (start(), start());
+    trial.until(|rig| winner(rig).is_some());
+    let next = winner(&trial).unwrap();
+    rig.until(|rig| rig.nodes[next].groups[0].leader.leader.is_none());
+    (rig, next)
+}
+
+#[test]
+fn a_write_that_waits_through_an_election_honors_a_backup_pause() {
+    let (mut rig, next) = before_election();
+    let until = rig.now + Span::millis(3_000);
+    rig.call(next, throttled_put(1));
+    rig.nodes[next].handle(rig.now, Input::PauseWrites(until));
+    rig.answer().unwrap();
+    assert!(rig.now >= until);
+}
+
+#[test]
+fn large_writes_that_wait_through_an_election_are_throttled() {
+    let (mut rig, next) = before_election();
+    for _ in 0..8 {
+        rig.call(next, throttled_put(250_000));
+    }
+    rig.delays_apply = true;
+    let (before, until) = (
+        rig.nodes[next][MAIN].applied(),
+        rig.now + Span::millis(2_000),
+    );
+    rig.until(|rig| rig.now >= until);
+    // Four writes, the new leader's empty entry, and possibly the old leader's last one.
+    let committed = rig.nodes[next][MAIN].applicable().0 - before.0;
+    assert!((5..=6).contains(&committed), "{committed}");
+    rig.delays_apply = false;
+    rig.until(|rig| rig.answers.len() == 8);
+    assert!(rig.answers.iter().all(Result::is_ok));
+}
+
+#[test]
+fn a_paused_write_times_out_without_effect_or_resumes_early() {
+    let (mut rig, leader) = Rig::settled();
+    rig.nodes[leader].handle(rig.now, Input::PauseWrites(Time::NEVER));
+    rig.call(
+        leader,
+        Call {
+            queue_for: Span::millis(100),
+            ..throttled_put(1)
+        },
+    );
+    rig.call(leader, throttled_put(1));
+    assert!(rig.answer().unwrap_err().is_overload());
+    rig.nodes[leader].handle(rig.now, Input::PauseWrites(Time(0)));
+    assert!(matches!(rig.answer(), Ok(Answer::Put { revision: 3, .. })));
 }

@@ -4,7 +4,7 @@ use super::*;
 
 impl Rig {
     fn reroute(&mut self, at: usize, rerouting: Rerouting) -> Option<Rerouting> {
-        self.nodes[at].reroute(rerouting, Asker::Client);
+        self.nodes[at].reroute(self.now, rerouting, Asker::Client);
         self.until(|rig| !rig.rerouted.is_empty());
         self.rerouted.remove(0)
     }
@@ -40,4 +40,17 @@ fn a_request_waits_for_a_hand_over_and_goes_on_with_each_of_its_steps() {
         assert_ne!(rig.nodes[0].view().map.hand_over, known);
     }
     assert_eq!(rig.nodes[0].view().map.group_of(b"b1"), 1);
+}
+
+#[test]
+fn an_unreachable_replica_is_retried_without_a_leader_until_the_timeout() {
+    let mut rig = Rig::new();
+    rig.silent = Some(0);
+    let (began, mut next) = (rig.now, Some(Rerouting::new(rig.now, None)));
+    while let Some(last) = next {
+        rig.nodes[0].reroute(rig.now, last.after_unreachable(), Asker::Client);
+        rig.until(|rig| !rig.rerouted.is_empty());
+        next = rig.rerouted.remove(0);
+    }
+    assert_eq!(rig.now.since(began), crate::forward::FORWARD);
 }

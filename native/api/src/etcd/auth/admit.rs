@@ -2,10 +2,8 @@
 
 use crate::checks::Need;
 use crate::etcd::Call;
-use crate::login::Credentials;
-use raftwerk_kv::Keys;
+use crate::service::Client;
 use raftwerk_net::grpc::Status;
-use raftwerk_wire::access::{AccessError, Right};
 
 /// Service and method of a call.
 fn names(call: &Call) -> (&str, &str) {
@@ -45,15 +43,12 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
         }
         return Ok(call);
     }
-    let remote = call.remote.as_ref().filter(|_| !call.is_json);
-    let name = remote.and_then(|remote| remote.common_name.as_deref());
-    let shown = Credentials::new(Some(&call.head.token), name, call.address());
     // These methods confirm the settings as they execute.
     if matches!(
         names(&call).1,
         "Range" | "RangeStream" | "Put" | "Txn" | "DeleteRange"
     ) && !call.names_range()
-        && let Some((caller, revision)) = call.etcd.users.recognize(shown.clone()).await
+        && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials()).await
     {
         return Ok(Call {
             caller,
@@ -65,7 +60,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
         .barrier(call.origin())
         .await
         .map_err(|error| call.status(error))?;
-    match call.etcd.users.identify(shown, need).await {
+    match call.etcd.users.identify(call.credentials(), need).await {
         Ok(caller) => call.caller = caller,
         // Clients expect the refusal of each watch, not of the stream.
         Err(_) if names(&call).0 == "Watch" => {}
@@ -75,23 +70,8 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
 }
 
 impl Call {
-    /// Checks the caller again: the node may have learnt only now that users are enabled.
-    pub(in crate::etcd) fn check_again(&self) -> Result<(), AccessError> {
-        let checked = self.group.node.authorize(&self.caller, |_| Ok(()));
-        checked.or_else(|error| (need(self) == Need::Anybody).then_some(()).ok_or(error))
-    }
-
-    /// Checks that the caller may read these keys now.
-    pub(in crate::etcd) fn may_read(&self, keys: &Keys) -> Result<(), AccessError> {
-        let read = self
-            .group
-            .node
-            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys));
-        read.map_err(|error| match error {
-            // `admit` lets a stream of watches in despite its token. jetcd logs in again only after
-            // this reason.
-            AccessError::Anonymous if !self.head.token.is_empty() => AccessError::BadToken,
-            other => other,
-        })
+    /// Whether its method needs no authentication.
+    pub(in crate::etcd) fn is_public(&self) -> bool {
+        need(self) == Need::Anybody
     }
 }

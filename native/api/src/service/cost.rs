@@ -1,9 +1,24 @@
-//! Refuses a write that would hold up all others, or whose response could not be delivered. Once it is in
-//! the log, it is too late for that, so it is measured at this node's store as that is now.
+//! Estimates a transaction's work and response size from the local store.
+//!
+//! A write cannot be rejected once it is in the log, even if it stalls every member or its response is
+//! too large to deliver.
 
 use crate::limits::{FORWARDED_REPLY_BYTES, WRITE_COMPARED_KEYS, WRITE_READ_KEYS};
 use raftwerk_kv::{Keys, Limits, Operation, Range, Store, Transaction};
-use raftwerk_net::grpc::{Code, Status};
+use raftwerk_net::limits::ANSWERS_BYTES;
+
+/// Why a transaction was rejected without effect.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TooExpensive(pub String);
+
+/// The memory of a key in a response, without the bytes that it shares with the store.
+pub const KEY_BYTES: usize = 256;
+
+/// With this many keys a response is beyond what a budget counts, whatever their values are.
+const COUNTED_KEYS: usize = ANSWERS_BYTES / 4 / KEY_BYTES;
+
+/// The reads of a transaction may cover this many keys together, or twice the store if that is more.
+const TRANSACTION_KEYS: usize = 1 << 20;
 
 /// What a key takes in a response beside its name and its value, at most.
 const NUMBERS_BYTES: usize = 64;
@@ -12,7 +27,7 @@ const NUMBERS_BYTES: usize = 64;
 const LONGEST_KEY_BYTES: usize = Limits::HIGHEST.value_bytes + (64 << 10);
 
 /// Refuses a transaction that visits too many keys. Deletions do not count: they cannot be repeated.
-pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), Status> {
+pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExpensive> {
     let read = longer_branch(transaction, &|operation| match operation {
         Operation::Range(range) => keys_visited(range, store),
         _ => 0,
@@ -26,7 +41,7 @@ pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), Status
     } else {
         return Ok(());
     };
-    Err(Code::ResourceExhausted.because(format!(
+    Err(TooExpensive(format!(
         "a write transaction may {verb} at most {most} keys, but this one would {verb} {keys}. \
          Nothing was done; select fewer keys, or {verb} them in a read-only request"
     )))
@@ -56,7 +71,11 @@ pub fn may_exceed(transaction: &Transaction, store: &Store, most: usize) -> bool
 }
 
 /// Refuses a transaction whose response would have `most` bytes or more. This reads all its keys.
-pub fn check_response(transaction: &Transaction, store: &Store, most: usize) -> Result<(), Status> {
+pub fn check_response(
+    transaction: &Transaction,
+    store: &Store,
+    most: usize,
+) -> Result<(), TooExpensive> {
     let bytes = longer_branch(transaction, &|operation| {
         let found = returned_by(operation).and_then(|range| store.read(&range).ok());
         let items = found.iter().flat_map(|found| &found.items);
@@ -67,20 +86,54 @@ pub fn check_response(transaction: &Transaction, store: &Store, most: usize) -> 
     if bytes < most {
         return Ok(());
     }
-    Err(Code::ResourceExhausted.because(format!(
+    Err(TooExpensive(format!(
         "the response would be {bytes} bytes, but the limit for a write is {most}. Nothing was \
          done; select fewer keys or omit their values"
     )))
 }
 
 /// The keys that an operation returns, unless it is a transaction.
-pub fn returned_by(operation: &Operation) -> Option<Range> {
+fn returned_by(operation: &Operation) -> Option<Range> {
     match operation {
         Operation::Range(range) => Some(range.clone()),
         Operation::Put(put) if put.previous => Some(Range::of(Keys::One(put.key.clone()))),
         Operation::Delete { keys, previous } if *previous => Some(Range::of(keys.clone())),
         _ => None,
     }
+}
+
+/// What a transaction may return, in either branch.
+pub fn reads(transaction: &Transaction) -> Vec<Range> {
+    let mut all = Vec::new();
+    for operation in transaction.success.iter().chain(&transaction.failure) {
+        match operation {
+            Operation::Transaction(inner) => all.extend(reads(inner)),
+            single => all.extend(returned_by(single)),
+        }
+    }
+    all
+}
+
+/// The memory that the results of these reads need.
+pub fn bytes_of(reads: &[Range], store: &Store, is_copy: bool) -> Result<usize, TooExpensive> {
+    let keys: usize = reads.iter().map(|range| store.keys_read(range)).sum();
+    let everything = Range {
+        revision: 1,
+        ..Range::of(Keys::all())
+    };
+    if keys > TRANSACTION_KEYS && keys > 2 * store.keys_read(&everything) {
+        let why = "this transaction would scan the store more than twice. Nothing was done; set \
+                   limits on its reads";
+        return Err(TooExpensive(why.into()));
+    }
+    let mut bytes = KEY_BYTES * keys;
+    if is_copy {
+        let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
+        bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
+        // The event loop runs on this thread, so the rest is not added up.
+        bytes += lengths.next().map_or(0, |_| ANSWERS_BYTES);
+    }
+    Ok(bytes)
 }
 
 /// Only a read of current keys in their own order, without a filter, ends at its limit.
@@ -210,5 +263,30 @@ mod tests {
         };
         let last = in_both_branches(Operation::Range(last), 1);
         assert!(check_response(&last, &store, 200).is_ok());
+    }
+
+    #[test]
+    fn a_transaction_counts_what_it_can_return() {
+        let mut store = Store::new();
+        for index in 1..=1_000 {
+            let put = Command::put(format!("{index:04}"), "v".repeat(96));
+            store.apply(index, 0, &Request::from(put).encode());
+        }
+        let all = Range::of(Keys::all());
+        let page = Range {
+            limit: 10,
+            ..all.clone()
+        };
+        let sorted = Range {
+            order: Order::Version,
+            ..page.clone()
+        };
+        for (read, keys) in [(&all, 1_000), (&page, 10), (&sorted, 1_000)] {
+            let bytes = |is_copy| bytes_of(std::slice::from_ref(read), &store, is_copy);
+            assert_eq!(bytes(false), Ok(keys * KEY_BYTES));
+            assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
+        }
+        assert!(bytes_of(&vec![all.clone(); 1_000], &store, true).is_ok());
+        assert!(bytes_of(&vec![all; 1_100], &store, false).is_err());
     }
 }

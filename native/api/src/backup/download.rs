@@ -1,0 +1,216 @@
+//! `GET /v1/backup`.
+
+use super::moment::Moment;
+use super::{Source, copy, permit, stream};
+use crate::group::{Group, Served};
+use crate::groups::Groups;
+use crate::kv::own_path;
+use crate::limits::JSON_BODY_BYTES;
+use crate::service::{Context, Operation};
+use crate::{Answer, ApiCall, stamped};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Method, Request, Response, header};
+use raftwerk_core::ReadPath;
+use raftwerk_disk::backup::MEDIA_TYPE;
+use raftwerk_kv::{Keys, Payload};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::HEADER_OMITTED;
+use raftwerk_wire::problem::ErrorKind;
+use std::io::{self, Write};
+use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
+
+/// `GET /v1/backup?read=&prefix=&uncommitted=`.
+pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    serve(&groups, &call).await
+}
+
+/// Serves a request whose body has been read.
+pub async fn serve(groups: &Groups, call: &ApiCall) -> Answer {
+    let query = call.parameters()?;
+    let path = own_path(&query, "a backup")?;
+    let uncommitted = query.widens("uncommitted")?;
+    let hand_over = query.number("hand_over")?;
+    if (uncommitted || hand_over.is_some()) && path.is_some() {
+        let why = "uncommitted and hand_over require read=stale; other read modes already include \
+                   all acknowledged writes";
+        return Err(ApiError::new(ErrorKind::BadParameter, why));
+    }
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let download = Download {
+        call,
+        path,
+        prefix,
+        uncommitted,
+        hand_over,
+    };
+    Ok(match groups.request(call, &download).await?.1 {
+        Backup::Proxied(response) => response,
+        Backup::Local(file) => stamped(
+            respond(call, file.result),
+            file.node,
+            file.term,
+            file.revision,
+        ),
+    })
+}
+
+struct Download<'a> {
+    call: &'a ApiCall,
+    path: Option<ReadPath>,
+    prefix: Payload,
+    uncommitted: bool,
+    hand_over: Option<u64>,
+}
+
+enum Backup {
+    Local(Served<File>),
+    Proxied(Response<Body>),
+}
+
+type Writer = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
+/// A backup that is written while the client reads it.
+struct File {
+    permit: SemaphorePermit<'static>,
+    length: u64,
+    /// The number of log entries that it lacks.
+    omitted: u64,
+    write: Writer,
+}
+
+impl Operation for Download<'_> {
+    type Reply = Backup;
+
+    fn is_cluster_wide(&self) -> bool {
+        self.hand_over.is_some()
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let Download {
+            call,
+            path,
+            uncommitted,
+            hand_over,
+            ..
+        } = *self;
+        let (groups, prefix) = (cx.groups, self.prefix.clone());
+        let is_of_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
+        let has_ranges = groups.node.settings().ranges.groups().next().is_some();
+        if is_of_cluster && has_ranges && accepts_leases_and_users(call) {
+            return of_all_groups(groups, call).await;
+        }
+        let mut group = match hand_over {
+            Some(id) => source_of(groups, id)?,
+            None => cx.single(&Keys::prefix(&prefix))?,
+        };
+        // A replica that is arriving or leaving may be the only one left with an acknowledged write.
+        if uncommitted && let Some(own) = groups.with_replica(group.number()) {
+            group = own;
+        }
+        if !group.has_store() {
+            return group.proxy_get(call).await.map(Backup::Proxied);
+        }
+        let permit = permit()?;
+        let what = Source::query(path.is_some());
+        let (found, served) = group.read_checked(cx.origin, path, what).await?.split();
+        let mut source = Source::of(found)?;
+        match hand_over {
+            // Only a seal that is applied counts: one in the log may never have been committed.
+            Some(id) => {
+                source.is_sealed = Some(source.store.piece(id, Default::default(), 0).is_some())
+            }
+            None => group.check_map(cx.origin, || Some(Keys::prefix(&prefix)))?,
+        }
+        if !prefix.is_empty() {
+            group.check_store(cx.origin, &source.store, &Keys::prefix(&prefix))?;
+        }
+        // The rest of the log could only drop the sealed keys.
+        if uncommitted && source.is_sealed != Some(true) {
+            source = source.with_uncommitted(group.range.is_none()).await?;
+        }
+        let omitted = source.unapplied.count();
+        let mut copy = copy(&group, source, prefix).await?;
+        if !accepts_leases_and_users(call) {
+            copy = copy.in_format_1();
+        }
+        let (length, revision) = (copy.length(), copy.store().revision());
+        let write: Writer = Box::new(move |to| copy.write(to));
+        Ok(Backup::Local(Served {
+            revision,
+            ..served.with(File {
+                permit,
+                length,
+                omitted,
+                write,
+            })
+        }))
+    }
+}
+
+/// This node's replica of the source of a hand-over. After a merge, no name leads to it.
+fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
+    let settings = groups.node.settings();
+    let state = settings.ranges.hand_over.as_ref().filter(|it| it.id == id);
+    let own = state.and_then(|state| match state.source {
+        0 => Some(Arc::clone(&groups.main)),
+        source => groups.with_replica(source),
+    });
+    own.ok_or_else(|| {
+        let why = format!(
+            "key migration {id} is not in progress, or its source has no replica on this \
+                     node"
+        );
+        ApiError::new(ErrorKind::NotPossible, why)
+    })
+}
+
+/// The backup of a cluster with ranges. The term and the revision in its headers are those of `main`.
+async fn of_all_groups(groups: &Groups, call: &ApiCall) -> Result<Backup, ApiError> {
+    let (node, permit) = (&groups.node, permit()?);
+    let moment = Moment::take(groups).await?;
+    // Only now does this node know the users of that moment.
+    node.authorize(&call.caller, |rights| rights.root())?;
+    let (length, revision) = (moment.length, moment.revisions[0]);
+    let result = File {
+        permit,
+        length,
+        omitted: 0,
+        write: Box::new(move |to| moment.write(to)),
+    };
+    let term = groups.main.leader.borrow().term;
+    Ok(Backup::Local(Served {
+        result,
+        node: node.id,
+        term,
+        revision,
+        age_ms: None,
+    }))
+}
+
+fn respond(call: &ApiCall, file: File) -> Response<Body> {
+    let body = match call.method {
+        Method::HEAD => Body::empty(),
+        _ => Body::from_stream(stream(file.permit, file.write)),
+    };
+    let mut response = Response::new(body);
+    let form = HeaderValue::from_static("application/octet-stream");
+    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    response
+        .headers_mut()
+        .insert(HEADER_OMITTED, file.omitted.into());
+    let length = HeaderValue::from(file.length);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_LENGTH, length);
+    response
+}
+
+/// Whether the client asks for the newest format. Older programs do not, and cannot read it.
+fn accepts_leases_and_users(call: &ApiCall) -> bool {
+    let lists = call.headers.get_all(header::ACCEPT).iter();
+    let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
+    types.any(|one| one.trim().eq_ignore_ascii_case(MEDIA_TYPE))
+}

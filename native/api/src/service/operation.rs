@@ -1,0 +1,131 @@
+//! The arguments of [`Groups::submit`]: a client and an operation.
+
+use crate::group::{Group, Origin};
+use crate::groups::{Groups, Scope};
+use crate::login::Credentials;
+use futures_util::future::BoxFuture;
+use raftwerk_kv::Keys;
+use raftwerk_net::problem::ApiError;
+use std::sync::Arc;
+
+/// The sender of a request, in any protocol.
+pub(crate) trait Client: Sync {
+    /// Its identity and deadline.
+    fn origin(&self) -> Origin<'_>;
+
+    fn scope(&self) -> Scope<'_>;
+
+    /// Needed only if it was identified by outdated settings.
+    fn credentials(&self) -> Credentials;
+}
+
+/// This node itself, which has all permissions.
+pub(crate) struct Internal<'a>(pub Scope<'a>);
+
+impl Client for Internal<'_> {
+    fn origin(&self) -> Origin<'_> {
+        Origin::NODE
+    }
+
+    fn scope(&self) -> Scope<'_> {
+        self.0
+    }
+
+    fn credentials(&self) -> Credentials {
+        Credentials::None
+    }
+}
+
+/// How an operation ensures that the caller's permissions are current.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Confirmation {
+    /// By a quorum read before it runs.
+    Before,
+    /// By its own read or commit.
+    Implicit,
+    /// It must work without a leader, so the local settings decide.
+    Never,
+}
+
+/// Where and for whom an operation runs.
+pub(crate) struct Context<'a> {
+    pub groups: &'a Groups,
+    pub group: &'a Arc<Group>,
+    pub origin: Origin<'a>,
+}
+
+/// A parsed request.
+pub(crate) trait Operation: Sync + Sized {
+    type Reply: Send;
+
+    /// The keys by which it is routed. Without any, it starts in the selected group or in `main`.
+    fn keys(&self) -> Vec<Keys> {
+        Vec::new()
+    }
+
+    /// Whether it runs in `main`, whichever group the client has selected.
+    fn is_cluster_wide(&self) -> bool {
+        false
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        Confirmation::Before
+    }
+
+    /// Authorizes and executes it. It is repeated after a permission error, `old_map`, `not_leader` or
+    /// `precondition_failed` (stale settings), so a failed user condition belongs in the reply instead.
+    fn execute(
+        &self,
+        cx: &Context<'_>,
+    ) -> impl Future<Output = Result<Self::Reply, ApiError>> + Send;
+
+    /// The memory to reserve before the handler encodes a reply. Only for reads, because it can fail.
+    fn response_bytes(_reply: &Self::Reply) -> usize {
+        0
+    }
+}
+
+/// An operation with its type erased, so that the request path is compiled once.
+pub(super) trait AnyOperation: Send {
+    fn keys(&self) -> Vec<Keys>;
+    fn is_cluster_wide(&self) -> bool;
+    fn confirmation(&self) -> Confirmation;
+    /// Stores the reply, and returns [`Operation::response_bytes`].
+    fn execute<'a>(&'a mut self, cx: &'a Context<'a>) -> BoxFuture<'a, Result<usize, ApiError>>;
+}
+
+struct WithReply<'a, O, R>(&'a O, Option<R>);
+
+impl<O: Operation> AnyOperation for WithReply<'_, O, O::Reply> {
+    fn keys(&self) -> Vec<Keys> {
+        self.0.keys()
+    }
+
+    fn is_cluster_wide(&self) -> bool {
+        self.0.is_cluster_wide()
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        self.0.confirmation()
+    }
+
+    fn execute<'a>(&'a mut self, cx: &'a Context<'a>) -> BoxFuture<'a, Result<usize, ApiError>> {
+        Box::pin(async move {
+            let reply = self.0.execute(cx).await?;
+            Ok(O::response_bytes(self.1.insert(reply)))
+        })
+    }
+}
+
+impl Groups {
+    /// Calls [`Groups::submit`] with a typed slot for the reply.
+    pub async fn request<O: Operation>(
+        &self,
+        client: &dyn Client,
+        operation: &O,
+    ) -> Result<(Arc<Group>, O::Reply), ApiError> {
+        let mut slot = WithReply(operation, None::<O::Reply>);
+        let group = self.submit(client, &mut slot).await?;
+        Ok((group, slot.1.expect("a successful operation has a reply")))
+    }
+}

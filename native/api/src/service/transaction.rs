@@ -1,0 +1,115 @@
+//! Transactions whose cost depends on the data, because their reads have no page limit.
+
+use super::cost::{self, TooExpensive};
+use super::{Confirmation, Context, Operation, Scan, Write};
+use crate::group::Group;
+use raftwerk_kv::{Answer, Command, Keys, MAX_OPERATIONS, Range, Transaction};
+use raftwerk_net::background;
+use raftwerk_net::budget::response;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+
+/// Runs a read-only transaction on a copy of the store, without a log entry.
+pub struct ReadTransaction {
+    /// Covers all keys of the transaction.
+    pub scan: Scan,
+    pub transaction: Transaction,
+}
+
+impl Operation for ReadTransaction {
+    type Reply = Result<Answer, TooExpensive>;
+
+    fn keys(&self) -> Vec<Keys> {
+        self.scan.keys()
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        self.scan
+            .path
+            .map_or(Confirmation::Before, |_| Confirmation::Implicit)
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let store = self.scan.execute(cx).await?;
+        match cost::bytes_of(&cost::reads(&self.transaction), &store, false) {
+            Ok(bytes) => response::reserve(bytes).await?,
+            Err(why) => return Ok(Err(why)),
+        }
+        let transaction = self.transaction.clone();
+        let read = move || Ok(store.look(transaction).unwrap_or_else(Answer::Refused));
+        background::run(read)
+            .await
+            .map_err(|_| ApiError::stopping())
+    }
+}
+
+/// A write transaction that is measured before it is proposed.
+pub struct LargeWrite<'a> {
+    write: &'a Write,
+    transaction: &'a Transaction,
+    reads: Vec<Range>,
+    /// The response comes from another node, so it does not share the store's values.
+    is_copy: bool,
+}
+
+impl<'a> LargeWrite<'a> {
+    /// Returns `None` if the write is cheap for any data.
+    pub fn of(write: &'a Write, group: &Group) -> Option<LargeWrite<'a>> {
+        let Command::Transaction(transaction) = &write.request.command else {
+            return None;
+        };
+        let (reads, is_copy) = (cost::reads(transaction), !group.leads());
+        let may_be_large = reads.len() > MAX_OPERATIONS
+            || reads
+                .iter()
+                .any(|range| is_copy || !matches!(range.keys, Keys::One(_)))
+            || cost::compares_intervals(transaction);
+        may_be_large.then_some(LargeWrite {
+            write,
+            transaction,
+            reads,
+            is_copy,
+        })
+    }
+
+    /// Estimates the memory for the response.
+    async fn measure(&self, cx: &Context<'_>) -> Result<Result<usize, TooExpensive>, ApiError> {
+        let store = cx.group.copy(cx.origin, None).await?.result;
+        let estimate = cost::check_work(self.transaction, &store)
+            .and_then(|()| cost::bytes_of(&self.reads, &store, self.is_copy));
+        let limit = cost::longest_response(self.is_copy);
+        match estimate {
+            Ok(bytes) if cost::may_exceed(self.transaction, &store, limit) => {
+                response::reserve(bytes).await?;
+                let transaction = self.transaction.clone();
+                let check =
+                    move || cost::check_response(&transaction, &store, limit).map(|()| bytes);
+                background::run(check)
+                    .await
+                    .map_err(|_| ApiError::stopping())
+            }
+            estimate => Ok(estimate),
+        }
+    }
+}
+
+impl Operation for LargeWrite<'_> {
+    type Reply = Result<AppliedWrite, TooExpensive>;
+
+    fn keys(&self) -> Vec<Keys> {
+        self.write.keys()
+    }
+
+    fn confirmation(&self) -> Confirmation {
+        self.write.confirmation()
+    }
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        // Measuring can be expensive, and its errors reveal how many keys there are.
+        self.write.authorize(cx).await?;
+        match self.measure(cx).await? {
+            Ok(bytes) => self.write.propose(cx, bytes).await.map(Ok),
+            Err(why) => Ok(Err(why)),
+        }
+    }
+}

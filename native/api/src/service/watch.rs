@@ -1,0 +1,195 @@
+//! Watches, for every protocol. Events leave a [`Subscription`] only after it has rechecked the caller's
+//! permissions and that its group still owns the keys.
+
+use super::{Context, KEY_BYTES, Operation, Scan};
+use crate::group::{Fence, Group, Served};
+use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_EVENTS};
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::watches::Watcher;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Update, Watch};
+use raftwerk_net::budget::response;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
+use raftwerk_node::watches::WatchRefusal;
+use raftwerk_wire::access::Right;
+use raftwerk_wire::problem::ErrorKind;
+use std::sync::Arc;
+use tokio::task::coop::consume_budget;
+
+/// Opens a watch at the local replica.
+pub struct Subscribe {
+    pub path: Option<ReadPath>,
+    pub watch: Watch,
+    /// Skip all events up to the current revision.
+    pub from_now: bool,
+    pub fence: Fence,
+}
+
+impl Operation for Subscribe {
+    type Reply = Served<Result<Subscription, Compacted>>;
+
+    async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let (group, fence, keys) = (cx.group, self.fence, &self.watch.keys);
+        check(group, cx.origin.caller, fence, keys)?;
+        // These clients take one group for the whole store, so it must have every watched key.
+        if matches!(fence, Fence::Always | Fence::AfterMigration)
+            && (group.range.is_some() || group.node.settings().ranges.hand_overs > 0)
+        {
+            let scan = Scan {
+                path: self.path,
+                keys: vec![keys.clone()],
+                fence,
+                is_probe: false,
+            };
+            scan.execute(cx).await?;
+        }
+        let query = Query::Watch {
+            watch: self.watch.clone(),
+            from_now: self.from_now,
+        };
+        let found = group.read_checked(cx.origin, self.path, query).await?;
+        let (opened, served) = found.typed::<Result<Watcher, WatchRefusal>>().split();
+        Ok(served.with(match opened {
+            Ok(watcher) => Ok(Subscription {
+                group: Arc::clone(group),
+                caller: cx.origin.caller.clone(),
+                watcher,
+                fence,
+            }),
+            Err(WatchRefusal::Compacted(compacted)) => Err(compacted),
+            Err(WatchRefusal::TooMany(limit)) => {
+                let why = format!(
+                    "this node has reached its limit of {limit} watches; close one or use another \
+                     node"
+                );
+                return Err(ApiError::new(ErrorKind::Overloaded, why));
+            }
+        }))
+    }
+}
+
+fn check(group: &Group, caller: &Caller, fence: Fence, keys: &Keys) -> Result<(), ApiError> {
+    group
+        .node
+        .authorize(caller, |rights| rights.keys(Right::Read, keys))?;
+    group.check_fence(fence, keys)
+}
+
+/// Why a watch has ended.
+pub enum WatchError {
+    Compacted(Compacted),
+    /// The caller has lost its permission, or the group has lost the keys.
+    Rejected(ApiError),
+}
+
+/// An open watch. Dropping it cancels the watch.
+pub struct Subscription {
+    group: Arc<Group>,
+    caller: Caller,
+    watcher: Watcher,
+    fence: Fence,
+}
+
+/// The events for one response.
+pub struct Batch<T> {
+    pub events: Vec<T>,
+    /// The last revision that was read, or 0.
+    pub revision: u64,
+    /// It ends in the middle of that revision.
+    pub fragment: bool,
+    /// More events may be ready.
+    pub is_full: bool,
+    /// The watch ends after these events.
+    pub compacted: Option<Compacted>,
+}
+
+impl Subscription {
+    /// The next update, or `None` if the watch has caught up.
+    pub fn try_next(&mut self) -> Result<Option<Update>, WatchError> {
+        let update = self.watcher.try_next().map_err(WatchError::Compacted)?;
+        self.checked(update)
+    }
+
+    /// Waits for the next update. This is cancel safe.
+    pub async fn next(&mut self) -> Result<Update, WatchError> {
+        let update = self.watcher.next().await.map_err(WatchError::Compacted)?;
+        self.checked(update)
+    }
+
+    /// Reads the events that are ready, up to the batch limits. A large revision first waits for memory,
+    /// and is split only if the client accepts `fragments`.
+    pub async fn next_batch<T>(
+        &mut self,
+        fragments: bool,
+        convert: fn(Event) -> T,
+    ) -> Result<Batch<T>, WatchError> {
+        let mut batch = Batch {
+            events: Vec::new(),
+            revision: 0,
+            fragment: false,
+            is_full: false,
+            compacted: None,
+        };
+        let (mut bytes, mut complete) = (0, 0);
+        while !batch.is_full {
+            if batch.fragment && !response::is_reserved() {
+                let mut rest = self.watcher.rest_of_revision();
+                if fragments {
+                    rest = rest.min(ETCD_WATCH_BYTES / EVENT_BYTES);
+                }
+                // An event may carry both the new and the previous version of its key.
+                response::wait(2 * KEY_BYTES * (batch.events.len() + rest)).await;
+            } else if batch.fragment {
+                // The event loop shares this thread.
+                consume_budget().await;
+            }
+            let update = match self.watcher.try_next() {
+                Ok(Some(update)) => update,
+                Ok(None) => break,
+                Err(compacted) if complete == 0 => return Err(WatchError::Compacted(compacted)),
+                Err(compacted) => {
+                    batch.events.truncate(complete);
+                    (batch.fragment, batch.compacted) = (false, Some(compacted));
+                    break;
+                }
+            };
+            bytes += update.events.iter().map(Event::bytes).sum::<usize>();
+            batch.events.extend(update.events.into_iter().map(convert));
+            (batch.revision, batch.fragment) = (update.revision, update.fragment);
+            batch.is_full = if batch.fragment {
+                fragments && bytes >= ETCD_WATCH_BYTES
+            } else {
+                complete = batch.events.len();
+                bytes >= ETCD_WATCH_BYTES
+                    || complete >= ETCD_WATCH_EVENTS
+                    || response::is_reserved()
+            };
+        }
+        self.checked(batch)
+    }
+
+    /// Completes when there may be new events. For a task with many watches.
+    pub fn woken(&self) -> impl Future<Output = ()> + use<> {
+        self.watcher.woken()
+    }
+
+    /// The revision up to which all events have been returned.
+    pub fn progress(&self) -> u64 {
+        self.watcher.progress()
+    }
+
+    /// Whether a range has taken some of its keys, which produces no event.
+    pub fn has_lost_keys(&self) -> bool {
+        self.group
+            .check_fence(self.fence, self.watcher.keys())
+            .is_err()
+    }
+
+    /// Runs after a read, when the settings are at least as new as its events.
+    fn checked<T>(&self, events: T) -> Result<T, WatchError> {
+        check(&self.group, &self.caller, self.fence, self.watcher.keys())
+            .map_err(WatchError::Rejected)?;
+        Ok(events)
+    }
+}
