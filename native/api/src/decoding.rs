@@ -3,14 +3,13 @@
 //! Megabytes of tiny operations take a tenth of a second to decode, before any limit can refuse them. A few
 //! such requests in a row would cost the node its leadership.
 
-use crate::limits::DECODING_BYTES;
 use raftwerk_net::background;
-use raftwerk_net::budget::Budget;
-use raftwerk_net::limits::BUDGET_SMALL;
-use std::sync::LazyLock;
+use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
+use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 
-static DECODING: LazyLock<Budget> = LazyLock::new(|| Budget::new(DECODING_BYTES));
+/// Decoding can expand a request a hundredfold, so only one medium and one large request run at a time.
+static DECODERS: [Semaphore; 2] = [Semaphore::const_new(1), Semaphore::const_new(1)];
 
 /// Runs the work that decodes a request of this length: at once if it is short, else in turn on another thread.
 ///
@@ -24,11 +23,13 @@ pub async fn decode<T: Send + 'static>(
         return Ok(work());
     }
     // A task of its own waits, since a stream whose client does not read would keep its turn for ever.
-    let in_turn = async move {
-        let _turn = DECODING.wait(length).await;
+    let queued = async move {
+        let _permit = DECODERS[usize::from(length > BUDGET_MEDIUM)]
+            .acquire()
+            .await;
         background::run(work).await
     };
-    tokio::spawn(in_turn).await?
+    tokio::spawn(queued).await?
 }
 
 #[cfg(test)]
@@ -40,7 +41,7 @@ mod tests {
     async fn only_a_short_request_is_decoded_on_the_thread_of_its_connection() {
         let thread = || thread::current().id();
         assert_eq!(decode(BUDGET_SMALL, thread).await.unwrap(), thread());
-        for length in [BUDGET_SMALL + 1, 10 * DECODING_BYTES] {
+        for length in [BUDGET_SMALL + 1, 10 << 20] {
             assert_ne!(decode(length, thread).await.unwrap(), thread());
         }
     }

@@ -130,10 +130,6 @@ pub(crate) const RANGE_STREAM_KEYS: u64 = 10_000;
 /// A response of `RangeStream` takes no further key when it has this many bytes.
 pub(crate) const RANGE_STREAM_BYTES: usize = 1 << 20;
 
-/// Long requests that are decoded at the same time: one above a quarter of this, and a quarter for the others.
-/// A decoded request may be a hundred times as long.
-pub(crate) const DECODING_BYTES: usize = 1 << 20;
-
 /// Longest body of a request to etcd's JSON gateway, unless twice `--max-request-bytes` is more.
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 

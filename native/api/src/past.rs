@@ -5,15 +5,15 @@
 
 use super::console::{Console, collect};
 use super::group::Group;
-use super::{Answer, ApiCall};
+use super::{Answer, ApiCall, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, PAST_WAIT, PASTS};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, Request, Response, header};
+use axum::http::{Request, StatusCode};
 use futures_util::future::join;
 use raftwerk_channels::past::{End, in_order};
 use raftwerk_net::background;
-use raftwerk_net::budget::response;
+use raftwerk_net::budget::{Part, response};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::FromSupervisor;
 use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
@@ -65,7 +65,7 @@ pub(super) async fn past(
     let stopping = |_| ApiError::stopping();
     let text = text.await.map_err(stopping)?;
     drop(permit);
-    answer(text).await
+    Ok(encoded_json(StatusCode::OK, Ok(text)))
 }
 
 /// The answer for what was kept of a cluster.
@@ -82,12 +82,12 @@ pub fn encode(cluster: String, end: End, mut items: Vec<PastItem>) -> Vec<u8> {
     serde_json::to_vec(&past).unwrap_or_default()
 }
 
-/// Sends the text when there is memory for it. `raftwerk play` uses this outside any account.
+/// The response for `raftwerk play`, whose routes do not pass through the node's transport layer.
 pub async fn answer(text: Vec<u8>) -> Answer {
-    let part = response::allocate(text.len()).await?;
-    let mut response = Response::new(Body::from(part.hold_answer(text)));
-    response.extensions_mut().insert(response::Exempt);
-    let form = HeaderValue::from_static("application/json");
-    response.headers_mut().insert(header::CONTENT_TYPE, form);
-    Ok(response)
+    response::charge(
+        encoded_json(StatusCode::OK, Ok(text)),
+        Part::default(),
+        true,
+    )
+    .await
 }

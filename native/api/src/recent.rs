@@ -3,18 +3,18 @@
 use bytes::Bytes;
 use prost_reflect::MethodDescriptor;
 use raftwerk_kv::{Event, Update};
-use raftwerk_net::limits::EVENTS_BYTES;
+use raftwerk_net::limits::ANSWERS_BYTES;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::OnceCell;
 
 /// Texts that are kept, and the bytes of their sources; the newest may have more. They keep their parts of
-/// the budget for events, and these limits leave half of it to others at worst.
+/// the outbound pool, and these limits leave half of it to others at worst.
 const TEXTS: usize = 32;
 const BYTES: usize = 3 << 20;
 
 /// A longer text is shared only by those who have waited for it: while it exists, no other can be made.
-const LONGEST: usize = EVENTS_BYTES / 4;
+const LONGEST: usize = ANSWERS_BYTES / 4;
 
 /// Those of all watches of this process.
 pub static RECENT: Recent = Recent::new();

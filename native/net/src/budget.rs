@@ -1,24 +1,19 @@
-//! Memory that requests share, and for which they wait in turn.
+//! Memory pools that requests share and wait for in FIFO order: [`INBOUND`] and [`OUTBOUND`].
 //!
-//! Small parts do not count: the number of requests bounds them. Medium ones have a quarter of a budget
-//! to themselves, so that they never wait behind large ones. When memory is short, clients that read
-//! their answers slowly are disconnected or lose the answer ([`reading`]).
+//! Small messages are free, because concurrency limits bound them. Medium ones have a quarter of each
+//! pool to themselves, so they never wait behind large ones. A reservation is capped at a quarter, and
+//! larger messages run one at a time. A connection can use half of a pool ([`share`]), and slow readers
+//! lose their memory to waiting requests ([`delivery`]).
 //!
-//! So that nobody takes all, no part is larger than a quarter of its budget. What needs more gets that
-//! quarter, but only one at a time: a budget is exceeded by at most one body. And a connection gets
-//! only half of the memory for bodies, and of that for answers ([`share`]). Its further requests wait for
-//! its own, so they are not in the queue of the others.
-//!
-//! A request must not wait for a budget of which it holds a part: if all did so, none could go on.
-//! One that needs several takes them in this order: [`BODIES`], [`ANSWERS`], [`EVENTS`], those of its
-//! group.
+//! To avoid deadlock, a request reserves inbound memory before outbound memory. If it already holds
+//! memory from a pool, it uses [`Budget::grow`] or [`Budget::wait_shared`] instead of [`Budget::wait`].
 
-pub mod reading;
+pub mod delivery;
 pub mod response;
 pub mod share;
 
 use crate::grpc::deadline;
-use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, EVENTS_BYTES};
+use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL};
 use axum::body::Bytes;
 use share::Share;
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -28,17 +23,13 @@ use tokio::time::{Instant, timeout_at};
 /// Bytes of one permit: a semaphore counts to 2^32 only.
 const UNIT: usize = 1 << 10;
 
-/// For bodies of requests, from the first byte until the request is answered.
+/// Request bodies, from their first byte until the request completes.
 pub static BODIES: LazyLock<Budget> =
     LazyLock::new(|| Budget::with_shares(BODIES_BYTES, |share| &share.bodies));
 
-/// For bodies of answers, until the client has read them.
+/// Responses and watch events, until the last client has read them.
 pub static ANSWERS: LazyLock<Budget> =
     LazyLock::new(|| Budget::with_shares(ANSWERS_BYTES, |share| &share.answers));
-
-/// For the JSON of events, and of all other messages on streams, until the last client has read them. Many
-/// connections send the same text, so none has a share.
-pub static EVENTS: LazyLock<Budget> = LazyLock::new(|| Budget::new(EVENTS_BYTES));
 
 /// Memory that requests share.
 #[derive(Debug)]
@@ -46,8 +37,11 @@ pub struct Budget {
     all: Pools,
     /// Where a connection has its share; `None`: it may take all.
     of_connection: Option<fn(&Share) -> &OnceLock<Pools>>,
-    /// The right to exceed a quarter is two of its three permits. One who waits has taken the third.
+    /// Admits one message larger than a quarter. The holder has two of the three permits and a waiter takes
+    /// the third, which makes contention visible.
     excess: Arc<Semaphore>,
+    /// Likewise admits one holder at a time that needs more than is free, so holders cannot deadlock.
+    overdraft: Arc<Semaphore>,
     /// A quarter of all units.
     quarter: usize,
 }
@@ -88,7 +82,10 @@ struct Permits {
     units: OwnedSemaphorePermit,
     /// As many units of the share of its connection.
     own: Option<OwnedSemaphorePermit>,
+    /// With this permit, the reservation covers any size.
     excess: Option<OwnedSemaphorePermit>,
+    /// The reservation that this one has grown from.
+    base: Part,
 }
 
 impl Budget {
@@ -100,6 +97,7 @@ impl Budget {
             all: Pools::new(quarter),
             of_connection: None,
             excess: Arc::new(Semaphore::new(3)),
+            overdraft: Arc::new(Semaphore::new(3)),
             quarter,
         }
     }
@@ -117,15 +115,48 @@ impl Budget {
             return Part::default();
         }
         // Boxed, so that the future of a small request stays small.
-        let permits = Some(Arc::new(Box::pin(self.permits(bytes)).await));
-        crate::background::note(bytes);
-        Part {
-            permits,
-            is_of_write: false,
+        Box::pin(self.permits(bytes, true))
+            .await
+            .into_reservation(bytes)
+    }
+
+    /// Reserves memory that many connections share, so no connection's cap applies. `held` is what the
+    /// caller already has from this pool.
+    pub async fn wait_shared(&self, bytes: usize, held: &Part) -> Part {
+        match bytes {
+            ..=BUDGET_SMALL => Part::default(),
+            _ if held.is_overdraft() => held.clone(),
+            _ => Box::pin(self.additional(bytes, held, false))
+                .await
+                .into_reservation(bytes),
         }
     }
 
-    async fn permits(&self, bytes: usize) -> Permits {
+    /// Extends a reservation to cover this many bytes, without releasing it meanwhile.
+    pub async fn grow(&self, base: Part, bytes: usize) -> Part {
+        let (missing, is_of_write) = (bytes.saturating_sub(base.bytes()), base.is_of_write);
+        if missing <= BUDGET_SMALL {
+            return base;
+        }
+        let mut permits = Box::pin(self.additional(missing, &base, true)).await;
+        permits.base = base;
+        permits.into_reservation(bytes).of_write(is_of_write)
+    }
+
+    async fn additional(&self, bytes: usize, held: &Part, is_capped: bool) -> Permits {
+        tokio::select! {
+            biased;
+            permits = self.permits(bytes, is_capped) => permits,
+            overdraft = acquire(Arc::clone(&self.overdraft), 2), if held.is_counted() => Permits {
+                units: acquire(self.all.for_part(bytes), 0).await,
+                own: None,
+                excess: Some(overdraft),
+                base: Part::default(),
+            },
+        }
+    }
+
+    async fn permits(&self, bytes: usize, is_capped: bool) -> Permits {
         let units = bytes.div_ceil(UNIT);
         let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
         let half = || Pools::new(self.quarter / 2);
@@ -133,14 +164,19 @@ impl Budget {
             share::with(|share| find(share).get_or_init(half).for_part(bytes))
         };
         let (mut own, mut excess) = (None, None);
-        if let Some(free) = self.of_connection.and_then(of_share) {
+        if let Some(free) = self.of_connection.filter(|_| is_capped).and_then(of_share) {
             own = Some(acquire(free, counted).await);
         }
         if units > self.quarter {
             excess = Some(acquire(Arc::clone(&self.excess), 2).await);
         }
         let units = acquire(self.all.for_part(bytes), counted).await;
-        Permits { units, own, excess }
+        Permits {
+            units,
+            own,
+            excess,
+            base: Part::default(),
+        }
     }
 
     /// The same until [`deadline::of_turn`]; `None`: the turn has not come.
@@ -155,7 +191,12 @@ impl Budget {
     /// Whether a request may be waiting for memory.
     #[must_use]
     pub fn is_short(&self) -> bool {
-        let all = [&self.all.medium, &self.all.large, &self.excess];
+        let all = [
+            &self.all.medium,
+            &self.all.large,
+            &self.excess,
+            &self.overdraft,
+        ];
         all.iter().any(|free| free.available_permits() == 0)
     }
 }
@@ -165,7 +206,34 @@ async fn acquire(free: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
     permit.expect("a budget is never closed")
 }
 
+impl Permits {
+    fn into_reservation(self, bytes: usize) -> Part {
+        crate::background::note(bytes);
+        Part {
+            permits: Some(Arc::new(self)),
+            is_of_write: false,
+        }
+    }
+}
+
 impl Part {
+    /// The size that it covers.
+    fn bytes(&self) -> usize {
+        match &self.permits {
+            None => 0,
+            Some(permits) if permits.excess.is_some() => usize::MAX,
+            Some(permits) => permits.units.num_permits() * UNIT + permits.base.bytes(),
+        }
+    }
+
+    /// Whether it exceeds the pool. Others depend on its release, so it must not be cached.
+    #[must_use]
+    pub fn is_overdraft(&self) -> bool {
+        self.permits
+            .as_ref()
+            .is_some_and(|it| it.excess.is_some() && it.units.num_permits() == 0)
+    }
+
     /// Whether others could be waiting for it.
     #[must_use]
     pub fn is_counted(&self) -> bool {
@@ -177,7 +245,8 @@ impl Part {
     pub(crate) fn is_wanted(&self) -> bool {
         self.permits.as_ref().is_some_and(|permits| {
             let mut held = permits.excess.iter().chain([&permits.units]);
-            held.any(|permit| permit.semaphore().available_permits() == 0)
+            permits.base.is_wanted()
+                || held.any(|permit| permit.semaphore().available_permits() == 0)
         })
     }
 
@@ -200,7 +269,7 @@ impl Part {
             && let Some(spare) = permits
                 .units
                 .num_permits()
-                .checked_sub(bytes.div_ceil(UNIT))
+                .checked_sub(bytes.saturating_sub(permits.base.bytes()).div_ceil(UNIT))
         {
             drop(permits.units.split(spare));
             drop(permits.own.as_mut().and_then(|own| own.split(spare)));
@@ -218,7 +287,7 @@ impl Part {
 
     /// The same for an answer that goes to the client of this connection now, in [one piece](reading::whole).
     #[must_use]
-    pub fn hold_answer(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+    fn hold_answer(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let is_of_write = self.is_of_write;
         match self.is_counted() {
             true => reading::whole(self.hold(bytes), is_of_write),
@@ -245,6 +314,27 @@ mod tests {
     use std::pin::pin;
 
     const MIB: usize = 1 << 20;
+
+    #[tokio::test]
+    async fn holders_of_a_full_pool_grow_one_at_a_time() {
+        let budget = Budget::new(8 * MIB);
+        let first = budget.grow(budget.wait(MIB).await, 2 * MIB).await;
+        assert_eq!(first.bytes(), 2 * MIB);
+        let (second, _third) = (budget.wait(2 * MIB).await, budget.wait(2 * MIB).await);
+        let first = budget.grow(first, 3 * MIB).now_or_never().unwrap();
+        assert!(first.is_overdraft());
+        let mut second = pin!(budget.grow(second, 3 * MIB));
+        assert!(second.as_mut().now_or_never().is_none());
+        assert!(budget.wait_shared(MIB, &first).now_or_never().is_some());
+        assert!(
+            budget
+                .wait_shared(MIB, &Part::default())
+                .now_or_never()
+                .is_none()
+        );
+        drop(first);
+        assert_eq!(second.now_or_never().unwrap().bytes(), 3 * MIB);
+    }
 
     #[tokio::test]
     async fn large_parts_wait_in_turn_and_keep_no_smaller_one_waiting() {

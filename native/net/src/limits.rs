@@ -123,14 +123,11 @@ pub const HTTP2_RESETS: Rate = Rate {
     per_second: 1_000,
 };
 
-/// Bodies of requests in memory, all together.
+/// Memory for all request bodies.
 pub const BODIES_BYTES: usize = 64 << 20;
 
-/// Bodies of answers in memory, all together, until the client has read them.
+/// Memory for all responses and watch events that clients have not read yet.
 pub const ANSWERS_BYTES: usize = 64 << 20;
-
-/// The JSON of events and of other messages on streams in memory, all together.
-pub const EVENTS_BYTES: usize = 64 << 20;
 
 /// Bodies up to this length do not count: the number of requests bounds them.
 pub const BUDGET_SMALL: usize = 16 << 10;

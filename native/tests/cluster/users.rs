@@ -318,6 +318,8 @@ async fn a_lagging_follower_honors_current_permissions() {
     .await;
     let revoke = r#"POST /v1/access {"do":"revoke","user":"ada","role":"a"}"#;
     let grant = revoke.replace("revoke", "grant");
+    // This invalidates the login that the follower has cached, but not the credentials.
+    let same_password = r#"POST /v1/access {"do":"set_password","user":"ada","password":"pw"}"#;
     let with_lease = [
         "PUT /v1/kv/a/1?lease=7",
         r#"POST /v3/kv/put {"key":"YS8x","lease":7}"#,
@@ -328,6 +330,7 @@ async fn a_lagging_follower_honors_current_permissions() {
     for (change, requests, status) in [
         (revoke, &plain[..], 403),
         (grant.as_str(), &plain[..], 200),
+        (same_password, &plain[..], 200),
         ("PUT /v1/kv/b?lease=7", &with_lease[..], 403),
     ] {
         let cut = json!({"fault": "cut", "from": leader, "to": behind});

@@ -1,17 +1,15 @@
 //! Encodes responses. Those that carry keys and values are [`Shared`]: their bytes are made while they are
 //! sent, and a long value goes out of the store's own memory, however many clients read or watch it.
 
-use super::memory::KEY_BYTES;
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb;
 use crate::pieces::gather;
+use crate::service::KEY_BYTES;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use raftwerk_net::background;
-use raftwerk_net::budget::response;
-use raftwerk_net::grpc::{Code, Outgoing, Pieces, Status};
-use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
+use raftwerk_net::grpc::{Outgoing, Pieces, Status};
+use raftwerk_net::limits::BUDGET_SMALL;
 use std::iter::once;
 use std::mem::take;
 
@@ -23,27 +21,9 @@ pub trait Encode: Send + 'static {
     fn into_outgoing(self) -> Outgoing;
 }
 
-/// Encodes and charges a message. Every method's responses pass through here.
-pub async fn encode(message: impl Encode) -> Result<Outgoing, Status> {
-    let memory = message.memory();
-    // Without a timeout, because a write has been executed by now.
-    if !response::is_reserved() {
-        response::wait(memory).await;
-    }
-    // Freeing the keys of an oversized message takes time, too.
-    let make =
-        move || Some(message.into_outgoing()).filter(|it| i32::try_from(it.length()).is_ok());
-    let outgoing = if memory <= BUDGET_MEDIUM {
-        make()
-    } else {
-        background::run(make).await?
-    };
-    let too_long = Code::ResourceExhausted.says("the response exceeds 2 GiB; set a limit");
-    let mut outgoing = outgoing.ok_or(too_long)?;
-    // Its values are copies if they have come from the leader.
-    response::shrink(memory + outgoing.length());
-    outgoing.part = response::take();
-    Ok(outgoing)
+/// Hands a message to the transport. Every method's responses pass through here.
+pub fn encode(message: impl Encode) -> impl Future<Output = Result<Outgoing, Status>> {
+    Outgoing::charged(message.memory(), move || message.into_outgoing())
 }
 
 impl<M: Message + 'static> Encode for M {

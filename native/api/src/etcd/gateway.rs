@@ -21,7 +21,7 @@ use json::Json;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
 use raftwerk_net::background;
-use raftwerk_net::budget::{EVENTS, Part, reading, share};
+use raftwerk_net::budget::{ANSWERS, Part, reading, share};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -327,8 +327,8 @@ async fn line(
     } else {
         0
     };
-    let part = EVENTS.wait(counted).await;
-    if !matches!(method.name(), "Watch" | "Observe") {
+    let part = ANSWERS.wait_shared(counted, &message.part).await;
+    if part.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, part).await?;
         return Ok(reading::whole(text, is_of_write));
     }

@@ -4,7 +4,7 @@ use super::encode::{Encode, encode};
 use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, range_stream, watch};
+use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, pb, range_stream, watch};
 use crate::decoding;
 use crate::group::Group;
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
@@ -46,7 +46,7 @@ macro_rules! methods {
 methods! {
     "/etcdserverpb.KV/Range", "kv/range", unary(list::range);
     "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
-    "/etcdserverpb.KV/Txn", "kv/txn", unary(kv::txn);
+    "/etcdserverpb.KV/Txn", "kv/txn", transaction(kv::txn);
     "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
     "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
     "/etcdserverpb.KV/RangeStream", "", feed(range_stream::range_stream);
@@ -226,11 +226,28 @@ where
     let response = async move {
         // It keeps its part of the budget until it is executed.
         let request = only(requests).await?;
-        let decoded = if call.head.path.ends_with(b"/Txn") {
-            Box::pin(decode_transaction(&call, request.clone())).await?
-        } else {
-            decode(&call, request.clone())?
-        };
+        let decoded = decode(&call, request.clone())?;
+        let response = handler(call, decoded).await?;
+        drop(request);
+        encode(response).await
+    };
+    stream::once(response).boxed()
+}
+
+/// Like [`unary`]. Only a transaction has lists, so only it can take long to decode.
+fn transaction<R, F>(
+    call: Call,
+    requests: Messages,
+    handler: fn(Call, pb::TxnRequest) -> F,
+) -> Responses
+where
+    R: Encode,
+    F: Future<Output = Result<R, Status>> + Send + 'static,
+{
+    let response = async move {
+        let request = only(requests).await?;
+        let (limit, bytes) = (call.etcd.limits.value_bytes, request.clone());
+        let decoded = decoding::decode(bytes.len(), move || decode_within(limit, bytes)).await??;
         let response = handler(call, decoded).await?;
         drop(request);
         encode(response).await
@@ -340,15 +357,6 @@ async fn only(mut requests: Messages) -> Result<Bytes, Status> {
 
 fn decode<Q: Message + Default>(call: &Call, request: Bytes) -> Result<Q, Status> {
     decode_within(call.etcd.limits.value_bytes, request)
-}
-
-/// Only a transaction has lists, so only it can take long to decode.
-async fn decode_transaction<Q>(call: &Call, request: Bytes) -> Result<Q, Status>
-where
-    Q: Message + Default + 'static,
-{
-    let most = call.etcd.limits.value_bytes;
-    decoding::decode(request.len(), move || decode_within(most, request)).await?
 }
 
 fn decode_within<Q: Message + Default>(most: usize, request: Bytes) -> Result<Q, Status> {

@@ -11,10 +11,10 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_net::background;
 use raftwerk_net::budget::reading::Reading;
-use raftwerk_net::budget::{BODIES, EVENTS, share};
+use raftwerk_net::budget::{BODIES, share};
 use raftwerk_net::grpc::errors::BUSY;
 use raftwerk_net::grpc::{Messages, Outgoing, Status};
-use raftwerk_net::limits::{BUDGET_SMALL, GRPC_STALL, SLOW_TIME_SHORT};
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use std::future::ready;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 /// Streams that a node serves for another at the same time.
 const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
@@ -310,11 +310,5 @@ async fn stalled(reading: Option<&Reading>, has_events: bool) {
     let Some(reading) = reading else {
         return std::future::pending().await;
     };
-    let began = Instant::now();
-    while began.elapsed() < GRPC_STALL {
-        sleep(SLOW_TIME_SHORT).await;
-        if reading.is_urgent() || reading.is_overdue() || (has_events && EVENTS.is_short()) {
-            return;
-        }
-    }
+    reading.stalled(has_events).await;
 }

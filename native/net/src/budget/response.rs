@@ -1,14 +1,14 @@
 //! Charges responses to [`ANSWERS`] on their way out.
 //!
-//! Each request runs inside an [`Account`], which holds at most one reservation. The transport ties it to
-//! the response bytes, and charges a large response that has none. So handlers hold no permits, and
-//! cannot wait for the budget while holding a part of it. Code that is about to build something large
-//! calls [`reserve`] first, so that waiting requests use no memory.
+//! Each request runs inside an [`Account`], which holds its reservation. The transport grows or shrinks
+//! that to the actual response, and releases it once the client has read the bytes. So a handler cannot
+//! forget to pay. The service calls [`reserve`] before it builds something large, so that waiting
+//! requests use no memory.
 
 use super::{ANSWERS, Part};
-use crate::limits::BUDGET_SMALL;
+use crate::limits::{BUDGET_SMALL, HTTP2_BUFFER_BYTES};
 use crate::problem::ApiError;
-use axum::body::{Body, HttpBody};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::http::{Response, header};
 use futures_util::{FutureExt, TryStreamExt};
 use raftwerk_wire::problem::ErrorKind;
@@ -23,7 +23,6 @@ tokio::task_local! {
 #[derive(Default)]
 pub struct Account {
     part: Part,
-    bytes: usize,
     is_write: bool,
 }
 
@@ -38,7 +37,6 @@ impl Account {
     }
 
     fn take(&mut self) -> Part {
-        self.bytes = 0;
         std::mem::take(&mut self.part).of_write(self.is_write)
     }
 }
@@ -66,27 +64,39 @@ pub async fn charge(
     mut part: Part,
     is_safe: bool,
 ) -> Result<Response<Body>, ApiError> {
-    if let Some(length) = response.body().size_hint().exact() {
-        let length = length as usize;
-        if length <= BUDGET_SMALL || response.extensions().get::<Exempt>().is_some() {
-            return Ok(response);
+    let length = response.body().size_hint().exact().map(|it| it as usize);
+    if length.is_some_and(|it| it <= BUDGET_SMALL)
+        || response.extensions().get::<Exempt>().is_some()
+    {
+        return Ok(response);
+    }
+    part = part.of_write(!is_safe);
+    if let Some(length) = length {
+        if is_safe && !part.is_counted() {
+            part = allocate(length).await?;
         }
-        if !part.is_counted() {
-            part = if is_safe {
-                allocate(length).await?
-            } else {
-                ANSWERS.wait(length).await.of_write(true)
-            };
-        }
+        part = ANSWERS.grow(part, length).await;
         part.shrink(length);
         response
             .headers_mut()
             .insert(header::CONTENT_LENGTH, length.into());
-    } else if !part.is_counted() {
-        return Ok(response);
     }
-    let hold = move |bytes| part.clone().hold_answer(bytes);
-    Ok(response.map(|body| Body::from_stream(body.into_data_stream().map_ok(hold))))
+    let hold = move |chunk| charge_chunk(chunk, part.clone()).map(Ok);
+    Ok(response.map(|body| Body::from_stream(body.into_data_stream().and_then(hold))))
+}
+
+/// A chunk that fits in the connection's buffer needs no memory beyond that.
+async fn charge_chunk(chunk: Bytes, mut part: Part) -> Bytes {
+    if chunk.len() > HTTP2_BUFFER_BYTES {
+        part = ANSWERS.grow(part, chunk.len()).await;
+    }
+    part.hold_answer(chunk)
+}
+
+/// Grows the current reservation for a message that already exists. There is no timeout, because a write
+/// has been executed by now.
+pub(crate) async fn grow(bytes: usize) {
+    set(ANSWERS.grow(take(), bytes).await);
 }
 
 /// Reserves memory outside any account.
@@ -107,7 +117,7 @@ pub async fn allocate(bytes: usize) -> Result<Part, ApiError> {
 /// No memory became available in time.
 pub async fn reserve(bytes: usize) -> Result<(), ApiError> {
     if release_if_less(bytes) {
-        set(allocate(bytes).await?, bytes);
+        set(allocate(bytes).await?);
     }
     Ok(())
 }
@@ -115,7 +125,7 @@ pub async fn reserve(bytes: usize) -> Result<(), ApiError> {
 /// The same without a timeout, for a response that can no longer be rejected.
 pub async fn wait(bytes: usize) {
     if release_if_less(bytes) {
-        set(ANSWERS.wait(bytes).await, bytes);
+        set(ANSWERS.wait(bytes).await);
     }
 }
 
@@ -125,7 +135,6 @@ pub fn shrink(bytes: usize) {
         if bytes <= BUDGET_SMALL {
             account.take();
         } else {
-            account.bytes = account.bytes.min(bytes);
             account.part.shrink(bytes);
         }
     });
@@ -150,7 +159,7 @@ pub fn take() -> Part {
 
 /// Lets the next message share a reservation that covers several.
 pub fn share(part: &Part) {
-    set(part.clone(), 0);
+    set(part.clone());
 }
 
 /// Keeps the current reservation alive for work that may outlive its request.
@@ -160,15 +169,15 @@ pub(crate) fn retain() -> Part {
 
 /// Returns whether a larger reservation is needed. The old one is released first, to avoid deadlock.
 fn release_if_less(bytes: usize) -> bool {
-    let is_less = bytes > BUDGET_SMALL && with(|account| account.bytes) < bytes;
+    let is_less = bytes > BUDGET_SMALL && with(|account| account.part.bytes()) < bytes;
     if is_less {
         drop(take());
     }
     is_less
 }
 
-fn set(part: Part, bytes: usize) {
-    with(|account| (account.part, account.bytes) = (part, bytes));
+fn set(part: Part) {
+    with(|account| account.part = part);
 }
 
 fn with<T: Default>(change: impl FnOnce(&mut Account) -> T) -> T {
@@ -192,8 +201,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_streamed_body_is_charged_unless_it_is_exempt() {
+        for is_exempt in [false, true] {
+            share::scope(async {
+                let chunks = Body::from(vec![0; LARGE]).into_data_stream();
+                let mut response = Response::new(Body::from_stream(chunks));
+                if is_exempt {
+                    response.extensions_mut().insert(Exempt);
+                }
+                let response = charge(response, Part::default(), true).await.unwrap();
+                let mut body = response.into_body().into_data_stream();
+                let unsent = body.try_next().await.unwrap();
+                assert_eq!(has_room(), is_exempt);
+                drop(unsent);
+                assert!(has_room());
+            })
+            .await;
+        }
+    }
+
+    #[tokio::test]
     async fn a_large_response_is_charged_once_whether_or_not_its_handler_reserves() {
-        for reservations in [vec![], vec![LARGE - 1, LARGE, LARGE]] {
+        for reservations in [vec![], vec![LARGE / 8], vec![LARGE / 2, LARGE, LARGE]] {
             share::scope(async {
                 let handler = pin!(async {
                     for bytes in reservations {

@@ -8,13 +8,12 @@ use crate::budget::reading::Reading;
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
-use crate::limits::{
-    BODY_TIMEOUT, BUDGET_SMALL, GRPC_STALL, HTTP2_BUFFER_BYTES, SLOW_BYTES, SLOW_TIME,
-    SLOW_TIME_SHORT,
-};
+use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, HTTP2_BUFFER_BYTES, SLOW_BYTES, SLOW_TIME};
 use bytes::{Buf, Bytes};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
@@ -109,12 +108,17 @@ pub async fn respond(
             streams.lock().headers(id, headers);
         }
         // No status can follow a part of a message.
-        match deadline::before(deadline, send(&streams, id, message)).await {
+        match deadline::before(deadline, pin!(send(&streams, id, message))).await {
             Some(true) => {}
             Some(false) => return streams.lock().reset(id, INTERNAL_ERROR),
             None => return streams.lock().reset(id, CANCEL),
         }
     };
+    if headers.is_none() && error.is_none() {
+        return streams
+            .lock()
+            .finish(HEADERS, END_HEADERS | END_STREAM, id, SUCCESS);
+    }
     let mut trailers = headers.unwrap_or_default().to_vec();
     match error {
         None => trailers.extend_from_slice(SUCCESS),
@@ -165,17 +169,21 @@ async fn send_long(
     reading: &mut Reading,
 ) -> bool {
     reading.advance(data.remaining());
-    let mut progress = Instant::now();
     while !reading.is_overdue() {
         let before = data.remaining();
-        let sent = poll_fn(|context| streams.lock().send(id, &mut data, context.waker()));
-        if timeout(SLOW_TIME_SHORT, sent).await.is_ok() {
-            return true;
-        }
-        if data.remaining() < before {
-            progress = Instant::now();
-        } else if reading.is_urgent() || progress.elapsed() > GRPC_STALL {
-            return false;
+        let progress =
+            poll_fn(
+                |context| match streams.lock().send(id, &mut data, context.waker()) {
+                    Poll::Pending if data.remaining() == before => Poll::Pending,
+                    sent => Poll::Ready(sent.is_ready()),
+                },
+            );
+        tokio::select! {
+            biased;
+            is_done = progress => if is_done {
+                return true;
+            },
+            () = reading.stalled(false) => break,
         }
     }
     false

@@ -1,7 +1,9 @@
 //! A response on its way out. A long one is made piece by piece, no faster than its client reads.
 
-use super::Status;
-use crate::budget::Part;
+use super::{Code, Status};
+use crate::background;
+use crate::budget::{Part, response};
+use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 
@@ -20,7 +22,45 @@ pub struct Outgoing {
     pub part: Part,
 }
 
+type Encoder = Box<dyn FnOnce() -> Outgoing + Send>;
+
 impl Outgoing {
+    /// Encodes a message that occupies `memory` bytes, and charges it to the current request.
+    ///
+    /// # Errors
+    /// It is too large for gRPC, or the node is stopping.
+    pub async fn charged(
+        memory: usize,
+        encode: impl FnOnce() -> Outgoing + Send + 'static,
+    ) -> Result<Outgoing, Status> {
+        let outgoing = match memory {
+            ..=BUDGET_SMALL => encode().within_limit(),
+            _ => Box::pin(Outgoing::large(memory, Box::new(encode))).await,
+        };
+        outgoing.map(|outgoing| outgoing.settle(memory))
+    }
+
+    async fn large(memory: usize, encode: Encoder) -> Result<Outgoing, Status> {
+        response::grow(memory).await;
+        match memory {
+            ..=BUDGET_MEDIUM => encode().within_limit(),
+            // Freeing an oversized message takes time, too.
+            _ => background::run(|| encode().within_limit()).await?,
+        }
+    }
+
+    fn within_limit(self) -> Result<Outgoing, Status> {
+        let too_large = Code::ResourceExhausted.says("the response exceeds 2 GiB; set a limit");
+        i32::try_from(self.length).map(|_| self).or(Err(too_large))
+    }
+
+    fn settle(mut self, memory: usize) -> Outgoing {
+        // Its values are copies if they came from the leader.
+        response::shrink(memory + self.length);
+        self.part = response::take();
+        self
+    }
+
     /// A message whose pieces have this length together.
     #[must_use]
     pub fn in_pieces(length: usize, pieces: Pieces) -> Outgoing {

@@ -6,7 +6,7 @@ use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR, REFUSED_STREAM};
 use super::hpack::{self, Field};
 use super::streams::SharedStreams;
 use super::{Service, is_cancellable};
-use crate::budget::reading::patience;
+use crate::budget::reading::stalled;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
 use crate::listener::UNBUFFERED;
 use crate::problem::ApiError;
@@ -238,7 +238,7 @@ async fn send(streams: &SharedStreams, id: u32, mut body: Body) -> Result<(), u3
             tokio::select! {
                 biased;
                 () = poll_fn(|context| streams.lock().send(id, &mut piece, context.waker())) => {}
-                () = patience() => return Err(CANCEL),
+                () = stalled() => return Err(CANCEL),
             }
         }
     }

@@ -1,5 +1,6 @@
 //! The server against the client of the `h2` crate, and against frames that no library sends (`raw`).
 
+mod channel;
 mod raw;
 mod requests;
 

@@ -3,7 +3,7 @@
 
 use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
-use crate::budget::reading::patience;
+use crate::budget::reading::stalled;
 use crate::limits::SLOW_BYTES;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -72,7 +72,7 @@ impl Socket {
         }
         self.activity().set_writing(true);
         let slow = self.slow.get_or_insert_with(|| Slow {
-            end: Box::pin(patience()),
+            end: Box::pin(stalled()),
             taken: 0,
         });
         ready!(slow.end.as_mut().poll(cx));

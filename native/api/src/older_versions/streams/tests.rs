@@ -2,21 +2,43 @@
 
 use super::*;
 use futures_util::TryStreamExt;
+use raftwerk_net::grpc::Code;
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use tokio::sync::watch;
 
-struct Echo;
+/// Echoes messages. The head `fail` adds an error, and `endless` sends without being asked.
+#[derive(Default)]
+struct Echo {
+    is_closed: watch::Sender<bool>,
+    /// Each running endless handler has a receiver.
+    running: watch::Sender<()>,
+    produced: Arc<AtomicUsize>,
+}
 
 impl Handlers for Echo {
-    fn open(&self, _: ForwardedRequest, messages: Messages) -> Opened {
+    fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened {
         let echo = messages.map_ok(Outgoing::from).map_err(StreamError::Status);
+        let (running, produced) = (self.running.subscribe(), Arc::clone(&self.produced));
+        let produce = move || {
+            let _running = &running;
+            produced.fetch_add(1_000, Relaxed);
+            Ok(Outgoing::from(Bytes::from(vec![7; 1_000])))
+        };
+        let error = StreamError::Status(Code::NotFound.says("why"));
         Opened {
-            source: echo.boxed(),
+            source: match &request.head[..] {
+                b"fail" => echo.take(1).chain(stream::iter([Err(error)])).boxed(),
+                b"endless" => stream::repeat_with(produce).boxed(),
+                _ => echo.boxed(),
+            },
             has_events: false,
         }
     }
 
     async fn closed(&self) {
-        std::future::pending().await
+        self.is_closed.subscribe().wait_for(|it| *it).await.unwrap();
     }
 }
 
@@ -46,7 +68,8 @@ async fn a_message_of_any_length_returns_in_bounded_chunks() {
         send(StreamStep::Next, "echo");
         send(StreamStep::Send, "");
         send(StreamStep::Finish, "");
-        let replies = replies(&Echo, stream::poll_fn(|cx| steps.poll_recv(cx)));
+        let node = Echo::default();
+        let replies = replies(&node, stream::poll_fn(|cx| steps.poll_recv(cx)));
         let mut chunks = pin!(replies.filter(|reply| ready(reply.id == StreamStep::Next as u64)));
         let mut received = Vec::new();
         loop {
@@ -61,4 +84,89 @@ async fn a_message_of_any_length_returns_in_bounded_chunks() {
         assert_eq!(received[..4], (length as u32).to_be_bytes());
         assert!(received[4..] == message[..], "{length}");
     }
+}
+
+/// The sending node's end of a connection.
+struct Peer<'a> {
+    steps: mpsc::UnboundedSender<ForwardedRequest>,
+    replies: stream::LocalBoxStream<'a, Reply>,
+}
+
+impl Peer<'_> {
+    fn of(node: &Echo) -> Peer<'_> {
+        let (steps, mut received) = mpsc::unbounded_channel();
+        let replies =
+            replies(node, stream::poll_fn(move |cx| received.poll_recv(cx))).boxed_local();
+        Peer { steps, replies }
+    }
+
+    async fn step(&mut self, stream: u64, step: StreamStep, head: &'static str) -> Reply {
+        let request = ForwardedRequest {
+            step: Some(step.into()),
+            stream,
+            most_bytes: STREAM_PIECE_BYTES as u32,
+            head: head.into(),
+            payload: "hi".into(),
+            ..ForwardedRequest::default()
+        };
+        self.steps.send(request).unwrap();
+        self.replies.next().await.unwrap()
+    }
+
+    async fn echo(&mut self, stream: u64, head: &'static str) -> Reply {
+        self.step(stream, StreamStep::Send, head).await;
+        let reply = self.step(stream, StreamStep::Next, "").await;
+        assert_eq!(reply.answer, "\0\0\0\x02hi");
+        reply
+    }
+}
+
+#[tokio::test]
+async fn an_error_follows_the_responses_before_it() {
+    let node = Echo::default();
+    let last = Peer::of(&node).echo(1, "fail").await;
+    assert_eq!(
+        (last.more, last.grpc_code, last.problem),
+        (false, Some(Code::NotFound as u32), Some("why".into()))
+    );
+}
+
+#[tokio::test]
+async fn an_unread_stream_blocks_no_other_and_closing_it_ends_its_handler() {
+    let node = Echo::default();
+    let mut peer = Peer::of(&node);
+    assert!(peer.step(1, StreamStep::Next, "endless").await.more);
+    peer.echo(2, "echo").await;
+    for _ in 0..100 {
+        peer.echo(2, "").await;
+    }
+    assert!(node.produced.load(Relaxed) <= STREAM_PIECE_BYTES + BUDGET_SMALL + 2_000);
+    peer.step(1, StreamStep::Close, "").await;
+    node.running.closed().await;
+}
+
+#[tokio::test]
+async fn a_stopping_node_finishes_its_streams_and_rejects_new_ones() {
+    let node = Echo::default();
+    let mut peer = Peer::of(&node);
+    peer.echo(1, "echo").await;
+    node.is_closed.send_replace(true);
+    assert_eq!(peer.replies.next().await.unwrap().id, Reply::STOPPING);
+    let rejected = peer.step(2, StreamStep::Next, "echo").await;
+    assert_eq!(rejected.problem, Some(ApiError::stopping().json()));
+    peer.echo(1, "").await;
+    peer.step(1, StreamStep::Finish, "").await;
+    let last = peer.step(1, StreamStep::Next, "").await;
+    assert!(!last.more && last.problem.is_none());
+    assert!(peer.replies.next().await.is_none());
+}
+
+#[tokio::test]
+async fn a_lost_connection_ends_its_handlers() {
+    let node = Echo::default();
+    let mut peer = Peer::of(&node);
+    assert!(peer.step(1, StreamStep::Next, "endless").await.more);
+    drop(peer.steps);
+    assert!(peer.replies.next().await.is_none());
+    node.running.closed().await;
 }

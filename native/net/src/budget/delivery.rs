@@ -1,10 +1,12 @@
-//! However steadily a client reads a long answer, it must not keep memory from others for long.
+//! The slow-reader timeout, for every protocol.
 //!
-//! An answer in pieces is checked before each piece ([`Reading`]). One that is handed over [`whole`] is
-//! checked by its connection, whenever that has to wait for the client ([`patience`]).
+//! A transport that is blocked on its client also waits for [`Reading::stalled`] if it sends one message in
+//! chunks, or else for the connection's [`stalled`].
 
-use super::{ANSWERS, BodyBytes, EVENTS, Part, share};
-use crate::limits::{BUDGET_SMALL, READING_BYTES, SLOW_TIME, SLOW_TIME_OF_WRITE, SLOW_TIME_SHORT};
+use super::{ANSWERS, BodyBytes, Part, share};
+use crate::limits::{
+    BUDGET_SMALL, GRPC_STALL, READING_BYTES, SLOW_TIME, SLOW_TIME_OF_WRITE, SLOW_TIME_SHORT,
+};
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -57,10 +59,14 @@ impl Reading {
         self.part.is_wanted() && self.began.elapsed() > time_for(self.bytes, self.part.is_of_write)
     }
 
-    /// Whether the client may pause for no more than [`SLOW_TIME_SHORT`].
-    #[must_use]
-    pub fn is_urgent(&self) -> bool {
-        self.part.is_counted() && !self.part.is_of_write && ANSWERS.is_short()
+    /// Completes when a client that reads nothing more should lose this response. `is_shared` means that
+    /// its memory is charged elsewhere.
+    pub async fn stalled(&self, is_shared: bool) {
+        let holds_memory = is_shared || self.part.is_counted();
+        timeout(GRPC_STALL, |since, now| {
+            self.is_overdue() || (holds_memory && is_stalled(now - since, self.part.is_of_write))
+        })
+        .await;
     }
 }
 
@@ -109,16 +115,21 @@ impl Answers {
     }
 }
 
-/// Returns when the client of this connection has had enough time to read some more: less if others are
-/// waiting for memory.
-pub async fn patience() {
+/// Completes when a client that reads nothing more should lose its HTTP stream or its connection.
+pub async fn stalled() {
+    timeout(SLOW_TIME, has_to_give_way).await;
+}
+
+/// Waits for `limit`, or until other requests need memory and the client `must_yield`.
+async fn timeout(limit: Duration, must_yield: impl Fn(Instant, Instant) -> bool) {
     let began = Instant::now();
-    while began.elapsed() < SLOW_TIME {
-        if (ANSWERS.is_short() || EVENTS.is_short()) && has_to_give_way(began, Instant::now()) {
-            return;
-        }
+    while began.elapsed() < limit && !(ANSWERS.is_short() && must_yield(began, Instant::now())) {
         sleep(LOOK.max(SLOW_TIME_SHORT.saturating_sub(began.elapsed()))).await;
     }
+}
+
+fn is_stalled(pause: Duration, is_of_write: bool) -> bool {
+    pause >= SLOW_TIME_SHORT && !is_of_write
 }
 
 /// Whether a client that has paused since then loses its answers to those who wait for memory.
@@ -128,7 +139,7 @@ fn has_to_give_way(paused: Instant, now: Instant) -> bool {
         share::with(|share| share.unread.lock().iter().any(fits)) == Some(true)
     };
     any(&|answer| answer.due.is_some_and(|due| due < now))
-        || (now - paused >= SLOW_TIME_SHORT && !any(&|answer| answer.is_of_write))
+        || is_stalled(now - paused, any(&|answer| answer.is_of_write))
 }
 
 #[cfg(test)]

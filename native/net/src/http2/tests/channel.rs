@@ -1,0 +1,154 @@
+//! The server against the channel over which nodes proxy streams.
+
+use super::*;
+use crate::client::channel::{self, CallError, Channel, ChannelOptions};
+use crate::client::{self, Limits};
+use crate::grpc::Code;
+use raftwerk_wire::peer_url::PeerUrl;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+const WINDOW_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    Serving,
+    Stopping,
+    Frozen,
+}
+
+/// Echoes messages. `/fail` adds an error, and `/endless` counts the bytes that it produces.
+struct Replica(watch::Sender<usize>);
+
+impl Service for Replica {
+    fn call(&self, head: Head, requests: Messages) -> Responses {
+        let echo = requests.map(|message| message.map(Into::into));
+        let (running, produced) = (self.0.subscribe(), self.0.clone());
+        let produce = move || {
+            let _running = &running;
+            produced.send_modify(|bytes| *bytes += 1_000);
+            Ok(Bytes::from(vec![7; 1_000]).into())
+        };
+        match &head.path[..] {
+            b"/fail" => echo
+                .take(1)
+                .chain(stream::iter([Err(Code::NotFound.says("why"))]))
+                .boxed(),
+            b"/endless" => stream::repeat_with(produce).boxed(),
+            _ => echo.boxed(),
+        }
+    }
+
+    fn answer(&self, _: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+        pending().boxed()
+    }
+
+    fn set_busy(&self, _: bool) {}
+}
+
+type Call = (channel::Requests, channel::Responses);
+
+struct Proxy {
+    channel: Channel,
+    url: PeerUrl,
+    state: watch::Sender<State>,
+    produced: watch::Sender<usize>,
+}
+
+impl Proxy {
+    /// The replica accepts one connection.
+    async fn new() -> Proxy {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let (state, produced) = (watch::Sender::new(State::Serving), watch::Sender::new(0));
+        let reached = |wanted| {
+            let mut state = state.subscribe();
+            async move { drop(state.wait_for(|it| *it == wanted).await) }
+        };
+        let (stopping, frozen, replica) = (
+            reached(State::Stopping),
+            reached(State::Frozen),
+            Replica(produced.clone()),
+        );
+        tokio::spawn(async move {
+            let (socket, _) = listener.accept().await.unwrap();
+            socket.set_nodelay(true).unwrap();
+            drop(listener);
+            let mut serving = Box::pin(serve(socket, BytesMut::new(), replica, stopping));
+            tokio::select! {
+                _ = &mut serving => {}
+                () = frozen => pending().await,
+            }
+        });
+        let options = ChannelOptions {
+            limits: Limits::default(),
+            window_bytes: WINDOW_BYTES as u32,
+            pings: true,
+        };
+        Proxy {
+            channel: Channel::new(client::Client::default(), options),
+            url,
+            state,
+            produced,
+        }
+    }
+
+    async fn open(&self, path: &str) -> Option<Call> {
+        let head = Request::post(format!("http://node{path}"))
+            .body(())
+            .unwrap();
+        self.channel.call(&self.url, head).await.ok()
+    }
+}
+
+async fn echo((requests, responses): &mut Call) {
+    requests.send(b"hello").await;
+    assert_eq!(responses.next().await.unwrap().unwrap(), "hello");
+}
+
+#[tokio::test]
+async fn an_error_follows_the_responses_before_it() {
+    let proxy = Proxy::new().await;
+    let mut call = proxy.open("/fail").await.unwrap();
+    echo(&mut call).await;
+    assert!(
+        matches!(call.1.next().await, Err(CallError::Refused(status)) if status == Code::NotFound.says("why"))
+    );
+}
+
+#[tokio::test]
+async fn an_unread_stream_blocks_no_other_and_dropping_it_ends_its_handler() {
+    let proxy = Proxy::new().await;
+    let unread = proxy.open("/endless").await.unwrap();
+    let mut call = proxy.open("/echo").await.unwrap();
+    for _ in 0..100 {
+        echo(&mut call).await;
+    }
+    let produced = *proxy.produced.borrow();
+    assert!((1..=WINDOW_BYTES + 2_000).contains(&produced), "{produced}");
+    drop(unread);
+    proxy.produced.closed().await;
+}
+
+#[tokio::test]
+async fn a_stopping_node_finishes_its_streams_and_accepts_no_more() {
+    let proxy = Proxy::new().await;
+    let mut call = proxy.open("/echo").await.unwrap();
+    echo(&mut call).await;
+    proxy.state.send_replace(State::Stopping);
+    while proxy.open("/echo").await.is_some() {
+        echo(&mut call).await;
+    }
+    echo(&mut call).await;
+    call.0.finish(None);
+    assert_eq!(call.1.next().await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn the_streams_at_a_frozen_node_break() {
+    let proxy = Proxy::new().await;
+    let mut call = proxy.open("/echo").await.unwrap();
+    echo(&mut call).await;
+    proxy.state.send_replace(State::Frozen);
+    assert!(matches!(call.1.next().await, Err(CallError::Unknown(_))));
+}
