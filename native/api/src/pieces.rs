@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use raftwerk_net::background;
 use raftwerk_net::budget::Part;
-use raftwerk_net::budget::reading::Reading;
+use raftwerk_net::budget::delivery::Reading;
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::limits::BUDGET_SMALL;
 use std::io::ErrorKind::TimedOut;

@@ -285,12 +285,12 @@ impl Part {
         Bytes::from_owner(BodyBytes { bytes, _held: self })
     }
 
-    /// The same for an answer that goes to the client of this connection now, in [one piece](reading::whole).
+    /// The same for an answer that goes to the client of this connection now, in [one piece](delivery::whole).
     #[must_use]
     fn hold_answer(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         let is_of_write = self.is_of_write;
         match self.is_counted() {
-            true => reading::whole(self.hold(bytes), is_of_write),
+            true => delivery::whole(self.hold(bytes), is_of_write),
             false => self.hold(bytes),
         }
     }

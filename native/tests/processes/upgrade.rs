@@ -205,17 +205,17 @@ async fn older_releases_upgrade_with_a_full_restart() {
     upgrade.level_is(LEVEL).await;
     upgrade.writers.wait_for_writes(BETWEEN).await;
 
+    // A compaction is the first entry of the new level. As the leader, node 3 gets it in its log.
+    upgrade.lead(3).await;
+    let compacted = upgrade.cluster.client(3).post("/v1/compact", "").await;
+    assert_eq!(compacted.status, 200, "{compacted:?}");
     upgrade.stop(3).await;
     let released = upgrade.released.clone();
     upgrade.cluster.programs.insert(3, released.clone());
     upgrade.cluster.restart(3);
     let (status, last) = upgrade.cluster.wait_for_exit(3).await;
     assert_ne!(status, Some(0));
-    // The layout rises only if the node received the first new entry outside a snapshot.
-    assert!(
-        last.contains("layout ") || last.contains("log format 3"),
-        "{last}"
-    );
+    assert!(last.contains(&format!("layout {LEVEL}")), "{last}");
     upgrade.start_as(3, true).await;
 
     upgrade.cluster.programs.insert(4, released);

@@ -21,7 +21,7 @@ use json::Json;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
 use raftwerk_net::background;
-use raftwerk_net::budget::{ANSWERS, Part, reading, share};
+use raftwerk_net::budget::{ANSWERS, Part, delivery, share};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -330,7 +330,7 @@ async fn line(
     let part = ANSWERS.wait_shared(counted, &message.part).await;
     if part.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, part).await?;
-        return Ok(reading::whole(text, is_of_write));
+        return Ok(delivery::whole(text, is_of_write));
     }
     let (pieces, part): (Vec<Bytes>, _) = match part.is_counted() {
         true => background::run(move || (message.collect(), part)).await?,
@@ -339,7 +339,7 @@ async fn line(
     let source = Source::Message(method.clone(), pieces.clone());
     let message = Outgoing::in_pieces(length, Box::new(pieces.into_iter()));
     let text = RECENT.text(source, translate(message, method, part));
-    Ok(reading::whole(text.await?, is_of_write))
+    Ok(delivery::whole(text.await?, is_of_write))
 }
 
 async fn translate(

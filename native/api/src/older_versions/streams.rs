@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_net::background;
-use raftwerk_net::budget::reading::Reading;
+use raftwerk_net::budget::delivery::Reading;
 use raftwerk_net::budget::{BODIES, share};
 use raftwerk_net::grpc::errors::BUSY;
 use raftwerk_net::grpc::{Messages, Outgoing, Status};

@@ -10,7 +10,7 @@ use crate::recent::{self, RECENT, Source};
 use axum::body::{Body, Bytes};
 use futures_util::stream::try_unfold;
 use raftwerk_kv::{Change, Event, Update};
-use raftwerk_net::budget::{ANSWERS, Part, reading};
+use raftwerk_net::budget::{ANSWERS, Part, delivery};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::watch::WatchChange;
 use std::io;
@@ -62,7 +62,7 @@ impl Stream {
             let source = Source::Update(update.clone(), continues);
             RECENT.text(source, encode).await?
         };
-        Ok(reading::whole(text, false))
+        Ok(delivery::whole(text, false))
     }
 }
 

@@ -5,7 +5,7 @@
 //! The unit is not the address, since a proxy or a host may have all the clients of a node.
 
 use super::Pools;
-use super::reading::Answers;
+use super::delivery::Answers;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 

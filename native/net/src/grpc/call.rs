@@ -4,7 +4,7 @@ use super::errors::BUSY;
 use super::{Code, Messages, Outgoing, Responses, Status, deadline};
 use crate::background;
 use crate::budget::BODIES;
-use crate::budget::reading::Reading;
+use crate::budget::delivery::Reading;
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;

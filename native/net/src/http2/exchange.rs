@@ -6,7 +6,7 @@ use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR, REFUSED_STREAM};
 use super::hpack::{self, Field};
 use super::streams::SharedStreams;
 use super::{Service, is_cancellable};
-use crate::budget::reading::stalled;
+use crate::budget::delivery::stalled;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, SLOW_BYTES};
 use crate::listener::UNBUFFERED;
 use crate::problem::ApiError;

@@ -3,7 +3,7 @@
 
 use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
-use crate::budget::reading::stalled;
+use crate::budget::delivery::stalled;
 use crate::limits::SLOW_BYTES;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
