@@ -118,9 +118,8 @@ impl Users {
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
         } else if confirms_settings(&request)
-            && let Some((caller, revision)) = self
-                .recognize(credentials(request.uri.path(), &request.headers, remote))
-                .await
+            && let Some((caller, revision)) =
+                self.recognize(credentials(request.uri.path(), &request.headers, remote))
         {
             request.extensions.insert(caller);
             request.extensions.insert(Unconfirmed(revision));
@@ -145,13 +144,13 @@ impl Users {
 
     /// Identifies a caller by the local settings, and returns their revision. After `None`, update the
     /// settings and use [`Users::identify`].
-    pub(super) async fn recognize(&self, shown: Credentials) -> Option<(Caller, u64)> {
+    pub(super) fn recognize(&self, shown: Credentials) -> Option<(Caller, u64)> {
         let settings = self.node.settings();
         if !settings.access.enabled || self.node.local_settings.is_behind() {
             return None;
         }
         Some((
-            self.logins.recognize(&settings.access, shown).await?,
+            self.logins.recognize(&settings.access, shown).ok()?,
             settings.revision,
         ))
     }

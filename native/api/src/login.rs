@@ -100,6 +100,20 @@ impl Logins {
         shown: Credentials,
     ) -> Result<Caller, AccessError> {
         match shown {
+            Credentials::Password(name, text, from) if access.enabled => {
+                Box::pin(self.check_password(access, name, text, from)).await
+            }
+            shown => self.recognize(access, shown),
+        }
+    }
+
+    /// Identifies a caller without hashing, so it rejects any password that is not cached.
+    pub(crate) fn recognize(
+        &self,
+        access: &Access,
+        shown: Credentials,
+    ) -> Result<Caller, AccessError> {
+        match shown {
             _ if !access.enabled => Ok(Caller::Anonymous),
             Credentials::None => Err(AccessError::Anonymous),
             Credentials::Certificate(name) => {
@@ -123,19 +137,9 @@ impl Logins {
                 access.rights(&caller)?;
                 Ok(self.remember(key, caller))
             }
-            Credentials::Password(name, text, from) => {
-                Box::pin(self.check_password(access, name, text, from)).await
-            }
-        }
-    }
-
-    /// Identifies a caller without hashing a password. `None` proves nothing.
-    pub(crate) async fn recognize(&self, access: &Access, shown: Credentials) -> Option<Caller> {
-        match shown {
-            Credentials::Password(name, text, _) => {
-                self.recall(access, &password_key(access, &name, &text))
-            }
-            shown => self.identify(access, shown).await.ok(),
+            Credentials::Password(name, text, _) => self
+                .recall(access, &password_key(access, &name, &text))
+                .ok_or(AccessError::BadPassword),
         }
     }
 

@@ -2,7 +2,7 @@
 
 mod admit;
 
-pub use admit::admit;
+pub use admit::{admit, recognize};
 
 use super::proto::authpb::permission::Type;
 use super::proto::authpb::{self};

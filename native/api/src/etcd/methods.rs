@@ -159,7 +159,7 @@ pub fn run(call: Call, requests: Messages) -> Responses {
     stream::once(delayed).flatten().boxed()
 }
 
-fn dispatch(call: Call, requests: Messages) -> Responses {
+fn dispatch(mut call: Call, requests: Messages) -> Responses {
     let refuse = |status| stream::iter([Err(status)]).boxed();
     let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
         let path = call.head.path.escape_ascii();
@@ -176,7 +176,9 @@ fn dispatch(call: Call, requests: Messages) -> Responses {
         refuse(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         refuse(NO_LEADER)
-    } else if call.group.node.local_settings.may_need_users() || call.names_range() {
+    } else if call.names_range()
+        || (call.group.node.local_settings.may_need_users() && !auth::recognize(&mut call))
+    {
         let admitted = async move {
             let has_users = call.group.node.local_settings.may_need_users();
             let call = if has_users {

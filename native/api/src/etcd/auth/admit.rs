@@ -28,6 +28,20 @@ fn need(call: &Call) -> Need {
     }
 }
 
+/// Sets the caller from the local settings, if the method can confirm them as it executes. Returns false
+/// if the call needs [`admit`].
+pub fn recognize(call: &mut Call) -> bool {
+    if matches!(
+        names(call).1,
+        "Range" | "RangeStream" | "Put" | "Txn" | "DeleteRange"
+    ) && call.caller.is_anonymous()
+        && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials())
+    {
+        (call.caller, call.unconfirmed) = (caller, Some(revision));
+    }
+    call.unconfirmed.is_some()
+}
+
 /// Checks a call, and sets its caller.
 pub async fn admit(mut call: Call) -> Result<Call, Status> {
     let need = need(&call);
@@ -42,19 +56,6 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
                 .authorize(&call.caller, |rights| rights.root())?;
         }
         return Ok(call);
-    }
-    // These methods confirm the settings as they execute.
-    if matches!(
-        names(&call).1,
-        "Range" | "RangeStream" | "Put" | "Txn" | "DeleteRange"
-    ) && !call.names_range()
-        && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials()).await
-    {
-        return Ok(Call {
-            caller,
-            unconfirmed: Some(revision),
-            ..call
-        });
     }
     call.group
         .barrier(call.origin())
