@@ -41,6 +41,8 @@ struct Rig {
     nodes: Vec<Node<Asker>>,
     now: Time,
     delays_apply: bool,
+    /// Replicas reject stale reads until they have caught up.
+    starting: bool,
     /// This node sends and receives nothing.
     silent: Option<usize>,
     /// Each with the place of its sender, and its group.
@@ -53,7 +55,21 @@ struct Rig {
 
 impl Rig {
     fn new() -> Rig {
-        let mut rig = Rig::default();
+        let mut rig = Rig::boot(false);
+        rig.until(|rig| {
+            rig.nodes
+                .iter()
+                .all(|it| it.groups[0].leader.leader.is_some())
+        });
+        rig
+    }
+
+    /// Nodes that have not elected a leader yet.
+    fn boot(starting: bool) -> Rig {
+        let mut rig = Rig {
+            starting,
+            ..Rig::default()
+        };
         for id in 1..=3 {
             let mut options = Options {
                 confirmed_for: Some(Span::millis(10_000)),
@@ -72,11 +88,6 @@ impl Rig {
             let durable = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
             rig.start(id as usize - 1, MAIN, id, durable);
         }
-        rig.until(|rig| {
-            rig.nodes
-                .iter()
-                .all(|it| it.groups[0].leader.leader.is_some())
-        });
         rig
     }
 
@@ -86,6 +97,7 @@ impl Rig {
             node: at as u64 + 1,
             group,
             needs_confirmed_map: group != MAIN,
+            starting: self.starting,
             ..crate::Options::server()
         };
         let raft = Raft::boot(config, durable, self.now).unwrap();

@@ -165,3 +165,34 @@ fn a_paused_write_times_out_without_effect_or_resumes_early() {
     rig.nodes[leader].handle(rig.now, Input::PauseWrites(Time(0)));
     assert!(matches!(rig.answer(), Ok(Answer::Put { revision: 3, .. })));
 }
+
+#[test]
+fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
+    for (falls_back, silent, succeeds) in [
+        (false, None, false),
+        (true, None, true),
+        (true, Some(0), false),
+    ] {
+        let mut rig = Rig {
+            silent,
+            ..Rig::boot(true)
+        };
+        let read = Request::Read {
+            path: None,
+            subject: crate::Subject::Store,
+        };
+        rig.call(
+            0,
+            Call {
+                falls_back,
+                ..Call::new(MAIN, read, Patience::Short)
+            },
+        );
+        rig.until(|rig| !rig.answers.is_empty());
+        assert_eq!(rig.answers[0].is_ok(), succeeds);
+        let starting = Reply::Read(Err(crate::ReadRefusal::Starting));
+        assert!(
+            succeeds || matches!(rig.answer(), Err(Failure::Replied(reply)) if reply == starting)
+        );
+    }
+}
