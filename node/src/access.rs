@@ -4,9 +4,9 @@
 //! This file has the data and its changes, and `rights` decides what a caller may do. Finding out who
 //! calls needs cryptography and a clock, so that is left to the API.
 
-mod rights;
+mod permissions;
 
-pub use rights::{Caller, Permission, Rights};
+pub use permissions::{Caller, Permission, Permissions};
 
 use raftwerk_wire::access::{AccessError, NAME_BYTES};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Where a request is tried, and when it is tried again (traps C3, C6).
 //!
-//! Each call of a [`Node`](crate::Node) has a `Retry`. The node asks for the next `Step`, does what that
-//! says, and reports an attempt that has failed. An answer ends the request.
+//! Each call of a [`Node`](crate::Node) has a `Retry`. The node performs its next `Step` and reports
+//! failed attempts. A successful reply ends the request.
 //!
 //! **Requests for the leader** are tried at the leader that this node knows: at its own replica, or by
 //! forwarding. What follows depends on the [`Outcome`] of the attempt and the [`Effect`] of the request:
@@ -15,14 +15,13 @@
 //! - Once a write may have been executed, no later refusal turns that into "nothing was done".
 //! - *Try again*: at once when a leader of a later term is known, and after [`RETRY_DELAY`] in any case,
 //!   since the same leader may accept the request now: a transfer of leadership was abandoned, or a
-//!   connection works again. [`Patience`] says for how long.
+//!   connection works again. [`RetryWindow`] says for how long.
 //! - A request that was forwarded is tried once, at this node, so that two nodes that take each other
 //!   for the leader cannot send it in circles.
 //!
-//! **Reads that any replica serves** stay here. The core gives one up if the leader that it asked is
-//! lost, or no majority answers. It is then tried again at once: a quorum read needs no leader, and a
-//! node that missed a few heartbeats gets the same leader back without an election. If the core knows
-//! no leader, the read waits for one.
+//! **Reads that any replica serves** stay local. The core abandons one if it loses the leader or no
+//! quorum responds. It is retried immediately: a quorum read needs no leader, and a node that missed a
+//! few heartbeats finds the same leader again. If the core knows no leader, the read waits for one.
 
 mod outcome;
 mod pending;
@@ -37,14 +36,14 @@ use raftwerk_core::{Span, Time};
 /// An attempt at this node's own replica ends within this time.
 pub const REQUEST: Span = Span::millis(5_000);
 
-/// An attempt at another node ends a little earlier, so that this node still answers in time.
+/// The timeout of a forwarded attempt. It is shorter, so that this node still responds in time.
 pub const FORWARD: Span = Span::millis(4_500);
 
 /// A request waits this long if no leader is known when it arrives: one may be about to be elected, or
 /// to be heard again.
 pub const LEADERLESS: Span = Span::millis(1_000);
 
-/// A request with [`Patience::Election`] waits this long, as in etcd.
+/// A request with [`RetryWindow::Election`] waits this long, as in etcd.
 pub const ELECTION: Span = Span::millis(7_000);
 
 /// Pause before a request is sent to the same leader again.
@@ -55,7 +54,7 @@ pub const FORWARDED_QUEUE_WAIT: Span = Span::millis(1_000);
 /// Pause while a node catches up with what this one already knows.
 const MOMENT: Span = Span::millis(20);
 
-/// How long to wait for the answer of a leader that was replaced: it may be on its way.
+/// How long to wait for an in-flight response from a deposed leader.
 pub const GRACE: Span = Span::millis(100);
 
 /// A belief about the leader. Beliefs are ordered by their terms; a term has at most one leader
@@ -89,7 +88,7 @@ pub enum Effect {
 
 /// For how long attempts are begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum RetryWindow {
     /// For [`FORWARD`], or for [`LEADERLESS`] if no leader was known until then.
     Short,
     /// For [`ELECTION`], as long as nothing was executed: the clients of etcd never repeat a write,
@@ -123,7 +122,7 @@ pub struct Policy {
     /// What that does.
     pub effect: Effect,
     /// How long its client waits.
-    pub patience: Patience,
+    pub retry_window: RetryWindow,
 }
 
 /// What the node does next.
@@ -155,7 +154,7 @@ pub(crate) enum Step<E> {
     End(End<E>),
 }
 
-/// What the client is told if its request gets no answer.
+/// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End<E> {
     /// The error of one of the attempts.
@@ -218,12 +217,12 @@ impl<E> Retry<E> {
         if self.end.is_some() && now >= self.limit(known) {
             return self.give_up();
         }
-        if self.policy.patience != Patience::Short && !self.may_be_executed {
+        if self.policy.retry_window != RetryWindow::Short && !self.may_be_executed {
             self.counted_from = now;
         }
         self.note(known);
         let is_other = known.leader.is_some() && known.leader != self.own;
-        // The own replica would name the same leader, a turn of its loop later.
+        // The local replica would name the same leader, one loop iteration later.
         if self.own.is_none() || (is_other && self.policy.executor == Executor::Leader) {
             return self.follow(now, known);
         }
@@ -237,28 +236,28 @@ impl<E> Retry<E> {
         Step::Here { until }
     }
 
-    /// The step after an attempt that has only waited for its turn, for so long. That time does not count.
+    /// The step after an attempt that was only queued. Queue time does not count against the timeouts.
     pub fn waited(&mut self, now: Time, known: Leadership, took: Span) -> Step<E> {
         (self.arrived, self.counted_from) = (self.arrived + took, self.counted_from + took);
         self.next(now, known)
     }
 
-    /// The step after an attempt without an answer.
+    /// The step after a failed attempt.
     pub fn failed(&mut self, now: Time, known: Leadership, outcome: Outcome, error: E) -> Step<E> {
         let Policy {
             executor,
             effect,
-            patience,
+            retry_window,
         } = self.policy;
         let error = End::Failed(error);
         match outcome {
             _ if executor == Executor::Direct => Step::End(error),
-            Outcome::Unready if patience != Patience::Short && !self.may_be_executed => {
+            Outcome::Unready if retry_window != RetryWindow::Short && !self.may_be_executed => {
                 self.remember(error);
                 self.wait(now, known, MOMENT, u64::MAX)
             }
-            Outcome::Unready | Outcome::Refused if effect == Effect::None => Step::End(error),
-            Outcome::Unready | Outcome::Refused => {
+            Outcome::Unready | Outcome::Rejected if effect == Effect::None => Step::End(error),
+            Outcome::Unready | Outcome::Rejected => {
                 self.remember(error);
                 self.give_up()
             }
@@ -312,7 +311,7 @@ impl<E> Retry<E> {
 
     /// After an attempt of a read that stays here.
     fn read_again(&mut self, now: Time, known: Leadership, how: Outcome, why: End<E>) -> Step<E> {
-        // The time is over. An earlier refusal says more about the reason.
+        // After a timeout, an earlier rejection is the more informative error.
         if how == Outcome::Unknown {
             return Step::End(self.end.take().unwrap_or(why));
         }
@@ -340,10 +339,10 @@ impl<E> Retry<E> {
     /// No attempt but the first begins at this time or later.
     fn limit(&self, known: Leadership) -> Time {
         let has_leader = known.leader.is_some();
-        match self.policy.patience {
+        match self.policy.retry_window {
             _ if self.may_be_executed => self.counted_from + FORWARD,
-            Patience::Election => self.arrived + ELECTION,
-            Patience::WithLeader if has_leader => self.arrived + ELECTION,
+            RetryWindow::Election => self.arrived + ELECTION,
+            RetryWindow::WithLeader if has_leader => self.arrived + ELECTION,
             _ if has_leader || self.had_leader => self.arrived + FORWARD,
             _ => self.arrived + LEADERLESS,
         }
@@ -355,7 +354,7 @@ impl<E> Retry<E> {
         }
     }
 
-    /// A refusal proves nothing about an earlier attempt.
+    /// A rejection proves nothing about an earlier attempt.
     fn remember(&mut self, why: End<E>) {
         if !self.may_be_executed || broken!(self.fault, ForgetsUnknown) {
             self.end = Some(why);

@@ -24,7 +24,7 @@ pub struct Options {
     /// The store is behind what it held before the last restart.
     pub starting: bool,
     /// Writes wait briefly at the leader in order to share a round.
-    pub gather_writes: bool,
+    pub batch_writes: bool,
     /// The members take their snapshots one after another, not as soon as they are due.
     pub stagger_snapshots: bool,
     /// A read that outlives the leader's lease is proven again, not refused.
@@ -43,7 +43,7 @@ impl Options {
     #[must_use]
     pub fn server() -> Options {
         Options {
-            gather_writes: true,
+            batch_writes: true,
             stagger_snapshots: true,
             repeat_expired_reads: true,
             forwarding: true,

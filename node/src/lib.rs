@@ -13,8 +13,8 @@
 //! | `placement` | which replicas a node has, and where they move                     |
 //! | `waiting`   | the callers that wait, by ticket                                   |
 //! | `forward`   | where a request is tried, and when it is tried again               |
-//! | `gathering` | writes that wait in order to share a round                         |
-//! | `turn`      | how much the store does before Raft goes on                        |
+//! | `batching` | writes that wait in order to share a round                         |
+//! | `apply_budget`      | how much the store does before Raft goes on                        |
 //! | `leases`    | when leases end                                                    |
 //! | `retention` | when the leader compacts the history                               |
 //! | `locks`     | what a call of a lock or an election reads, writes and watches     |
@@ -45,9 +45,10 @@ macro_rules! broken {
 pub mod access;
 pub mod admission;
 pub mod alarms;
+pub mod apply_budget;
 pub mod backup;
+mod batching;
 pub mod forward;
-mod gathering;
 mod host;
 mod leases;
 pub mod locks;
@@ -59,7 +60,6 @@ mod request;
 mod retention;
 mod schedule;
 pub mod settings;
-pub mod turn;
 pub mod unapplied;
 mod waiting;
 pub mod watches;
@@ -70,7 +70,7 @@ pub use node::Node;
 pub use replica::Fault;
 pub use replica::{Halt, Input, MemoryUsage, Replica};
 pub use request::{
-    AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadPermit, ReadRefusal, Reply, Request,
+    AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadError, ReadPermit, Reply, Request,
     Subject, WriteOutcome,
 };
 pub use retention::{CompactionCause, Retention};

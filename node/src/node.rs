@@ -89,7 +89,7 @@ pub struct Node<C> {
     settings_revision: u64,
     replica_steps: ReplicaSteps,
     /// Something has happened that [`advance`](Self::advance) has yet to see.
-    has_news: bool,
+    is_dirty: bool,
     view_has_changed: bool,
     /// Callers of [`Input::RefreshView`].
     viewers: Vec<C>,
@@ -133,7 +133,7 @@ impl<C: Caller> Node<C> {
             is_shut_out: false,
             settings_revision: 0,
             replica_steps: ReplicaSteps::Done,
-            has_news: false,
+            is_dirty: false,
             view_has_changed: false,
             viewers: Vec::new(),
             outputs: VecDeque::new(),
@@ -145,20 +145,20 @@ impl<C: Caller> Node<C> {
 
     /// The step of the last [`Output::Replica`] is done.
     fn replica_step_done(&mut self) {
-        (self.replica_steps, self.has_news) = (ReplicaSteps::Due, true);
+        (self.replica_steps, self.is_dirty) = (ReplicaSteps::Due, true);
         self.pass_confirmation_on();
     }
 
-    /// Does what is due. Call it after every turn of a replica, too.
+    /// Performs all work that is due. Also call it after running a replica.
     pub fn advance(&mut self, now: Time, world: &impl Environment) {
         self.follow_map();
         self.stay_in_touch(now);
         if !self.viewers.is_empty() {
             self.look(now, world);
         }
-        // Each part may give work to those before it.
+        // Each step may create work for earlier ones.
         while self.deadline() <= now {
-            self.has_news = false;
+            self.is_dirty = false;
             self.next_replica_step(now);
             self.announce_leaders(now);
             self.advance_locks(now);
@@ -168,7 +168,7 @@ impl<C: Caller> Node<C> {
             self.confirm_map(now);
             self.advance_placement(now, world);
             // A round may be due at once again, if only because no time passes in here.
-            if !self.has_news {
+            if !self.is_dirty {
                 break;
             }
         }
@@ -187,7 +187,7 @@ impl<C: Caller> Node<C> {
     /// When [`advance`](Self::advance) is due. An idle cluster that does not use the map costs nothing.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        if self.has_news {
+        if self.is_dirty {
             return Time(0);
         }
         let examinations = self.examinations.iter().map(Examination::due);
@@ -214,7 +214,7 @@ impl<C: Caller> Node<C> {
         let state = |member: NodeId| MemberState {
             id: member.0,
             voter: in_force.members.voters.contains(&member),
-            answers: member.0 == self.id || world.answers(member.0),
+            answers: member.0 == self.id || world.is_reachable(member.0),
         };
         let members: Vec<MemberState> = in_force.members.all().into_iter().map(state).collect();
         let (leader, generation) = (main.leader().map(|id| id.0), self.view().map.generation);
@@ -257,7 +257,7 @@ impl<C: Caller> Node<C> {
         if self.replica_steps == ReplicaSteps::Done {
             self.replica_steps = ReplicaSteps::Due;
         }
-        (self.has_news, self.view_has_changed) = (true, true);
+        (self.is_dirty, self.view_has_changed) = (true, true);
     }
 
     fn next_replica_step(&mut self, now: Time) {
@@ -298,11 +298,11 @@ impl<C: Caller> Node<C> {
                     continue;
                 }
                 placement::Output::Reply(job, outcome) => {
-                    self.answer_operator(job, outcome);
+                    self.notify_operator(job, outcome);
                     continue;
                 }
                 placement::Output::CannotLeave(job, why) => {
-                    self.answer_operator(job, Err(Refusal::Impossible(why.to_string())));
+                    self.notify_operator(job, Err(Refusal::Impossible(why.to_string())));
                     Output::Warning(format!("stopping without leaving the cluster: {why}"))
                 }
                 placement::Output::Reports(reports) => Output::Reports(reports),

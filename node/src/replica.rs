@@ -12,10 +12,10 @@ pub(crate) mod sabotage;
 mod snapshots;
 mod writes;
 
-use crate::gathering::Gathering;
+use crate::batching::Batcher;
 use crate::host::{Accepted, Host, Options};
 use crate::leases::Deadlines;
-use crate::request::{ReadPermit, ReadRefusal, Reply, Request};
+use crate::request::{ReadError, ReadPermit, Reply, Request};
 use crate::retention::Compactor;
 use crate::settings::Settings;
 use crate::waiting::{RequestState, Waiting};
@@ -87,7 +87,7 @@ pub struct Replica<C> {
     applied: Index,
     applicable: Index,
     last_ticket: u64,
-    gathering: Gathering<(Request, C)>,
+    batcher: Batcher<(Request, C)>,
     waiting: Waiting<C>,
     /// Committed writes that the store has yet to apply, in the order of the log.
     committed: VecDeque<(Index, Ticket)>,
@@ -141,7 +141,7 @@ impl<C> Replica<C> {
             applied,
             applicable: applied,
             last_ticket: options.last_ticket,
-            gathering: Gathering::new(),
+            batcher: Batcher::new(),
             waiting: Waiting::new(),
             committed: VecDeque::new(),
             due: Vec::new(),
@@ -211,12 +211,10 @@ impl<C> Replica<C> {
     /// Takes a request. Its reply may be ready at once.
     pub(crate) fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
         match request {
-            Request::Write(_) if self.options.gather_writes => {
-                self.gathering.add((request, caller))
-            }
+            Request::Write(_) if self.options.batch_writes => self.batcher.add((request, caller)),
             // A transfer of leadership must not overtake writes: they would be refused.
-            Request::Admin(_) if self.options.gather_writes => {
-                self.gathering.add_urgent((request, caller));
+            Request::Admin(_) if self.options.batch_writes => {
+                self.batcher.add_urgent((request, caller));
             }
             request => self.begin(now, request, caller, host),
         }
@@ -227,11 +225,11 @@ impl<C> Replica<C> {
     pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
         #[cfg(feature = "sabotage")]
         self.skip_sync(now);
-        if self.options.gather_writes {
+        if self.options.batch_writes {
             let view = self.raft.view();
             let busy = view.role() == Role::Leader && view.commit() < view.last().index;
-            self.gathering.decide(busy, now);
-            while let Some((request, caller)) = self.gathering.pop() {
+            self.batcher.decide(busy, now);
+            while let Some((request, caller)) = self.batcher.pop() {
                 self.begin(now, request, caller, host);
             }
         }
@@ -287,7 +285,7 @@ impl<C> Replica<C> {
             Output::ReadFailed { ticket, why } => {
                 #[cfg(feature = "sabotage")]
                 self.deny_unknown_lease(*ticket);
-                self.finish(*ticket, Reply::Read(Err(ReadRefusal::Refused(*why))));
+                self.finish(*ticket, Reply::Read(Err(ReadError::Refused(*why))));
             }
             #[cfg(feature = "sabotage")]
             Output::Write(write) if broken!(self.options.fault, NoWaitForSync) => {
@@ -367,7 +365,7 @@ impl<C> Replica<C> {
     /// When the replica needs its next turn.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        self.timer().min(self.gathering.due())
+        self.timer().min(self.batcher.due())
     }
 
     /// When it needs [`Input::Deadline`]. Before that, the input only costs time.

@@ -49,7 +49,7 @@ pub enum Reply {
     /// A write.
     Write(WriteOutcome),
     /// A read.
-    Read(Result<ReadPermit, ReadRefusal>),
+    Read(Result<ReadPermit, ReadError>),
     /// An admin request.
     Admin(AdminOutcome),
 }
@@ -103,7 +103,7 @@ pub struct ReadPermit {
 
 /// Why a read is not served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadRefusal {
+pub enum ReadError {
     /// The store cannot be proven fresh here and now.
     Refused(Refusal),
     /// The store has not caught up yet with what it held before the last restart.

@@ -30,7 +30,7 @@ pub struct OpenWatches<R> {
 
 /// Why a watch was not opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WatchRefusal {
+pub enum OpenWatchError {
     /// Its start is compacted.
     Compacted(Compacted),
     /// The node already has this many, which is its limit.
@@ -79,11 +79,11 @@ impl<R: Clone> OpenWatches<R> {
     /// Opens a watch, and returns its id. Publish the store before the watch is read.
     ///
     /// # Errors
-    /// See [`WatchRefusal`].
-    pub fn open(&mut self, watch: &Watch, store: &Store, reader: R) -> Result<u64, WatchRefusal> {
-        watch.check(store).map_err(WatchRefusal::Compacted)?;
+    /// See [`OpenWatchError`].
+    pub fn open(&mut self, watch: &Watch, store: &Store, reader: R) -> Result<u64, OpenWatchError> {
+        watch.check(store).map_err(OpenWatchError::Compacted)?;
         if self.readers.len() >= self.limit {
-            return Err(WatchRefusal::TooMany(self.limit));
+            return Err(OpenWatchError::TooMany(self.limit));
         }
         self.last_id += 1;
         self.readers

@@ -3,7 +3,7 @@
 
 use super::connections::Connection;
 use raftwerk_kv::Store;
-use raftwerk_node::forward::{Effect, End, Executor, Outcome, Patience};
+use raftwerk_node::forward::{Effect, End, Executor, Outcome, RetryWindow};
 use raftwerk_node::node::{Attempt, Call, Failure, LockStep, MAIN};
 use raftwerk_node::{Reply, Request, WriteOutcome};
 use raftwerk_sim::{CallNews, Purpose, Stream, World};
@@ -27,7 +27,7 @@ pub(super) struct Asked {
     pub node: u64,
     pub request: Request,
     pub effect: Effect,
-    pub patience: Patience,
+    pub patience: RetryWindow,
     /// How many times faster its time runs out. Few faults of a storm last as long as a server waits.
     pub pace: u64,
     /// When the client stops waiting.

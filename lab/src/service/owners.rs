@@ -14,7 +14,7 @@ use raftwerk_kv::{
     Answer, Command, Compare, Keys, Lease, Operation, Put, Range, Relation, Store, StoreError,
     Target, Transaction,
 };
-use raftwerk_node::forward::{Effect, Patience};
+use raftwerk_node::forward::{Effect, RetryWindow};
 use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
 use raftwerk_sim::{Purpose, Stream, World};
 
@@ -154,7 +154,7 @@ impl Owner {
                         Request::Read { .. } => Effect::None,
                         _ => Effect::Once,
                     },
-                    patience: Patience::Election,
+                    patience: RetryWindow::Election,
                     pace: 1,
                     give_up: call.give_up,
                     settings: None,

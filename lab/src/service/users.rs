@@ -10,8 +10,8 @@ use super::forwarding::{Asked, Client, Forwarding, Response};
 use crate::linear::UNRECORDED;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Store};
-use raftwerk_node::access::{Access, Caller, Change, Permission, ROOT, Rights, Secret};
-use raftwerk_node::forward::{Effect, Patience};
+use raftwerk_node::access::{Access, Caller, Change, Permission, Permissions, ROOT, Secret};
+use raftwerk_node::forward::{Effect, RetryWindow};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::{Request, Subject};
 use raftwerk_sim::{Purpose, Stream, World};
@@ -103,7 +103,7 @@ impl Users {
             node: leader.0,
             request: write(put),
             effect: Effect::Once,
-            patience: Patience::Short,
+            patience: RetryWindow::Short,
             pace: 1,
             give_up: u64::MAX,
             settings: Some(world.settings_of(node)?.revision),
@@ -238,10 +238,10 @@ fn revocations() -> [Change; 4] {
 }
 
 /// Whether the user passes a check by the settings of a running node.
-fn may(world: &World, node: u64, check: impl Fn(Rights) -> Result<(), AccessError>) -> bool {
+fn may(world: &World, node: u64, check: impl Fn(Permissions) -> Result<(), AccessError>) -> bool {
     let access: &Access = &world.settings_of(node).expect("it runs").access;
     let since = access.users.get(USER).map_or(0, |user| user.since);
-    let rights = access.rights(&Caller::User(USER.into(), since));
+    let rights = access.permissions(&Caller::User(USER.into(), since));
     rights.and_then(check).is_ok()
 }
 
@@ -260,7 +260,7 @@ fn ask(
             _ => Effect::Once,
         },
         request,
-        patience: Patience::Election,
+        patience: RetryWindow::Election,
         pace: 1,
         give_up: u64::MAX,
         settings: None,

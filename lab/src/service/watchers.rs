@@ -7,7 +7,7 @@ use super::model::{Model, Position};
 use super::users::Users;
 use crate::linear::UNRECORDED;
 use raftwerk_kv::{Answer, Command, Compacted, HandOverStep, Keys, Request, Store, Watch};
-use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::watches::OpenWatchError;
 use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
 use std::collections::BTreeMap;
 
@@ -251,12 +251,12 @@ impl Watchers {
                 });
                 host.woken.extend(host.watches.publish(&store).wake);
             }
-            Err(WatchRefusal::Compacted(Compacted { revision })) => {
+            Err(OpenWatchError::Compacted(Compacted { revision })) => {
                 client.position.compacted(revision, &store)?;
                 client.position.request.skip_to(revision);
                 self.counts.compacted += 1;
             }
-            Err(WatchRefusal::TooMany(limit)) => return Err(format!("finds {limit} others")),
+            Err(OpenWatchError::TooMany(limit)) => return Err(format!("finds {limit} others")),
         }
         Ok(())
     }

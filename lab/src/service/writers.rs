@@ -4,7 +4,7 @@
 use super::forwarding::{Asked, Client, Forwarding, Response};
 use crate::linear::UNRECORDED;
 use raftwerk_kv::{Answer, Command};
-use raftwerk_node::forward::{Effect, Patience};
+use raftwerk_node::forward::{Effect, RetryWindow};
 use raftwerk_node::{Reply, Request, WriteOutcome};
 use raftwerk_sim::{Purpose, Stream, World};
 
@@ -56,7 +56,11 @@ impl Writers {
         for _ in 0..self.draw.within(1, 3) {
             let number = self.writes.len() as u64;
             let effect = [Effect::Once, Effect::Idempotent][self.draw.below(2) as usize];
-            let patience = [Patience::Short, Patience::Election, Patience::WithLeader];
+            let patience = [
+                RetryWindow::Short,
+                RetryWindow::Election,
+                RetryWindow::WithLeader,
+            ];
             let command = raftwerk_kv::Request::from(Command::put(key(), number.to_string()));
             let asked = Asked {
                 client: Client::Writer(number),

@@ -1,9 +1,8 @@
-//! Refuses the parts of a request that its route would ignore: a client that gets a success must be
-//! able to rely on every parameter, condition and body that it has sent.
+//! Rejects parameters, conditions and bodies that a route would ignore, so that a success means all of
+//! them took effect.
 //!
-//! What a route takes is in the table of `openapi`. The probes are left alone, since a check of
-//! health must not fail for a parameter that is meant for another server. So are the parameters and
-//! bodies of etcd's gateway, which answers as etcd does.
+//! The table in `openapi` lists what each route accepts. Probes are exempt, because a health check may
+//! carry parameters meant for another server. The etcd gateway is exempt because it follows etcd.
 
 use super::openapi::Inputs;
 use super::query::Query;
@@ -17,7 +16,7 @@ use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_FORWARDED};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 
-/// With these a cache asks for a shorter answer to a read. The whole answer is right, too.
+/// Cache headers. A full response to them is also valid.
 const OF_CACHES: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
 
 /// The request, if its route uses all of it.

@@ -16,7 +16,7 @@ use super::group::{Fence, Group};
 use crate::service::{Context, Operation};
 use bytes::Bytes;
 use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::{Keys, Payload, Store, StoreError};
 use raftwerk_net::background;
@@ -37,10 +37,10 @@ use tokio::time::{Instant, timeout_at};
 const BACKUPS: usize = 2;
 
 /// A client that reads nothing for this long is disconnected.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest time that the download of a backup may take.
-const LONGEST: Duration = Duration::from_secs(3_600);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// The longest wait for other backups to finish.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -55,7 +55,7 @@ static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 pub(super) struct Source {
     store: Store,
     unapplied: Unapplied,
-    /// If it is saved as the source of the hand-over in progress: whether it has sealed the keys.
+    /// For the source of the current migration: whether it has sealed the keys.
     is_sealed: Option<bool>,
 }
 
@@ -176,7 +176,7 @@ pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Resu
     copy_with(head, store, prefix).await
 }
 
-/// Keys that are being handed over are saved with the group that `owns` them.
+/// Migrating keys are saved with the group that `owns` them.
 async fn with_own_keys(
     mut store: Store,
     owns: impl FnOnce(&[u8]) -> bool + Send + 'static,
@@ -192,8 +192,8 @@ async fn with_own_keys(
     store.await.map_err(|_| ApiError::stopping())
 }
 
-/// The lowest revision at which a group may be saved. Clients have seen the interval that it is getting at
-/// the revisions of the source, which may be far above those of the keys that are left.
+/// The lowest revision at which a group may be saved. Clients have seen its incoming keys at the
+/// source's revisions, which may be far higher than its own.
 fn least_revision(map: &RangeMap, group: u32) -> u64 {
     map.arriving_at(group).map_or(0, |state| state.revision)
 }
@@ -218,7 +218,7 @@ fn head_of(group: &Group) -> Head {
 async fn copy_with(head: Head, store: Store, prefix: Payload) -> Result<Copy, ApiError> {
     // Such a store shows no keys, and its backup could replace the file that is being restored.
     if store.is_importing() {
-        return Err(super::txn::refused(StoreError::Importing));
+        return Err(super::txn::rejected(StoreError::Importing));
     }
     let copy = background::run(move || {
         let access = prefix.is_empty().then(|| Settings::of(&store).access);
@@ -246,7 +246,7 @@ pub(super) fn stream(
     let client = Client {
         give,
         runtime: Handle::current(),
-        end: Instant::now() + LONGEST,
+        end: Instant::now() + DOWNLOAD_TIMEOUT,
     };
     background::run(move || {
         // If the client is gone or does not read, the body ends early, which a client can detect.
@@ -276,7 +276,7 @@ impl Write for Client {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let length = bytes.len().min(PIECE_BYTES);
         let given = self.give.send(Bytes::copy_from_slice(&bytes[..length]));
-        let end = self.end.min(Instant::now() + PATIENCE);
+        let end = self.end.min(Instant::now() + STALL_TIMEOUT);
         match self.runtime.block_on(timeout_at(end, given)) {
             Ok(Ok(())) => Ok(length),
             Ok(Err(_)) | Err(_) => Err(io::ErrorKind::BrokenPipe.into()),

@@ -1,5 +1,5 @@
-//! Reads JSON bodies, and refuses the forms that only serde knows: a list in the place of an object,
-//! whose missing items would get defaults, and a number in the place of the name of a change.
+//! Parses JSON bodies. It rejects two forms that serde would accept: an array instead of an object, and
+//! a variant index instead of its name.
 
 use crate::limits::MAX_NODE_ID;
 use serde::de::{DeserializeOwned, Error};

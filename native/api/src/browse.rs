@@ -14,7 +14,7 @@ use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::kv::{limit_of, own_path};
 use super::query::bytes;
-use super::{Answer, ApiCall, encoded_json};
+use super::{ApiCall, HttpResult, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::service::{Context, Operation};
 use axum::body::Body;
@@ -27,7 +27,7 @@ use raftwerk_net::background;
 use raftwerk_net::budget::response;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Rights;
+use raftwerk_node::access::Permissions;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::problem::ErrorKind;
 use scan::{Listing, Show};
@@ -42,10 +42,10 @@ const SCANS: usize = 2;
 /// Ranges that are asked at the same time for one request.
 const RANGES: usize = 8;
 
-static TURNS: Semaphore = Semaphore::const_new(SCANS);
+static PERMITS: Semaphore = Semaphore::const_new(SCANS);
 
 /// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
-pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "browsing")?;
@@ -166,9 +166,9 @@ pub async fn page(
     let size = |page: &BrowsePage| bodies::json_bound(&page.items);
     look(group, origin, path, &keys, size, || {
         let (mut readable, mut restricted) = (vec![keys.clone()], false);
-        group.node.authorize(origin.caller, |rights| {
-            restricted = rights.keys(Right::Read, &keys).is_err();
-            readable = rights.readable(&keys);
+        group.node.authorize(origin.caller, |permissions| {
+            restricted = permissions.keys(Right::Read, &keys).is_err();
+            readable = permissions.readable(&keys);
             Ok(())
         })?;
         Ok(move |store: &Store| BrowsePage {
@@ -180,12 +180,12 @@ pub async fn page(
 }
 
 /// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
-pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "versions")?;
     let key = query.bytes("key").unwrap_or_default();
-    // Deleting has no other limits than those of the key.
+    // Validating a delete checks only the key.
     let valid = Command::delete(key).validate();
     valid.map_err(|error| super::kv::limit(&error))?;
     let asked = Versions {
@@ -245,15 +245,15 @@ pub async fn versions_of(
     } = asked;
     let size = |page: &VersionPage| bodies::json_bound(&page.items);
     look(group, origin, path, &Keys::One(key.clone()), size, || {
-        let may_read = |rights: Rights| rights.key(Right::Read, &key);
+        let may_read = |permissions: Permissions| permissions.key(Right::Read, &key);
         group.node.authorize(origin.caller, may_read)?;
         Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
     })
     .await
 }
 
-/// Reads from a clone of the store. `prepare` runs after the read, when rights and ranges are at
-/// least as new as that store. The work that it returns makes the body.
+/// Reads from a copy of the store. `prepare` runs once permissions and ranges are at least as new as
+/// the copy, and returns the function that builds the page.
 async fn look<T, W>(
     group: &Group,
     origin: Origin<'_>,
@@ -269,20 +269,20 @@ where
     let found = group.copy(origin, path).await?;
     group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
-    let turn = timeout(QUEUE_WAIT, TURNS.acquire()).await.map_err(|_| {
+    let permit = timeout(QUEUE_WAIT, PERMITS.acquire()).await.map_err(|_| {
         let why = "too many concurrent searches; try again shortly or use another node";
         ApiError::new(ErrorKind::Overloaded, why)
     })?;
-    // The work holds the turn, since it goes on when a client leaves.
-    let done = background::run(move || (found.map(|store| work(&store)), turn));
-    let (found, _turn) = done.await.map_err(|_| ApiError::stopping())?;
+    // The task holds the permit, because it continues if the client disconnects.
+    let done = background::run(move || (found.map(|store| work(&store)), permit));
+    let (found, _permit) = done.await.map_err(|_| ApiError::stopping())?;
     // While response memory is short, further scans would only pile up copies.
     let bytes = size(&found.result).min(LIST_BYTES);
     drop(response::allocate(bytes).await?);
     Ok(found)
 }
 
-async fn encode(page: impl Serialize + Send + 'static) -> Answer {
+async fn encode(page: impl Serialize + Send + 'static) -> HttpResult {
     let text = background::run_if_large(move || serde_json::to_vec(&page)).await;
     Ok(encoded_json(
         StatusCode::OK,

@@ -7,7 +7,7 @@
 use super::checks::proxy_headers;
 use super::console::Console;
 use super::group::Group;
-use super::{Answer, ApiCall, body};
+use super::{ApiCall, HttpResult, body};
 use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
 use axum::body::Body;
 use axum::extract::State;
@@ -28,7 +28,7 @@ pub async fn chaos(
     State(main): State<Arc<Group>>,
     State(console): State<Arc<Console>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     if !console.chaos {
         let why = "fault injection is disabled; start the node with --enable-chaos to allow it";
         return Err(ApiError::new(ErrorKind::ChaosDisabled, why));

@@ -166,7 +166,8 @@ impl Users {
             .identify(&self.node.settings().access, shown)
             .await?;
         if need == Need::Root {
-            self.node.authorize(&caller, |rights| rights.root())?;
+            self.node
+                .authorize(&caller, |permissions| permissions.root())?;
         }
         Ok(caller)
     }

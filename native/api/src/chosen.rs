@@ -1,9 +1,9 @@
 //! `?node=N` at a node: the client has chosen the node that it asks, as the page does.
 //!
-//! A request for one key is passed on to that node, which treats it as that of a client. All others
-//! are refused, since their answers may have no end. `observe` relays its stream itself.
+//! A single-key request is proxied to that node like a client request. Others are rejected, because
+//! their responses may be unbounded. `observe` relays its own stream.
 
-use super::Answer;
+use super::HttpResult;
 use super::local_node::LocalNode;
 use super::query::Query;
 use crate::limits::{CONNECT, REQUEST};
@@ -49,7 +49,7 @@ pub fn other_node(node: &LocalNode, request: &Request<Body>) -> Result<Option<St
 }
 
 /// Proxies a request to the node at `url`, without retries.
-pub async fn ask(node: &LocalNode, url: String, request: Request<Body>) -> Answer {
+pub async fn ask(node: &LocalNode, url: String, request: Request<Body>) -> HttpResult {
     let request = ProxyRequest::read(request, MAX_VALUE_BYTES).await?;
     let sent = request.send(&node.peers.client, &url, REQUEST + CONNECT);
     sent.await.map_err(|error| request.error(error))

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// See the module.
+/// The console's limits and options.
 pub struct Console {
     /// `--enable-chaos`.
     pub chaos: bool,

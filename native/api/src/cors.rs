@@ -19,7 +19,7 @@ pub(super) fn take_sibling_origin(
     request.headers_mut().remove(header::ORIGIN)
 }
 
-/// Lets the page read the answer.
+/// Lets the web UI read the response.
 pub fn allow(origin: HeaderValue, answer: &mut HeaderMap) {
     let names = "authorization, raftwerk-range, raftwerk-session, raftwerk-sequence";
     let names = HeaderValue::from_static(names);

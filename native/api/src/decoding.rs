@@ -1,7 +1,8 @@
-//! Decodes long requests beside the event loop, which shares the threads of the connections.
+//! Decodes large requests in the background, because connections share their threads with the event
+//! loop.
 //!
-//! Megabytes of tiny operations take a tenth of a second to decode, before any limit can refuse them. A few
-//! such requests in a row would cost the node its leadership.
+//! Megabytes of tiny operations take 100 ms to decode before any limit can reject them. A few such
+//! requests in a row would cost the node its leadership.
 
 use raftwerk_net::background;
 use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
@@ -11,7 +12,7 @@ use tokio::task::JoinError;
 /// Decoding can expand a request a hundredfold, so only one medium and one large request run at a time.
 static DECODERS: [Semaphore; 2] = [Semaphore::const_new(1), Semaphore::const_new(1)];
 
-/// Runs the work that decodes a request of this length: at once if it is short, else in turn on another thread.
+/// Decodes a small request inline, and queues a large one for a background thread.
 ///
 /// # Errors
 /// The node is stopping.
@@ -22,7 +23,7 @@ pub async fn decode<T: Send + 'static>(
     if length <= BUDGET_SMALL {
         return Ok(work());
     }
-    // A task of its own waits, since a stream whose client does not read would keep its turn for ever.
+    // A separate task waits, because a stream that is not being polled would hold its permit forever.
     let queued = async move {
         let _permit = DECODERS[usize::from(length > BUDGET_MEDIUM)]
             .acquire()

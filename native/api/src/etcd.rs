@@ -55,7 +55,7 @@ use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
-use raftwerk_node::forward::Patience;
+use raftwerk_node::forward::RetryWindow;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::problem::ErrorKind;
@@ -179,7 +179,7 @@ impl Call {
         })
     }
 
-    /// The revision of this node's store after the last turn of its loop.
+    /// The local store's revision after the last loop iteration.
     fn revision(&self) -> u64 {
         self.group.local().inbox.progress().revision()
     }
@@ -274,7 +274,7 @@ impl Call {
                 let store = self.scan(vec![range.keys.clone()], fresh).await?;
                 Ok((
                     store.revision(),
-                    read_keys(store, range).await?.map_err(errors::refused)?,
+                    read_keys(store, range).await?.map_err(errors::rejected)?,
                 ))
             })
             .await;
@@ -285,7 +285,7 @@ impl Call {
             fence: self.fence(),
         };
         let found = self.submit(&get).await?;
-        Ok((found.revision, found.result.map_err(errors::refused)?))
+        Ok((found.revision, found.result.map_err(errors::rejected)?))
     }
 
     /// Executes a transaction; one that only reads needs no entry in the log.
@@ -302,7 +302,7 @@ impl Call {
             .submit(&ReadTransaction { scan, transaction })
             .await??
         {
-            Answer::Refused(error) => Err(errors::refused(error)),
+            Answer::Refused(error) => Err(errors::rejected(error)),
             answer => Ok(answer),
         }
     }
@@ -353,10 +353,10 @@ impl Client for Call {
             caller: &self.caller,
             unconfirmed: self.unconfirmed,
             deadline: self.head.deadline,
-            patience: if self.head.needs_leader {
-                Patience::WithLeader
+            retry_window: if self.head.needs_leader {
+                RetryWindow::WithLeader
             } else {
-                Patience::Election
+                RetryWindow::Election
             },
             ..Origin::NODE
         }

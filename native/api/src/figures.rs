@@ -13,8 +13,8 @@ pub(super) use sampler::{Sampler, is_request_of_client};
 use super::checks::Need;
 use super::console::collect;
 use super::ranges::leader_of;
-use super::{Answer, ApiCall, large_json};
-use crate::limits::{FIGURES_ANSWERS, FIGURES_WAIT, JSON_BODY_BYTES};
+use super::{ApiCall, HttpResult, large_json};
+use crate::limits::{FIGURES_REQUESTS, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::login::Credentials;
 use axum::body::Body;
 use axum::extract::State;
@@ -42,10 +42,10 @@ const RATE_SECONDS: usize = 3;
 const SETTLE: u64 = 300;
 
 /// Answers under way that hold the parts of all nodes.
-static PERMITS: Semaphore = Semaphore::const_new(FIGURES_ANSWERS);
+static PERMITS: Semaphore = Semaphore::const_new(FIGURES_REQUESTS);
 
 /// `GET /v1/figures?seconds=`.
-pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
+pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
     let (wanted, viewer) = (wanted_seconds(&call)?, sampler.viewer(&call).await);

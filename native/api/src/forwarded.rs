@@ -144,8 +144,7 @@ pub(super) fn head_of<O: DeserializeOwned>(
     })
 }
 
-/// Waits for settings that are as new as those of the sender, which may have seen users change, or be
-/// disabled.
+/// Waits until the local settings are as new as the sender's, in which users may have changed.
 pub(super) async fn catch_up(main: &Group, theirs: Option<u64>) -> Result<(), ApiError> {
     let is_behind = match theirs {
         Some(revision) => revision > main.node.settings().revision,
@@ -168,7 +167,10 @@ async fn perform(
         names_range: head.names_range,
         ..origin
     };
-    let check_root = || main.node.authorize(origin.caller, |rights| rights.root());
+    let check_root = || {
+        main.node
+            .authorize(origin.caller, |permissions| permissions.root())
+    };
     match head.operation {
         Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
         Operation::Range { path, range, large } => read(group, origin, path, range, large).await,
@@ -189,9 +191,9 @@ async fn perform(
         Operation::LeasesAfter(after) => json(Lookup::leases(after).at(group, origin).await?).await,
         Operation::Browse(asked) => json(browse::page(group, origin, asked).await?).await,
         Operation::Versions(asked) => json(browse::versions_of(group, origin, asked).await?).await,
-        Operation::Change(wish) => {
+        Operation::Change(requested) => {
             check_root()?;
-            json(members::make_change(main, origin, &wish).await?).await
+            json(members::make_change(main, origin, &requested).await?).await
         }
         Operation::Backup(id, step) => {
             check_root()?;
@@ -269,7 +271,7 @@ async fn read(
     large: bool,
 ) -> Result<Reply, ApiError> {
     let (found, served) = Lookup::page(path, range).at(group, origin).await?.split();
-    let mut answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
+    let mut answer = found.map_or_else(Answer::Refused, |found| result_of(found, served.revision));
     if !large && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
         let why = "the response requires the large-message connection";
         return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
@@ -278,7 +280,7 @@ async fn read(
 }
 
 /// Keys in the form that the store can encode.
-fn answer_of(found: RangeResult, revision: u64) -> Answer {
+fn result_of(found: RangeResult, revision: u64) -> Answer {
     Answer::Transaction {
         succeeded: true,
         revision,
@@ -286,7 +288,7 @@ fn answer_of(found: RangeResult, revision: u64) -> Answer {
     }
 }
 
-/// The reply with an answer of the store, cut after so many bytes.
+/// Encodes a store result, truncated to about `most` bytes.
 async fn encoded(mut served: Served<Answer>, most: usize) -> Result<Reply, ApiError> {
     response::reserve(cut(&mut served.result, most)).await?;
     Ok(served.reply(served.result.encode()))
@@ -315,7 +317,7 @@ async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<R
     let mut items = state.items;
     // One key beyond the page shows that there are more.
     items.truncate(fitting(&items, &mut 0, LIST_BYTES) + 1);
-    let answer = answer_of(
+    let answer = result_of(
         RangeResult {
             count: items.len() as u64,
             more: false,
@@ -337,7 +339,7 @@ async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
     Ok(served.reply(text))
 }
 
-/// Leaves out what a transaction has read after so many bytes. Returns the bytes that it keeps.
+/// Truncates a transaction's reads to about `most` bytes. Returns the remaining size.
 fn cut(answer: &mut Answer, most: usize) -> usize {
     fn cut_all(answers: &mut [OperationAnswer], bytes: &mut usize, most: usize) {
         for answer in answers {

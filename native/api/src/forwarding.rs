@@ -82,7 +82,7 @@ impl Forwarder {
         let (mut lane, mut message) = (envelope.next_lane(), envelope.message_for(group));
         let supports = |level| level <= MIN_PEER_LEVEL || self.peers.levels.of(node) >= Some(level);
         if message.settings.is_some() && !supports(SETTINGS_CHECK_LEVEL) {
-            return waiter.fail(Outcome::Refused, &stale_settings());
+            return waiter.fail(Outcome::Rejected, &stale_settings());
         }
         if let Request::Write(command) = request {
             // An older leader would report an unknown request format as corruption.
@@ -101,7 +101,7 @@ impl Forwarder {
         }
         // The peer would close the connection. The margin is for the ID.
         if message.encoded_len() + 32 > MAX_FRAME_BYTES {
-            return waiter.fail(Outcome::Refused, &crate::group::error(Refusal::TooLarge));
+            return waiter.fail(Outcome::Rejected, &crate::group::error(Refusal::TooLarge));
         }
         self.send(node, lane, (message, waiter));
     }

@@ -47,7 +47,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::watch;
 
-/// See the module.
+/// A handle for one Raft group.
 pub(super) struct Group {
     pub node: Arc<LocalNode>,
     /// The range that it holds; `None`: it is `main`.
@@ -78,7 +78,7 @@ pub struct Replica {
     pub inbox: Arc<Inbox>,
     pub observer: Arc<Observer>,
     pub metrics: Arc<Metrics>,
-    /// Is closed when it leaves this node. That of `main` stays as long as the node.
+    /// Closes when the replica leaves this node. `None` for `main`, which never does.
     pub ended: Option<watch::Receiver<()>>,
 }
 
@@ -119,7 +119,7 @@ impl Group {
         }
     }
 
-    /// Its number; that of `main` is 0.
+    /// Its number, which is 0 for `main`.
     pub fn number(&self) -> u32 {
         self.range.as_ref().map_or(0, |range| range.number)
     }

@@ -16,9 +16,9 @@ use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A node has named the range, not the client. A client that names one gets its whole store, where it may
-/// have put keys outside the bounds; all others must not see those. Between nodes, its value is the
-/// generation of the map that was used.
+/// Marks a range that a node selected. A client that selects a range sees its whole store, including
+/// keys outside its bounds, which routed requests must not see. Between nodes, the value is the range
+/// map's generation.
 pub const HEADER_ROUTED: &str = "raftwerk-routed";
 
 /// Names the range that a node has found for a request.
@@ -231,7 +231,7 @@ impl Context<'_> {
         is_whole.then_some(()).ok_or_else(old_map)
     }
 
-    /// The groups whose answers make that of a list or a watch; none if this node need not merge any.
+    /// The groups whose results a list or watch has to merge. Empty if no merging is needed.
     pub async fn parts(&self, keys: &Keys, fresh: bool) -> Result<Vec<String>, ApiError> {
         let owners = || -> Vec<String> {
             self.groups

@@ -1,9 +1,9 @@
 //! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
 
 mod conditions;
+mod large_page;
 mod leased;
 mod list;
-mod long_page;
 mod merged;
 
 pub use list::list;
@@ -13,8 +13,8 @@ use super::groups::Groups;
 use super::query::{self, Query, bytes};
 use super::service::{Get, Write};
 use super::sessions::session_of;
-use super::txn::refused;
-use super::{Answer, ApiCall, json, stamped};
+use super::txn::rejected;
+use super::{ApiCall, HttpResult, json, stamped};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
@@ -35,7 +35,7 @@ use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `GET /v1/kv/{key}`.
-pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let key = checked_key(&call)?;
     let query = call.parameters()?;
@@ -55,7 +55,7 @@ pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
         )
         .await?;
     let age = found.age_ms.filter(|_| path.is_none());
-    let Some(item) = found.result.map_err(refused)?.items.pop() else {
+    let Some(item) = found.result.map_err(rejected)?.items.pop() else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
         return group.with_range(Ok(aged(
             stamp(found.node, error.at_revision(found.revision), found.term),
@@ -84,7 +84,7 @@ pub async fn no_key() -> ApiError {
 }
 
 /// `PUT /v1/kv/{key}`.
-pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
     let (key, query) = (checked_key(&call)?, write_query(&call)?);
     let value: Payload = Payload::from(&call.body[..]);
@@ -112,7 +112,7 @@ pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
 }
 
 /// `DELETE /v1/kv/{key}`.
-pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let (key, query) = (checked_key(&call)?, write_query(&call)?);
     let command = match query.expect {
@@ -126,7 +126,7 @@ pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     change(&groups, call, command, query.prev).await
 }
 
-async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> Answer {
+async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> HttpResult {
     command.validate().map_err(|error| limit(&error))?;
     // Whether a comparison that succeeds removes a key.
     let removed = match &command {
@@ -138,7 +138,7 @@ async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) ->
         _ => None,
     };
     let session = session_of(&groups.node, &call)?;
-    // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
+    // Results are cached in sessions and forwarded, so they include only what the client needs.
     let detail = match session {
         _ if !prev => Detail::Revisions,
         Some(_) => Detail::Value,
@@ -181,7 +181,7 @@ async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) ->
                        session cache";
             return Err(ApiError::new(ErrorKind::StaleSequence, why));
         }
-        Stored::Refused(error) => return Err(refused(error)),
+        Stored::Refused(error) => return Err(rejected(error)),
         other => return Err(of_session(&other)),
     };
     let previous = previous.filter(|_| prev).as_ref().map(item);
@@ -218,7 +218,7 @@ fn not_as_expected(current: Option<&KeyValue>) -> ApiError {
     ApiError::precondition(detail, revision)
 }
 
-/// The error for an answer that only sessions give.
+/// The API error for a session failure.
 pub(super) fn of_session(answer: &Stored) -> ApiError {
     match answer {
         Stored::UnknownSession => ApiError::new(
@@ -349,7 +349,7 @@ pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
 
 fn checked_key(call: &ApiCall) -> Result<Payload, ApiError> {
     let key = query::key(call.path())?;
-    // Deleting has no other limits than those of the key.
+    // Validating a delete checks only the key.
     Command::delete(&key)
         .validate()
         .map_err(|error| limit(&error))?;
@@ -410,7 +410,7 @@ fn fits(bytes: usize, left: &mut usize) -> bool {
 
 /// An upper bound for the JSON of these keys and values.
 pub(super) fn json_bound(found: &[KeyValue]) -> usize {
-    // A byte becomes six when it is escaped, and numbers and names stand beside it.
+    // Escaping expands a byte to at most six. The constant covers field names and numbers.
     let bytes = found
         .iter()
         .map(|kv| 256 + 6 * (kv.key.len() + kv.value.len()));

@@ -1,10 +1,10 @@
-//! The one layer around all routes: checks every request, limits how many are in progress, and adds
-//! the headers that every answer has.
+//! The middleware around all routes. It checks requests, limits concurrency, charges responses and adds
+//! common headers.
 
 use super::checks::Users;
 use super::group::Group;
 use super::local_node::LocalNode;
-use super::{Answer, ApiOptions, NodeInfo, PageFn};
+use super::{ApiOptions, HttpResult, NodeInfo, PageFn};
 use super::{accepted, chosen, cors, figures};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_OF_CONNECTION};
 use crate::login::supervisor;
@@ -54,7 +54,7 @@ pub(super) struct Front {
     pub lease_reads: bool,
 }
 
-/// See the module.
+/// Runs around every route.
 pub async fn layer(
     State(front): State<Arc<Front>>,
     mut request: Request<Body>,
@@ -99,7 +99,7 @@ pub async fn layer(
     if let Some(origin) = sibling {
         cors::allow(origin, headers);
     }
-    // An answer of the leader already names the leader.
+    // A forwarded response already names the leader.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
         .or_insert_with(|| HeaderValue::from(front.node.id));
@@ -121,11 +121,11 @@ pub async fn layer(
     response
 }
 
-/// The permits of a request: that of its connection, and that of the node.
-type Turn<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
+/// A request's connection permit and node permit.
+type Permits<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
 
 /// Waits for one of these permits; `None`: it has taken too long. Only with HTTP/2 can a connection ask for several.
-async fn turn(permits: &Semaphore, version: Version) -> Option<Turn<'_>> {
+async fn acquire(permits: &Semaphore, version: Version) -> Option<Permits<'_>> {
     let mut own = None;
     if version == Version::HTTP_2
         && let Some(permits) = share::requests(HTTP_REQUESTS_OF_CONNECTION)
@@ -151,10 +151,10 @@ fn overloaded() -> ApiError {
     ApiError::new(ErrorKind::Overloaded, why)
 }
 
-/// Refuses a request for another cluster, whose revisions and leases mean nothing here.
+/// Rejects a request for another cluster, whose revisions and leases are meaningless here.
 fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
     match request.headers().get(HEADER_CLUSTER) {
-        // Commands probe their endpoints there, and would only report that none answers.
+        // The CLI probes endpoints on this route, and would only report that none responds.
         Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
             let why = format!(
                 "this node belongs to cluster {}, but the client expected {}: the cluster was \
@@ -168,23 +168,23 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
     }
 }
 
-/// Gives a request to its route, if its caller may use that, when it has its turn, and if the route uses all of it.
-async fn route(front: &Front, mut request: Request<Body>, next: Next) -> Answer {
+/// Authenticates a request, waits for its permits, validates its parameters and runs its handler.
+async fn route(front: &Front, mut request: Request<Body>, next: Next) -> HttpResult {
     // Before the permit, since a password may wait for long.
     if front.has_to_admit(&request) {
         request = Box::pin(front.users.admit(request)).await?;
     }
-    let (mut _turn, mut has_waited) = (None, false);
-    if let Some(permits) = front.turnstile(&request) {
-        let mut turn = pin!(turn(permits, request.version()));
-        let turn = poll_fn(|context| {
-            let polled = turn.as_mut().poll(context);
+    let (mut _permits, mut has_waited) = (None, false);
+    if let Some(permits) = front.semaphore_for(&request) {
+        let mut acquired = pin!(acquire(permits, request.version()));
+        let acquired = poll_fn(|context| {
+            let polled = acquired.as_mut().poll(context);
             has_waited |= polled.is_pending();
             polled
         });
-        _turn = Some(turn.await.ok_or_else(overloaded)?);
+        _permits = Some(acquired.await.ok_or_else(overloaded)?);
     }
-    // The caller may have lost its rights meanwhile.
+    // The caller may have lost its permissions meanwhile.
     if has_waited && front.has_to_admit(&request) {
         request = Box::pin(front.users.admit(request)).await?;
     }
@@ -221,7 +221,7 @@ impl Front {
     }
 
     /// Busy clients must not keep peers, probes and operators waiting.
-    fn turnstile(&self, request: &Request<Body>) -> Option<&Semaphore> {
+    fn semaphore_for(&self, request: &Request<Body>) -> Option<&Semaphore> {
         let path = request.uri().path();
         if WITH_OWN_LIMITS.iter().any(|own| path.starts_with(own)) {
             None
@@ -242,7 +242,7 @@ mod tests {
     #[tokio::test]
     async fn a_connection_gets_a_quarter_of_the_permits() {
         let permits = Semaphore::new(HTTP_REQUESTS);
-        let free = || turn(&permits, Version::HTTP_2).now_or_never().flatten();
+        let free = || acquire(&permits, Version::HTTP_2).now_or_never().flatten();
         let all = || {
             unconstrained(share::scope(async {
                 Vec::from_iter(std::iter::from_fn(free))

@@ -34,7 +34,7 @@ const KEYS_REMAIN: &str =
 #[derive(Clone, Copy)]
 enum Reach {
     All,
-    /// Those that respond in this time.
+    /// The copies that respond within this timeout.
     Within(Duration),
     /// The same, but a surviving replica of each leaderless range has to confirm the permissions.
     AnyReplica(Duration),
@@ -192,7 +192,7 @@ impl Groups {
         let mut last = Err(old_map());
         for number in search.found().iter().rev() {
             let group = self.numbered(&map, *number);
-            last = match Box::pin(group.submit(Origin::NODE, entry.clone())).await {
+            last = match Box::pin(group.write_despite_alarms(Origin::NODE, entry.clone())).await {
                 Ok(applied) => outcome(&applied),
                 Err(error) if was_alive.is_none() => return Err(error),
                 // The group deletes its copy when it next reads the lease log.
@@ -210,7 +210,11 @@ impl Groups {
         step: LeaseStep,
         leases: Vec<SharedLease>,
     ) -> Result<Option<bool>, ApiError> {
-        let applied = Box::pin(self.main.submit(Origin::NODE, shared_entry(step, leases))).await;
+        let applied = Box::pin(
+            self.main
+                .write_despite_alarms(Origin::NODE, shared_entry(step, leases)),
+        )
+        .await;
         match applied.map(|applied| applied.answer) {
             Ok(Answer::Compared { succeeded, .. }) => Ok(Some(succeeded)),
             Ok(_) => Err(ApiError::wrong_result()),
@@ -297,7 +301,9 @@ impl Groups {
     }
 
     pub fn is_root(&self, caller: &Caller) -> bool {
-        self.node.authorize(caller, |rights| rights.root()).is_ok()
+        self.node
+            .authorize(caller, |permissions| permissions.root())
+            .is_ok()
     }
 
     fn was_never_sharded(&self) -> bool {

@@ -4,8 +4,8 @@
 use super::groups::{Groups, Scope};
 use super::kv::{fitting, limit, of_session};
 use super::service::{Client, Lookup, RenewLease, RevokeLease, Write};
-use super::txn::refused;
-use super::{Answer, ApiCall, json, no_content, stamped};
+use super::txn::rejected;
+use super::{ApiCall, HttpResult, json, no_content, stamped};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
@@ -18,7 +18,7 @@ use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
 
 /// `POST /v1/leases`.
-pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let why = format!("invalid lease request: {error}. Example: {{\"seconds\":30}}");
@@ -45,13 +45,13 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
                 revision,
             )))
         }
-        Stored::Refused(error) => Err(refused(error)),
+        Stored::Refused(error) => Err(rejected(error)),
         other => Err(of_session(&other)),
     }
 }
 
 /// `POST /v1/leases/{id}`: keeps it alive.
-pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
@@ -66,7 +66,7 @@ pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `GET /v1/leases/{id}`.
-pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let lookup = Lookup::lease(id(&call)?);
     let (group, found) = groups.request(&call, &lookup).await?;
@@ -91,7 +91,7 @@ pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `GET /v1/leases?after=`.
-pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
@@ -107,7 +107,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `DELETE /v1/leases/{id}`.
-pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let revoke = RevokeLease(id(&call)?);
     let (group, revoked) = groups.request(&call, &revoke).await?;

@@ -27,10 +27,9 @@
 //! | gRPC, `/v3/`                        | `etcd`     |
 //! | anything outside `/v1/`             | the embedded web UI |
 //!
-//! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
-//! whatever needs the leader follows one rule (`group`); pages of other servers are refused
-//! (`raftwerk_net::guard`); a new route under `/v1/` is for root only (`checks`); a parameter, header or
-//! body that `openapi` does not list for a route is refused (`accepted`).
+//! Every error is `application/problem+json`, and every wait and body is bounded. Cross-origin requests
+//! are rejected (`raftwerk_net::guard`). New routes under `/v1/` require root by default (`checks`).
+//! Parameters, headers and bodies that `openapi` does not list are rejected (`accepted`).
 
 pub mod accepted;
 mod backup;
@@ -156,7 +155,7 @@ pub struct Shared {
     pub phases: ShutdownPhases,
 }
 
-/// The parts that serve the clients of one node. A handler names those that it needs as its `State`.
+/// The components that serve a node's clients. A handler extracts the ones it needs as its `State`.
 pub struct Api {
     groups: Arc<Groups>,
     users: Arc<Users>,
@@ -193,7 +192,7 @@ parts! {
     Sampler = sampler;
 }
 
-type Answer = Result<Response<Body>, ApiError>;
+type HttpResult = Result<Response<Body>, ApiError>;
 
 /// All routes. A new one also belongs in `openapi`; a test compares them.
 fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
@@ -391,7 +390,7 @@ impl ApiCall {
         self.target.split_once('?').map_or("", |(_, query)| query)
     }
 
-    /// Its parameters. `accepted` has refused those that its route does not have.
+    /// Its query parameters. `accepted` has already rejected unknown ones.
     fn parameters(&self) -> Result<query::Query, ApiError> {
         query::Query::read(self.query())
     }
@@ -418,7 +417,7 @@ impl ApiCall {
 }
 
 /// Opens the connection of a peer.
-async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgrade) -> Answer {
+async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgrade) -> HttpResult {
     if headers.contains_key(header::ORIGIN) {
         let why = "this route is for other nodes, not for browsers";
         return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
@@ -440,7 +439,7 @@ async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgra
 }
 
 /// The page, or 404.
-async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> Answer {
+async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> HttpResult {
     let path = request.uri().path();
     let page = match front.page {
         Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
@@ -453,10 +452,10 @@ async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> A
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return Ok(page);
     }
-    let mut refused = wrong_method(request).await.into_response();
+    let mut rejected = wrong_method(request).await.into_response();
     let reads = HeaderValue::from_static("GET,HEAD");
-    refused.headers_mut().insert(header::ALLOW, reads);
-    Ok(refused)
+    rejected.headers_mut().insert(header::ALLOW, reads);
+    Ok(rejected)
 }
 
 /// 405, in the form of all errors.
@@ -466,13 +465,13 @@ pub async fn wrong_method(request: Request<Body>) -> ApiError {
     ApiError::new(ErrorKind::WrongMethod, detail)
 }
 
-/// A short JSON answer.
+/// A JSON response.
 fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
     encoded_json(status, serde_json::to_vec(value))
 }
 
 /// A JSON response whose size is known only after encoding. The caller must limit its concurrency.
-async fn large_json(value: impl serde::Serialize) -> Answer {
+async fn large_json(value: impl serde::Serialize) -> HttpResult {
     let text = serde_json::to_vec(&value);
     let bytes = text.as_ref().map_or(0, Vec::len);
     response::reserve(bytes).await?;
@@ -502,7 +501,7 @@ fn no_content(leader: u64) -> Response<Body> {
         .into_response()
 }
 
-/// Adds node, term and revision to an answer.
+/// Adds the node, term and revision headers.
 fn stamped(mut response: Response<Body>, node: u64, term: u64, revision: u64) -> Response<Body> {
     for (name, value) in [
         (HEADER_NODE, node),

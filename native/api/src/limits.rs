@@ -1,4 +1,4 @@
-//! The bounds of requests and their answers, with their units.
+//! Limits on requests and responses.
 
 use raftwerk_node::forward;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(crate) const OBSERVE_WAITING: usize = 512;
 /// A subscriber for which more bytes wait is dropped.
 pub(crate) const OBSERVE_BATCH_BYTES: usize = 4 << 20;
 
-/// Answers with the past of all nodes that a node collects at the same time.
+/// Concurrent requests for the whole cluster's recording.
 pub(crate) const PASTS: usize = 4;
 
 /// Another node sends its past within this time, or it is left out.
@@ -52,8 +52,8 @@ pub const REQUEST: Duration = Duration::from_micros(forward::REQUEST.0);
 /// See [`forward::FORWARD`].
 pub(crate) const FORWARD: Duration = Duration::from_micros(forward::FORWARD.0);
 
-/// Bytes of keys and values in one entry of a hand-over, unless one key has more.
-pub const HAND_OVER_PIECE_BYTES: u64 = 2 << 20;
+/// Bytes of keys and values per migration entry, unless one key is larger.
+pub const MIGRATION_CHUNK_BYTES: u64 = 2 << 20;
 
 /// See [`forward::RETRY_DELAY`].
 pub(crate) const RETRY_DELAY: Duration = Duration::from_micros(forward::RETRY_DELAY.0);
@@ -72,8 +72,8 @@ pub(crate) const WRITES_BYTES: usize = 4 << 20;
 pub(crate) const FORWARDED_QUEUE_WAIT: Duration =
     Duration::from_micros(forward::FORWARDED_QUEUE_WAIT.0);
 
-/// A transaction of the HTTP API that was executed waits this long for the memory of its answer. Then its
-/// reads are left out, since a client that gave up would not learn that it was executed.
+/// How long an executed HTTP transaction waits for response memory. After that its reads are omitted,
+/// because a client that timed out would not learn the outcome.
 pub(crate) const EXECUTED_WAIT: Duration = Duration::from_secs(1);
 
 /// Longest wait for a connection to another node.
@@ -82,19 +82,19 @@ pub(crate) const CONNECT: Duration = Duration::from_secs(1);
 /// Forwarded requests, or replies to them, that are sent with one write.
 pub(crate) const FORWARDED_BATCH: usize = 256;
 
-/// Longest reply to a forwarded request; the answer of the store in it has half of that at most.
+/// The maximum size of a forwarded reply. Its store result may use half of that.
 pub(crate) const FORWARDED_REPLY_BYTES: usize = 512 << 20;
 
 /// Unread bytes of one proxied stream.
 pub(crate) const PROXY_WINDOW_BYTES: u32 = 64 << 10;
 
-/// Another node sends its figures within this time, or it is left out.
+/// The timeout for collecting one node's statistics.
 pub(crate) const FIGURES_WAIT: Duration = Duration::from_secs(1);
 
-/// Answers with the figures of all nodes that a node collects at the same time.
-pub(crate) const FIGURES_ANSWERS: usize = 16;
+/// Concurrent requests for the whole cluster's statistics.
+pub(crate) const FIGURES_REQUESTS: usize = 16;
 
-/// Answers with its own figures that a node makes for other nodes at the same time.
+/// Concurrent requests from peers for this node's statistics.
 pub(crate) const FIGURES_PARTS: usize = 64;
 
 /// Largest statistics or recording that is collected from one node.
@@ -109,7 +109,7 @@ pub(crate) const READY: Duration = Duration::from_millis(800);
 /// Client requests in progress at the same time; further ones wait.
 pub(crate) const HTTP_REQUESTS: usize = 1_024;
 
-/// Those of them that come over the same connection.
+/// Concurrent client requests per connection.
 pub(crate) const HTTP_REQUESTS_OF_CONNECTION: usize = HTTP_REQUESTS / 4;
 
 /// Calls of the etcd API in progress at the same time, streams included.
@@ -137,16 +137,16 @@ pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 pub(crate) const GATEWAY_FRAME_BYTES: usize = 64 << 10;
 
 /// WebSockets that have the memory for a request with values at the same time; further ones wait.
-pub(crate) const GATEWAY_LONG_SOCKETS: usize = 3;
+pub(crate) const GATEWAY_LARGE_SOCKETS: usize = 3;
 
 /// A stream that asks for a leader ends after this time without one.
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
 
 /// A response of a watch takes no further revision when its events have this many bytes.
-pub(crate) const ETCD_WATCH_BYTES: usize = 512 << 10;
+pub(crate) const WATCH_BATCH_BYTES: usize = 512 << 10;
 
 /// Or when it has this many events. They are read before their memory is counted.
-pub(crate) const ETCD_WATCH_EVENTS: usize = 64;
+pub(crate) const WATCH_BATCH_EVENTS: usize = 64;
 
 /// A watch that asks for it reports its progress after at most this time without an event.
 pub(crate) const ETCD_WATCH_PROGRESS: Duration = Duration::from_secs(10);

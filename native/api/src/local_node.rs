@@ -11,7 +11,7 @@ use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::client::channel::Channel;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
-use raftwerk_node::access::{Caller, Rights};
+use raftwerk_node::access::{Caller, Permissions};
 use raftwerk_node::admission::Outside;
 use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::sync::watch;
 
-/// See the module.
+/// The state that all groups on this node share.
 pub struct LocalNode {
     pub id: u64,
     /// The id of the cluster.
@@ -162,22 +162,24 @@ impl LocalNode {
         self.machine.view().reports.clone()
     }
 
-    /// Checks the rights that a caller has now.
+    /// Checks a caller's current permissions.
     pub fn authorize(
         &self,
         caller: &Caller,
-        check: impl FnOnce(Rights) -> Result<(), AccessError>,
+        check: impl FnOnce(Permissions) -> Result<(), AccessError>,
     ) -> Result<(), AccessError> {
         if !self.local_settings.may_need_users() {
             return Ok(());
         }
-        check(self.settings().access.rights(caller)?)
+        check(self.settings().access.permissions(caller)?)
     }
 
     /// Returns when a caller has lost the role `root`.
     pub async fn no_longer_root(&self, caller: &Caller) {
         let mut changes = self.local_settings.changes();
-        while self.authorize(caller, |rights| rights.root()).is_ok()
+        while self
+            .authorize(caller, |permissions| permissions.root())
+            .is_ok()
             && changes.changed().await.is_ok()
         {}
     }

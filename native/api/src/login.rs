@@ -12,7 +12,7 @@ pub mod supervisor;
 mod tests;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use queue::{HASHING, Turn};
+use queue::{HASHING, Permit};
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_wire::access::AccessError;
 use std::collections::{HashMap, HashSet};
@@ -26,8 +26,7 @@ const TOKEN_SECONDS: u64 = 300;
 /// Credentials that a node remembers; further ones are checked each time.
 const REMEMBERED: usize = 16_384;
 
-/// A password that is known to be wrong is refused after this time, which slows a client that tries
-/// again at once.
+/// The delay before a known wrong password is rejected, which slows down retry loops.
 const WRONG_PAUSE: Duration = Duration::from_millis(200);
 
 /// What a request shows.
@@ -90,7 +89,7 @@ impl Logins {
         }
     }
 
-    /// Who has these credentials. They are ignored while users are not enabled.
+    /// Identifies a caller. Credentials are ignored while authentication is disabled.
     ///
     /// # Errors
     /// They are missing or wrong.
@@ -134,7 +133,7 @@ impl Logins {
                 if now() >= end {
                     return Err(AccessError::BadToken);
                 }
-                access.rights(&caller)?;
+                access.permissions(&caller)?;
                 Ok(self.remember(key, caller))
             }
             Credentials::Password(name, text, _) => self
@@ -146,7 +145,7 @@ impl Logins {
     /// A token for a user.
     ///
     /// # Errors
-    /// The caller is none, since users are not enabled.
+    /// Authentication is disabled, so the caller is not a user.
     pub fn token(&self, access: &Access, caller: &Caller) -> Result<String, AccessError> {
         token(access, caller, self.end())
     }
@@ -179,7 +178,7 @@ impl Logins {
             tokio::time::sleep(WRONG_PAUSE).await;
             return Err(AccessError::BadPassword);
         }
-        let turn = HASHING.turn(from, &name).await?;
+        let permit = HASHING.acquire(from, &name).await?;
         // Many clients may have come with the same password at once.
         if let Some(caller) = self.recall(access, &attempt.0) {
             return Ok(caller);
@@ -188,7 +187,7 @@ impl Logins {
             return Err(AccessError::BadPassword);
         }
         let password = user.password.unwrap_or_else(secrets::decoy);
-        let (matches, _turn) = hash(turn, move || secrets::matches(&password, &text)).await?;
+        let (matches, _permit) = hash(permit, move || secrets::matches(&password, &text)).await?;
         if matches {
             return Ok(self.remember(attempt.0, Caller::User(name, user.since)));
         }
@@ -203,7 +202,7 @@ impl Logins {
     fn recall(&self, access: &Access, key: &str) -> Option<Caller> {
         let mut recent = self.lock();
         let (caller, end) = recent.get_mut(key).filter(|(_, end)| now() < *end)?;
-        access.rights(caller).ok()?;
+        access.permissions(caller).ok()?;
         *end = self.end();
         Some(caller.clone())
     }
@@ -234,8 +233,8 @@ impl Logins {
 /// Too many others are waiting.
 pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
     // Only root sets passwords, and it shares no line with clients that log in.
-    let turn = HASHING.turn(None, "").await?;
-    Ok(hash(turn, move || secrets::new_password(&text)).await?.0)
+    let permit = HASHING.acquire(None, "").await?;
+    Ok(hash(permit, move || secrets::new_password(&text)).await?.0)
 }
 
 fn token(access: &Access, caller: &Caller, end: u128) -> Result<String, AccessError> {
@@ -245,14 +244,14 @@ fn token(access: &Access, caller: &Caller, end: u128) -> Result<String, AccessEr
     }
 }
 
-/// The thread holds the turn, since it goes on even if the client leaves.
+/// The thread holds the permit, because it continues if the client disconnects.
 async fn hash<T: Send + 'static>(
-    turn: Turn,
+    permit: Permit,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<(T, Turn), AccessError> {
+) -> Result<(T, Permit), AccessError> {
     // Low-priority threads starve on a busy host, and logins would time out. The caller may be on one, and
     // new threads inherit its priority, so go through a task.
-    let task = tokio::spawn(async { tokio::task::spawn_blocking(move || (work(), turn)).await });
+    let task = tokio::spawn(async { tokio::task::spawn_blocking(move || (work(), permit)).await });
     task.await
         .and_then(|done| done)
         .map_err(|_| AccessError::Busy)

@@ -5,7 +5,7 @@ use crate::group::{Group, Origin, Served};
 use crate::groups::Groups;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::{ChangeSettings, Context, Operation};
-use crate::{Answer, ApiCall, json, txn};
+use crate::{ApiCall, HttpResult, json, txn};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -18,7 +18,7 @@ use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `POST /v1/compact?revision=`.
-pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn compact(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let requested = call.parameters()?.number("revision")?;
     let (group, compacted) = groups.request(&call, &Compact(requested)).await?;
@@ -35,7 +35,7 @@ impl Operation for Compact {
         let steps = compaction_steps(cx.group, cx.origin, self.0).await?;
         cx.group
             .node
-            .authorize(cx.origin.caller, |rights| rights.root())?;
+            .authorize(cx.origin.caller, |permissions| permissions.root())?;
         let mut compacted = 0;
         for revision in steps.result {
             match compact_to(cx.group, cx.origin, revision).await {
@@ -62,7 +62,7 @@ async fn compact_to(group: &Group, origin: Origin<'_>, revision: u64) -> Result<
     {
         // Automatic compaction may have got there first.
         Stored::Compacted { .. } | Stored::Refused(StoreError::Compacted { .. }) => Ok(()),
-        Stored::Refused(error) => Err(txn::refused(error)),
+        Stored::Refused(error) => Err(txn::rejected(error)),
         _ => Err(ApiError::wrong_result()),
     }
 }
@@ -88,7 +88,7 @@ pub async fn compaction_steps(
 
 /// The revisions at which to compact before this one, so that no entry holds up the nodes for long.
 pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
-    // A history with fixed limits is short, and a refused compaction must not change anything.
+    // A history with fixed limits is short, and a rejected compaction must not change anything.
     if store.compacts_itself() || revision > store.revision() {
         return Vec::new();
     }
@@ -101,7 +101,7 @@ pub fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
 }
 
 /// `GET /v1/alarms` lists the active alarms, and `DELETE /v1/alarms?alarm=` also disarms one type.
-pub async fn alarms(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn alarms(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let disarmed = match call.parameters()?.text("alarm")? {
         _ if call.reads() => None,
@@ -113,7 +113,7 @@ pub async fn alarms(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         }
     };
     let disarm = |settings: &mut Settings| {
-        settings.access.rights(&call.caller)?.root()?;
+        settings.access.permissions(&call.caller)?.root()?;
         let active = settings.alarms.clone();
         settings
             .alarms

@@ -1,8 +1,7 @@
 //! `/v1/cluster/members` and `/v1/cluster/transfer`: the members and their leader.
 //!
-//! Changes go to the leader like any call. The leader refuses a change that would stop the cluster
-//! (`raftwerk_node::members::outlook`), unless it is forced. A new node joins as a learner. A repeated request
-//! changes nothing, and gets the same answer as the first.
+//! Changes go to the leader, which rejects any that would lose quorum unless forced
+//! (`raftwerk_node::members::outlook`). A new node joins as a learner. Requests are idempotent.
 
 pub mod ids;
 
@@ -14,7 +13,7 @@ use super::forwarding;
 use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::ranges::{Ranges, check_removal, successor};
-use super::{Answer, ApiCall, body, json, stamped};
+use super::{ApiCall, HttpResult, body, json, stamped};
 use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
 use crate::service::{Context, Operation};
 use axum::body::Body;
@@ -33,7 +32,7 @@ use serde::Serialize;
 use std::sync::Arc;
 
 /// `GET /v1/cluster/members`: the members as this node knows them.
-pub async fn list(State(main): State<Arc<Group>>) -> Answer {
+pub async fn list(State(main): State<Arc<Group>>) -> HttpResult {
     let status = main.status_with_members().await?;
     let list = MemberList {
         leader: status.leader,
@@ -49,19 +48,19 @@ pub async fn list(State(main): State<Arc<Group>>) -> Answer {
 }
 
 /// `POST /v1/cluster/members`.
-pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let wish: ChangeRequest = body::read(&call.body).map_err(|error| {
+    let requested: ChangeRequest = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
         ApiError::new(ErrorKind::BadChange,
             format!("invalid membership change: {error}. Examples: {like}"),
         )
     })?;
-    Ok(respond(groups.request(&call, &wish).await?.1))
+    Ok(respond(groups.request(&call, &requested).await?.1))
 }
 
 /// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
-pub async fn remove(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn remove(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Some(id) = call.id() else {
         return Err(ApiError::new(
@@ -102,7 +101,7 @@ pub async fn transfer(
     State(groups): State<Arc<Groups>>,
     State(ranges): State<Arc<Ranges>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let text: &[u8] = if call.body.is_empty() {
         b"{}"
@@ -164,21 +163,21 @@ pub async fn transfer_leadership(
 pub async fn make_change(
     main: &Group,
     origin: Origin<'_>,
-    wish: &ChangeRequest,
+    requested: &ChangeRequest,
 ) -> Result<Served<MemberList>, ApiError> {
-    check(main, &wish.change)?;
-    check_removal(&main.node, wish)?;
+    check(main, &requested.change)?;
+    check_removal(&main.node, requested)?;
     let leads = main.leader.borrow().leader == Some(main.node.id);
     if leads
         && matches!(
-            wish.change,
+            requested.change,
             MemberChange::Remove { .. } | MemberChange::Replace { .. }
         )
     {
         ids::record_used_ids(main).await;
     }
     let describe = |main: &Group, end: AdminEnd| {
-        learn_address(main, &wish.change);
+        learn_address(main, &requested.change);
         match end.outcome {
             Outcome::Committed(_) => Ok(member_list(main, &end.members)),
             outcome => Err(words::not_changed(outcome)),
@@ -186,8 +185,8 @@ pub async fn make_change(
     };
     main.administer(
         origin,
-        AdminRequest::Change(wish.change.clone()),
-        &forwarding::Operation::Change(wish.clone()),
+        AdminRequest::Change(requested.change.clone()),
+        &forwarding::Operation::Change(requested.clone()),
         describe,
     )
     .await

@@ -7,7 +7,7 @@
 //! With `?range=NAME` it is that of a range, and all ids, N included, are those of its replicas.
 //! A subscriber may ask for batches instead (see `subscriber`).
 
-use super::Answer;
+use super::HttpResult;
 use super::console::Console;
 use super::group::Group;
 use super::groups::Groups;
@@ -36,7 +36,7 @@ pub async fn observe(
     RawQuery(query): RawQuery,
     caller: Option<Extension<Caller>>,
     upgrade: Upgrade,
-) -> Answer {
+) -> HttpResult {
     let Extension(caller) = caller.unwrap_or_default();
     let upgrade = websocket::open(upgrade)?
         .read_buffer_size(OBSERVE_INCOMING_BYTES)

@@ -65,7 +65,9 @@ impl Handlers for Api {
                     encode(watch::serve(&groups, &get.call(caller)).await?)
                 }
                 StreamOperation::Backup(get) => {
-                    groups.node.authorize(&caller, |rights| rights.root())?;
+                    groups
+                        .node
+                        .authorize(&caller, |permissions| permissions.root())?;
                     encode(backup::serve(&groups, &get.call(caller)).await?)
                 }
             })

@@ -5,7 +5,7 @@
 
 use super::console::{Console, collect};
 use super::group::Group;
-use super::{Answer, ApiCall, encoded_json};
+use super::{ApiCall, HttpResult, encoded_json};
 use crate::limits::{JSON_BODY_BYTES, PAST_WAIT, PASTS};
 use axum::body::Body;
 use axum::extract::State;
@@ -13,7 +13,7 @@ use axum::http::{Request, StatusCode};
 use futures_util::future::join;
 use raftwerk_channels::past::{End, in_order};
 use raftwerk_net::background;
-use raftwerk_net::budget::{Part, response};
+use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::FromSupervisor;
 use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
@@ -29,7 +29,7 @@ pub(super) async fn past(
     State(main): State<Arc<Group>>,
     State(console): State<Arc<Console>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let own = call.parameters()?.flag("own")?;
     let (mut others, mut permit) = (Vec::new(), None);
@@ -83,10 +83,10 @@ pub fn encode(cluster: String, end: End, mut items: Vec<PastItem>) -> Vec<u8> {
 }
 
 /// The response for `raftwerk play`, whose routes do not pass through the node's transport layer.
-pub async fn answer(text: Vec<u8>) -> Answer {
+pub async fn answer(text: Vec<u8>) -> HttpResult {
     response::charge(
         encoded_json(StatusCode::OK, Ok(text)),
-        Part::default(),
+        Reservation::default(),
         true,
     )
     .await

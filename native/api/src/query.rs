@@ -1,7 +1,7 @@
 //! Query strings and keys in paths: percent-decoding to bytes, and parameters by name.
 //!
-//! Keys are bytes, so a path is decoded here and not by the router, which wants text. Unknown
-//! parameters are refused: a misspelt `if_revision` must not become an unconditional write.
+//! Keys are bytes, so paths are decoded here instead of in the router. Unknown parameters are rejected:
+//! a misspelled `if_revision` must not become an unconditional write.
 
 pub mod bytes;
 

@@ -11,7 +11,7 @@ pub(crate) use plan::usage;
 pub(crate) use transfer::successor;
 
 use super::local_node::LocalNode;
-use super::{Answer, ApiCall, body, json};
+use super::{ApiCall, HttpResult, body, json};
 use crate::limits::{JSON_BODY_BYTES, REQUEST};
 use crate::service::{Context, Operation};
 use axum::body::Body;
@@ -25,7 +25,7 @@ use raftwerk_wire::ranges::{KeyRange, RangeChange, RangePlan, RangesView};
 use std::sync::Arc;
 
 /// `GET /v1/ranges`.
-pub async fn list(State(ranges): State<Arc<Ranges>>) -> Answer {
+pub async fn list(State(ranges): State<Arc<Ranges>>) -> HttpResult {
     Ok(json(StatusCode::OK, &ranges.view().await?))
 }
 
@@ -58,13 +58,13 @@ async fn prepare(ranges: &Ranges, mut change: RangeChange) -> Result<RangeChange
     }
     // Consecutive adds must not be rejected because the previous one is still finishing.
     if matches!(change, RangeChange::Add { .. }) {
-        ranges.await_hand_over().await;
+        ranges.await_migration().await;
     }
     Ok(change)
 }
 
 /// `POST /v1/ranges/plan`.
-pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
+pub async fn preview(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let (_, plan) = ranges
         .groups
@@ -91,7 +91,7 @@ impl Operation for PlanChange<'_> {
 }
 
 /// `POST /v1/ranges`.
-pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
+pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let (_, view) = ranges
         .groups
@@ -123,15 +123,17 @@ impl Operation for ChangeRanges<'_> {
         ranges.change(change.clone()).await?;
         // The client may want to write to it next.
         if matches!(change, RangeChange::Add { .. }) {
-            ranges.await_hand_over().await;
+            ranges.await_migration().await;
         }
         if let RangeChange::Add { name, .. } = &change
             && let Some(range) = ranges.node.settings().ranges.named(name)
         {
-            let mut news = ranges.node.peers.groups.get(range.group).leader.subscribe();
-            let _ =
-                tokio::time::timeout(REQUEST / 2, raftwerk_channels::leadership::any(&mut news))
-                    .await;
+            let mut leaders = ranges.node.peers.groups.get(range.group).leader.subscribe();
+            let _ = tokio::time::timeout(
+                REQUEST / 2,
+                raftwerk_channels::leadership::any(&mut leaders),
+            )
+            .await;
         }
         ranges.view().await.map_err(|_| {
             let why = "the change has started, but this node cannot report its progress; see \
@@ -142,11 +144,11 @@ impl Operation for ChangeRanges<'_> {
 }
 
 /// A removed node takes its replicas with it for good, so two removals could destroy a majority.
-pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiError> {
-    let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = wish.change else {
+pub fn check_removal(node: &LocalNode, requested: &ChangeRequest) -> Result<(), ApiError> {
+    let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = requested.change else {
         return Ok(());
     };
-    if wish.force || node.settings().ranges.held_by(id).next().is_none() {
+    if requested.force || node.settings().ranges.held_by(id).next().is_none() {
         return Ok(());
     }
     // A range that has lost its majority cannot be drained.

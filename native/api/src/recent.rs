@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost_reflect::MethodDescriptor;
 use raftwerk_kv::{Event, Update};
-use raftwerk_net::limits::ANSWERS_BYTES;
+use raftwerk_net::limits::OUTBOUND_BYTES;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::OnceCell;
@@ -13,13 +13,13 @@ use tokio::sync::OnceCell;
 const TEXTS: usize = 32;
 const BYTES: usize = 3 << 20;
 
-/// A longer text is shared only by those who have waited for it: while it exists, no other can be made.
-const LONGEST: usize = ANSWERS_BYTES / 4;
+/// Larger texts are not cached, because they would block all other oversized responses.
+const LONGEST: usize = OUTBOUND_BYTES / 4;
 
-/// Those of all watches of this process.
+/// The cache for all watches in this process.
 pub static RECENT: Recent = Recent::new();
 
-/// See the module.
+/// A cache of encoded events.
 pub struct Recent(Mutex<VecDeque<Arc<Entry>>>);
 
 /// What a text is made of.

@@ -8,7 +8,7 @@
 //! user and the position. What they send is limited in size and relayed word for word, including
 //! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
 
-use super::Answer;
+use super::HttpResult;
 use super::console::{Console, credentials};
 use super::group::Group;
 use super::subscriber::{Class, End, Subscriber, reason};
@@ -58,7 +58,7 @@ pub(super) async fn relay(
     position: Position,
     caller: &Caller,
     upgrade: WebSocketUpgrade,
-) -> Answer {
+) -> HttpResult {
     let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
         let why = "too many relayed streams on this node; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, why));

@@ -9,7 +9,7 @@ use super::group::{Group, Origin, Served};
 use super::groups::{Groups, Scope};
 use super::query::Query;
 use super::ranges::Ranges;
-use super::{Answer, ApiCall, no_content, stamped};
+use super::{ApiCall, HttpResult, no_content, stamped};
 use crate::limits::RESTORE_BYTES;
 use crate::login::secrets::random_secret;
 use crate::service::{Context, CopyStore, Internal, Operation};
@@ -30,7 +30,7 @@ pub async fn restore(
     State(groups): State<Arc<Groups>>,
     State(map): State<Arc<Ranges>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     let call = ApiCall::read(request, RESTORE_BYTES).await?;
     let query = call.parameters()?;
 
@@ -149,7 +149,7 @@ fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
 }
 
 async fn propose(group: &Group, origin: Origin<'_>, entry: &[u8]) -> Result<Served<()>, ApiError> {
-    let applied = group.submit(origin, entry.into()).await?;
+    let applied = group.write_despite_alarms(origin, entry.into()).await?;
     match applied.answer {
         Stored::Imported { revision, .. } => Ok(Served {
             result: (),
@@ -158,7 +158,7 @@ async fn propose(group: &Group, origin: Origin<'_>, entry: &[u8]) -> Result<Serv
             revision,
             age_ms: None,
         }),
-        Stored::Refused(error) => Err(super::txn::refused(error)),
+        Stored::Refused(error) => Err(super::txn::rejected(error)),
         _ => Err(ApiError::wrong_result()),
     }
 }
@@ -236,12 +236,12 @@ async fn adopt_users(
         // The step was repeated.
         Stored::Imported { .. } => return Ok(()),
         // A piece that is still on its way could let `finish` succeed, without the users.
-        Stored::Refused(error) => return Err(super::txn::refused(error)),
+        Stored::Refused(error) => return Err(super::txn::rejected(error)),
         _ => return Err(ApiError::wrong_result()),
     }
     users.secret = random_secret();
     main.change_settings(|settings| {
-        settings.access.rights(caller)?.root()?;
+        settings.access.permissions(caller)?.root()?;
         if users.enabled || !settings.access.enabled {
             settings.access = users.clone();
         }

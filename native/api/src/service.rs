@@ -129,6 +129,6 @@ async fn reroute(
         .flatten()
         .ok_or_else(|| match error.kind() {
             NotLeader => group.with_advice(ApiError::no_leader()),
-            _ => group.with_advice_on_hand_over(error),
+            _ => group.with_migration_advice(error),
         })
 }

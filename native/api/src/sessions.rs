@@ -5,7 +5,7 @@ use super::kv::{of_session, session};
 use super::local_node::LocalNode;
 use super::login::secrets::{find_session, hide_session};
 use super::service::Write;
-use super::{Answer, ApiCall, json, no_content, stamped};
+use super::{ApiCall, HttpResult, json, no_content, stamped};
 use crate::limits::JSON_BODY_BYTES;
 use axum::body::Body;
 use axum::extract::State;
@@ -17,7 +17,7 @@ use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `POST /v1/sessions`.
-pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let write = Write::new(Command::OpenSession, Detail::Unbounded);
     let (group, applied) = groups.request(&call, &write).await?;
@@ -37,7 +37,7 @@ pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 }
 
 /// `DELETE /v1/sessions/{id}`.
-pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Some(session) = call.id() else {
         return Err(ApiError::new(

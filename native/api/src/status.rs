@@ -3,7 +3,7 @@
 use super::etcd::Etcd;
 use super::group::{Group, silent};
 use super::ranges::{Ranges, range_gauges, range_metrics};
-use super::{Answer, ApiCall, health, json};
+use super::{ApiCall, HttpResult, health, json};
 use crate::limits::{JSON_BODY_BYTES, READY};
 use crate::service::Client;
 use axum::body::Body;
@@ -18,13 +18,13 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 /// `GET /v1/cluster`.
-pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
+pub async fn cluster(State(main): State<Arc<Group>>) -> HttpResult {
     let status = health::status(&main).await?;
     Ok(json(StatusCode::OK, &status))
 }
 
-/// `GET /healthz`: 200 when the loop answers and the node has not stopped for good.
-pub async fn healthz(State(main): State<Arc<Group>>) -> Answer {
+/// `GET /healthz`: 200 if the event loop responds and the node has not failed.
+pub async fn healthz(State(main): State<Arc<Group>>) -> HttpResult {
     main.ask(Urgent::Ping).await.ok_or_else(silent)?;
     Ok(text("ok\n".to_string()))
 }
@@ -35,7 +35,7 @@ pub async fn readyz(
     State(main): State<Arc<Group>>,
     State(ranges): State<Arc<Ranges>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());

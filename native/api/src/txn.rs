@@ -1,15 +1,15 @@
 //! `POST /v1/txn`: several keys at one revision, if conditions hold.
 //!
-//! Reads in a transaction have the limits of a list, since a follower must be able to pass the answer
-//! on: after [`LIST_BYTES`], further keys are left out, and `more` is true. The same happens when there
-//! is no memory for the answer, since then it is too late to refuse the transaction.
+//! Reads have the same limits as a list, so that a follower can forward the response. After
+//! [`LIST_BYTES`], keys are omitted and `more` is true. The same happens without response memory,
+//! because by then the transaction has been executed.
 
 use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
 use super::service::Write;
 use super::sessions::session_of;
-use super::{Answer, ApiCall, body, json, stamped};
+use super::{ApiCall, HttpResult, body, json, stamped};
 use crate::decoding;
 use crate::etcd::Etcd;
 use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
@@ -32,7 +32,7 @@ pub async fn txn(
     State(groups): State<Arc<Groups>>,
     State(etcd): State<Arc<Etcd>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     let limits = limits(etcd.limits.value_bytes);
     let call = ApiCall::read(request, TXN_BYTES.max(2 * limits.value_bytes)).await?;
     let text = call.body.clone();
@@ -88,7 +88,7 @@ pub async fn txn(
                 revision,
             )))
         }
-        Stored::Refused(error) => Err(refused(error)),
+        Stored::Refused(error) => Err(rejected(error)),
         other => Err(of_session(&other)),
     }
 }
@@ -122,8 +122,8 @@ fn keys_read(transaction: &Transaction) -> usize {
     keys.sum()
 }
 
-/// The API error for a refusal of the store.
-pub(super) fn refused(error: StoreError) -> ApiError {
+/// The API error for a store error.
+pub(super) fn rejected(error: StoreError) -> ApiError {
     let why = error.to_string();
     match error {
         StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, why),
@@ -169,7 +169,7 @@ fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
     })
 }
 
-/// The bytes of a field and of the one in base64 beside it.
+/// The bytes of a text field or its base64 counterpart.
 fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
     // The base64 counts, so an empty one would turn a prefix into all keys.
     if base64 == Some("") && !text.is_empty() {
@@ -296,7 +296,7 @@ fn bound(answers: &[OperationAnswer]) -> usize {
     answers.iter().map(bound).sum()
 }
 
-/// The results in JSON. `left` is how many bytes of keys and values still fit into the answer.
+/// The JSON results. `left` is the remaining response size for keys and values.
 fn results(answers: &[OperationAnswer], left: &mut usize) -> Vec<StepResult> {
     let result = |answer: &OperationAnswer| match answer {
         OperationAnswer::Put { .. } => StepResult::Put,

@@ -4,7 +4,7 @@ use super::checks::Users;
 use super::groups::Groups;
 use super::query::bytes::key_text;
 use super::service::{ChangeAccess, ReadAccess};
-use super::{Answer, ApiCall, json};
+use super::{ApiCall, HttpResult, json};
 use crate::limits::JSON_BODY_BYTES;
 use crate::login::hash_password;
 use crate::login::secrets::random_secret;
@@ -26,7 +26,7 @@ pub async fn token(
     State(users): State<Arc<Users>>,
     State(groups): State<Arc<Groups>>,
     request: Request<Body>,
-) -> Answer {
+) -> HttpResult {
     let remote = request.extensions().get::<Arc<Remote>>();
     let from = remote.map(|remote| remote.address.ip());
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
@@ -42,7 +42,7 @@ pub async fn token(
 }
 
 /// `GET /v1/access`.
-pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let (_, settings) = groups.request(&call, &ReadAccess).await?;
     Ok(json(StatusCode::OK, &listing(&settings.access)))
@@ -65,7 +65,7 @@ fn listing(access: &Access) -> AccessList {
 }
 
 /// `POST /v1/access`.
-pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn change(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
         // Both are what a script sends if its variable is not set.

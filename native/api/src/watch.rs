@@ -1,7 +1,7 @@
 //! `GET /v1/watch`: opens a watch of the store of the node asked. `stream` sends its events.
 //!
-//! It begins with a linearizable read, so a watch without a start gets no write that was finished
-//! before the request, and every write that begins after the answer.
+//! It starts with a linearizable read. So without a start revision, it sees no write that finished
+//! before the request, and every write that starts after the response.
 
 mod feed;
 mod merged;
@@ -11,7 +11,7 @@ mod stream;
 use super::groups::{Groups, HEADER_ROUTED};
 use super::kv::{limit, own_path};
 use super::query::Query;
-use super::{Answer, ApiCall, stamped};
+use super::{ApiCall, HttpResult, stamped};
 use crate::group::Fence;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::{Client, Context, Operation, Subscribe};
@@ -28,12 +28,12 @@ use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
-pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     serve(&groups, &ApiCall::read(request, JSON_BODY_BYTES).await?).await
 }
 
 /// The same for a request that is read already.
-pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> Answer {
+pub async fn serve(groups: &Arc<Groups>, call: &ApiCall) -> HttpResult {
     let query = call.parameters()?;
     let (keys, fresh) = (
         requested(&query, 0)?.keys,
@@ -96,7 +96,7 @@ impl Operation for OpenStream<'_> {
                 return Err(range_is_gone());
             }
         }
-        // By older bounds than those of the node that has routed it, the watch could lack keys.
+        // With an older range map than the proxying node's, the watch could miss keys.
         let routed = call.headers.get(HEADER_ROUTED);
         let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
         if routed > Some(groups.node.settings().ranges.generation) {

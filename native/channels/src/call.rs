@@ -2,9 +2,9 @@
 
 use crate::forwarding::{ForwardedRequest, Reply};
 use crate::inbox::Query;
-use crate::inbox::answer::ReadResult;
+use crate::inbox::reply::ReadResult;
 use bytes::Bytes;
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::Reservation;
 use raftwerk_node::forward::{End, Outcome};
 use raftwerk_node::node::{Call, Failure};
 use raftwerk_node::{AdminOutcome, AppliedWrite};
@@ -30,7 +30,7 @@ pub struct PendingCall {
     /// How to forward the request. The handler owns it, so a cancelled request is not sent.
     pub envelope: Weak<Envelope>,
     /// A large write's reservation, held until the node drops the write.
-    pub memory: Part,
+    pub memory: Reservation,
     /// Receives the result.
     pub reply: oneshot::Sender<CallResult>,
 }
@@ -54,7 +54,7 @@ impl Submission {
         let pending = Box::new(PendingCall {
             query: Query::Barrier,
             envelope: Weak::new(),
-            memory: Part::default(),
+            memory: Reservation::default(),
             reply,
         });
         (Submission { call, pending }, result)

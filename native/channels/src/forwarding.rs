@@ -19,7 +19,7 @@ pub struct ForwardedRequest {
     /// Its time begins again.
     #[prost(bool, tag = "4")]
     pub renew: bool,
-    /// A client without a user asks for it. The sender may not know yet that users are enabled.
+    /// The client is unauthenticated. The sender may not know yet that authentication is enabled.
     #[prost(bool, tag = "5")]
     pub anonymous: bool,
     /// The group that it is for.
@@ -69,7 +69,7 @@ pub struct Reply {
     /// The error in JSON, if it failed.
     #[prost(string, optional, tag = "2")]
     pub problem: Option<String>,
-    /// The encoded answer of the store, or JSON.
+    /// An encoded store result, or JSON.
     #[prost(bytes = "bytes", tag = "3")]
     pub answer: Bytes,
     /// The term of the write's entry, or of the read.
@@ -93,7 +93,7 @@ pub struct Reply {
     /// For a lease lookup: the time for which the lease was granted.
     #[prost(uint64, tag = "10")]
     pub granted_seconds: u64,
-    /// Hand-overs have copied the lease whose time is in `seconds`.
+    /// Migrations have copied the lease whose TTL is in `seconds`.
     #[prost(bool, tag = "11")]
     pub has_copies: bool,
     /// The stream has further pieces.

@@ -3,16 +3,15 @@
 //! Requests for all groups use the inbox of `main`, and wait in order when it is full. Nothing else
 //! waits: a peer message that does not fit is dropped, as on a network.
 
-pub mod answer;
+pub mod reply;
 
 use crate::call::{ForwardResult, Submission};
 use crate::limits::{
     INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUESTIONS, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
-    REQUESTS_PER_TURN,
+    REQUESTS_PER_ITERATION,
 };
 use crate::node::NodeInput;
 use crate::progress::Progress;
-use answer::{StatusReply, ViewReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
@@ -20,6 +19,7 @@ use raftwerk_kv::Keys;
 use raftwerk_node::Subject;
 use raftwerk_node::node::AttemptId;
 use raftwerk_wire::frame::Frame;
+use reply::{StatusReply, ViewReply};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -45,7 +45,7 @@ pub enum Urgent {
     Snapshot(Report),
     /// The snapshot thread asks for a copy of the store.
     Store(std::sync::mpsc::Sender<raftwerk_kv::Store>),
-    /// A clone of the store has executed a long command on another thread, with this answer.
+    /// A copy of the store has executed a large command on another thread, with this result.
     Executed(Box<(raftwerk_kv::Store, raftwerk_kv::Answer)>),
     /// A snapshot was sent to a peer, or cannot be.
     Streamed {
@@ -58,7 +58,7 @@ pub enum Urgent {
         /// This node's own file cannot be read.
         damaged: bool,
     },
-    /// A health check, which is answered if the node is well.
+    /// A health check. Only a healthy node replies.
     Ping(oneshot::Sender<()>),
     /// A request for the current view.
     View(ViewReply),
@@ -158,7 +158,7 @@ pub struct Inbox {
     /// Lets the loop pass over an empty inbox without its lock.
     has_input: AtomicBool,
     /// Its holder is the next to add a request.
-    turn: tokio::sync::Mutex<()>,
+    queue_head: tokio::sync::Mutex<()>,
     /// Tells that holder that requests were taken.
     drained: Notify,
     progress: Progress,
@@ -172,11 +172,11 @@ struct Queues {
     questions: usize,
     requests: VecDeque<Submission>,
     request_bytes: u64,
-    /// The loop has ended: everything is refused.
+    /// The loop has ended, so all input is rejected.
     closed: bool,
 }
 
-/// What the loop takes in one turn.
+/// The input for one loop iteration.
 #[derive(Debug, Default)]
 pub struct Batch {
     /// All of it.
@@ -195,7 +195,7 @@ impl Inbox {
         }
     }
 
-    /// Where the loop behind this inbox stood after its last turn.
+    /// The replica's progress as of the last loop iteration.
     pub fn progress(&self) -> &Progress {
         &self.progress
     }
@@ -240,7 +240,7 @@ impl Inbox {
         // A large request at the head of the queue must not hold up small ones.
         let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
         let mut waiting = Some(request);
-        if is_small || self.turn.try_lock().is_ok() {
+        if is_small || self.queue_head.try_lock().is_ok() {
             let _ = self.offer(&mut waiting);
         }
         waiting.map(Box::new)
@@ -250,8 +250,8 @@ impl Inbox {
     ///
     /// # Errors
     /// The inbox is closed.
-    pub async fn request_in_turn(&self, request: Submission) -> Result<(), Full> {
-        let (mut waiting, _turn) = (Some(request), self.turn.lock().await);
+    pub async fn request_when_ready(&self, request: Submission) -> Result<(), Full> {
+        let (mut waiting, _head) = (Some(request), self.queue_head.lock().await);
         self.offer(&mut waiting)?;
         while waiting.is_some() {
             self.drained.notified().await;
@@ -308,7 +308,7 @@ impl Inbox {
         let mut queues = self.lock();
         (queues.messages, queues.message_bytes, queues.questions) = (0, 0, 0);
         let urgent = std::mem::take(&mut queues.urgent);
-        let count = queues.requests.len().min(REQUESTS_PER_TURN);
+        let count = queues.requests.len().min(REQUESTS_PER_ITERATION);
         let requests: VecDeque<Submission> = queues.requests.drain(..count).collect();
         let bytes: u64 = requests.iter().map(Submission::bytes).sum();
         queues.request_bytes -= bytes;
@@ -318,7 +318,7 @@ impl Inbox {
         Batch { urgent, requests }
     }
 
-    /// Closes the inbox: drops what is queued, and refuses everything from now on.
+    /// Drops queued input, and rejects all further input.
     pub fn close(&self) {
         let mut queues = self.lock();
         *queues = Queues {
@@ -354,14 +354,14 @@ mod tests {
 
     fn submission(bytes: u64) -> Submission {
         let write = raftwerk_node::Request::Write(vec![0; bytes as usize].into());
-        let patience = raftwerk_node::forward::Patience::Short;
-        Submission::new(raftwerk_node::node::Call::new(0, write, patience)).0
+        let retry_window = raftwerk_node::forward::RetryWindow::Short;
+        Submission::new(raftwerk_node::node::Call::new(0, write, retry_window)).0
     }
 
     #[tokio::test]
-    async fn requests_wait_for_room_in_turn_until_it_is_closed() {
+    async fn requests_wait_for_room_in_order_until_it_is_closed() {
         let inbox = Inbox::default();
-        let write = |bytes| inbox.request_in_turn(submission(bytes));
+        let write = |bytes| inbox.request_when_ready(submission(bytes));
         let large = INBOX_REQUEST_BYTES / 2;
         assert_eq!(write(large).await, Ok(()));
         let taken = async { inbox.take().requests.len() };
@@ -386,10 +386,10 @@ mod tests {
         let batch = inbox.take();
         assert_eq!(
             (batch.urgent.len(), batch.requests.len()),
-            (INBOX_QUESTIONS + 1, REQUESTS_PER_TURN)
+            (INBOX_QUESTIONS + 1, REQUESTS_PER_ITERATION)
         );
         assert_eq!(inbox.request(submission(0)), Ok(()));
-        let mut left = INBOX_REQUESTS - REQUESTS_PER_TURN + 1;
+        let mut left = INBOX_REQUESTS - REQUESTS_PER_ITERATION + 1;
         while left > 0 {
             left -= inbox.take().requests.len();
         }

@@ -18,8 +18,8 @@ pub(crate) const INBOX_REQUEST_BYTES: u64 = 32 << 20;
 /// error as from a node that does not respond.
 pub(crate) const INBOX_QUESTIONS: usize = 1_024;
 
-/// Client requests taken in one turn of the loop, so that peers never wait long (trap C9).
-pub(crate) const REQUESTS_PER_TURN: usize = 512;
+/// Client requests per loop iteration, which bounds the delay for peer messages (trap C9).
+pub(crate) const REQUESTS_PER_ITERATION: usize = 512;
 
 /// Items of the observe stream that are kept for subscribers that reconnect.
 pub(crate) const OBSERVE_KEPT: usize = 16_384;

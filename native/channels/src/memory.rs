@@ -1,8 +1,7 @@
 //! The memory that a node may use, and whether it has room for more data.
 //!
-//! The kernel judges a process by its resident memory, so the node does, too. But the allocator
-//! keeps much of what is freed, and uses it again. So a node has room again when its data have
-//! shrunk, even if its resident memory has not.
+//! Like the kernel, the node goes by resident memory. The allocator retains and reuses freed memory, so
+//! there is room again once the data has shrunk, even if resident memory has not.
 
 use std::path::Path;
 

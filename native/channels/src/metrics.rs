@@ -1,7 +1,7 @@
 //! The counters and gauges of a node. They only report: decisions read `progress` instead.
 //!
-//! Counting a request is an atomic addition, and never waits. The loop sets the gauges after each
-//! turn. `text` has the names.
+//! Counters are lock-free. The loop updates the gauges after each iteration, and `text` has the metric
+//! names.
 
 mod durations;
 mod etcd;
@@ -64,7 +64,7 @@ pub struct Metrics {
     pub calls: CallCounts,
     /// Messages that arrived.
     pub received: PerKind,
-    /// Messages that were not handed over, or not taken.
+    /// Messages dropped by a full queue or a failed link.
     pub dropped: PerKind,
     /// Current term.
     pub term: Gauge,
@@ -98,11 +98,11 @@ pub struct Metrics {
     pub open: Gauge,
     /// Proposals taken into the log.
     pub proposals: Counter,
-    /// Proposals and reads refused.
+    /// Rejected proposals and reads.
     pub refused: Counter,
-    /// Proposals refused.
+    /// Rejected proposals.
     pub failed_proposals: Counter,
-    /// Pings to other nodes, until their answers.
+    /// Round-trip times of peer pings.
     pub round_trips: Durations,
     /// Appends and writes that were not taken because a command was damaged.
     pub damaged: Counter,
@@ -152,7 +152,7 @@ impl Metrics {
         self.writes.inc_by(writes as u64);
     }
 
-    /// Counts one HTTP answer.
+    /// Counts one HTTP response.
     pub fn answered(&self, status: u16) {
         self.http.count(status);
     }

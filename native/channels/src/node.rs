@@ -69,9 +69,9 @@ impl NodeHandle {
 
     /// Passes an input on, and waits for its reply. `None`: the node has stopped, or is overloaded.
     pub async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> NodeInput) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, result) = oneshot::channel();
         self.send(input(reply));
-        answer.await.ok()
+        result.await.ok()
     }
 
     /// The cluster as the node saw it last. With ranges, that is at most one round of placement ago.

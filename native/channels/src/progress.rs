@@ -1,7 +1,7 @@
-//! Where a group stands on this node, for those who cannot wait for a turn of the event loop.
+//! A local replica's progress, readable without waiting for the event loop.
 //!
-//! Only the loop writes it, at the end of each turn. Reading takes no lock, so two values may be of
-//! different turns. Decisions are made by this, and never by a metric.
+//! The loop writes it after each iteration. Reads take no lock, so two values may come from different
+//! iterations. Logic depends on this, never on a metric.
 
 use crate::watches::Watches;
 use raftwerk_core::Raft;
@@ -11,7 +11,7 @@ use raftwerk_net::open_files::Shares;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-/// See the module.
+/// A replica's published progress.
 #[derive(Debug, Default)]
 pub struct Progress {
     term: AtomicU64,
@@ -30,7 +30,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Publishes the outcome of a turn.
+    /// Publishes the state after a loop iteration.
     pub fn publish(&self, raft: &Raft, store: &Store) {
         let view = raft.view();
         let campaigns = matches!(view.role(), Role::PreCandidate | Role::Candidate);

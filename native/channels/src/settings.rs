@@ -38,8 +38,8 @@ impl LocalSettings {
         self.applied.subscribe()
     }
 
-    /// Whether users are enabled in these settings, or in newer ones. It is all that a request costs
-    /// while they are not.
+    /// Whether authentication is enabled in these or newer settings. While it is disabled, requests
+    /// check nothing else.
     #[must_use]
     pub fn may_need_users(&self) -> bool {
         self.revision.load(SeqCst).max(1) <= self.guarded.load(SeqCst)
@@ -62,7 +62,7 @@ impl LocalSettings {
         self.confirmed_until.store(until.0, SeqCst);
     }
 
-    /// Notes that users are enabled at a revision.
+    /// Records that authentication is enabled at a revision.
     pub fn note_guarded(&self, revision: u64) {
         self.guarded.fetch_max(revision, SeqCst);
     }
@@ -81,7 +81,7 @@ impl LocalSettings {
         }
     }
 
-    /// Before anything is answered from the store that holds these settings.
+    /// Call this before serving any read from the store that holds these settings.
     pub fn publish(&self, settings: &Arc<Settings>) {
         if settings.revision <= self.revision.load(SeqCst) {
             return;

@@ -5,8 +5,8 @@
 
 use crate::limits::WATCH_UPDATE_BYTES;
 use raftwerk_kv::{Compacted, Keys, Store, Update, Watch};
+use raftwerk_node::watches::OpenWatchError;
 use raftwerk_node::watches::OpenWatches;
-use raftwerk_node::watches::WatchRefusal;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -45,8 +45,8 @@ impl Watches {
     /// For the loop: opens a watch of its store.
     ///
     /// # Errors
-    /// See [`WatchRefusal`].
-    pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, WatchRefusal> {
+    /// See [`OpenWatchError`].
+    pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, OpenWatchError> {
         let wake = Arc::default();
         let id = self.lock().open(&watch, store, Arc::clone(&wake))?;
         self.publish(store);
@@ -59,7 +59,7 @@ impl Watches {
         })
     }
 
-    /// Lets the readers see this store, and wakes those that it concerns.
+    /// Publishes a store, and wakes the affected watchers.
     fn publish(&self, store: &Store) {
         let published = self.lock().publish(store);
         published.wake.iter().for_each(|reader| reader.notify_one());

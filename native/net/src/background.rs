@@ -1,9 +1,8 @@
-//! Threads of a lower priority for the long work of clients: large requests and responses.
+//! Low-priority threads for large requests and responses.
 //!
-//! Connections share the threads of the event loop, since handing a short request to another thread
-//! costs more than serving it. But a write passes those threads several times, and each time it would wait
-//! for a piece of every long answer. So a connection moves to the threads of this module while it has
-//! long messages, and then returns.
+//! Connections share the event loop's threads, because a thread handoff costs more than a small
+//! request. But a write passes through those threads several times, and would wait for a chunk of every
+//! large response each time. So a connection moves here while it carries large messages.
 //!
 //! A thread inherits the priority of the one that starts it, so handlers use [`run`] and not tokio's
 //! `spawn_blocking`, whose threads also work for Raft. And they hold the locks that they share with the event
@@ -34,8 +33,8 @@ static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
 });
 
 thread_local! {
-    /// The connection that this thread is polling has a long message.
-    static HAS_LONG_MESSAGE: Cell<bool> = const { Cell::new(false) };
+    /// The connection being polled has a large message.
+    static HAS_LARGE_MESSAGE: Cell<bool> = const { Cell::new(false) };
 }
 
 type Connection = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -78,7 +77,7 @@ impl<T: 'static> Future for Task<T> {
 
 /// Not generic, so that tokio's task machinery is compiled once instead of once per caller.
 fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
-    // These threads have no timers, so the work uses those of the node, and starts its tasks there.
+    // These threads have no timers, so the work uses the main runtime for timers and tasks.
     let (home, memory) = (Handle::try_current(), response::retain());
     THREADS.spawn_blocking(move || {
         let _memory = memory;
@@ -90,23 +89,23 @@ fn spawn(work: Box<dyn FnOnce() -> Erased + Send>) -> JoinHandle<Erased> {
 /// The connection that calls this is at work on a message of this length.
 pub fn note(bytes: usize) {
     if bytes >= BACKGROUND_BYTES {
-        HAS_LONG_MESSAGE.set(true);
+        HAS_LARGE_MESSAGE.set(true);
     }
 }
 
-/// Serves a connection to its end, in the background while it has [long messages](note).
+/// Serves a connection, in the background while it has [large messages](note).
 pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Future<Output = ()> {
     let connection: Connection = Box::pin(connection);
     async move {
         let mut next = Some(connection);
         while let Some(connection) = next {
-            let Some(connection) = until_long(connection).await else {
+            let Some(connection) = until_large(connection).await else {
                 return;
             };
             // A set ends its task when it is dropped.
             let mut task = JoinSet::new();
             let (connection, home) = (Some(connection), Handle::current());
-            task.spawn_on(Moved { connection, home }.until_calm(), THREADS.handle());
+            task.spawn_on(Moved { connection, home }.until_idle(), THREADS.handle());
             next = match task.join_next().await.expect("it has a task") {
                 Ok(connection) => connection,
                 Err(error) => resume_unwind(error.into_panic()),
@@ -115,8 +114,8 @@ pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Futu
     }
 }
 
-/// Returns the connection when it has a long message, unless it ends before.
-async fn until_long(mut connection: Connection) -> Option<Connection> {
+/// Returns the connection once it has a large message, or `None` if it closes first.
+async fn until_large(mut connection: Connection) -> Option<Connection> {
     let goes_on = poll_fn(|context| match step(&mut connection, context) {
         None => Poll::Ready(false),
         Some(true) => Poll::Ready(true),
@@ -133,9 +132,9 @@ struct Moved {
 }
 
 impl Moved {
-    /// Returns the connection when it has had no long message for a while, unless it ends before.
-    async fn until_calm(mut self) -> Option<Connection> {
-        let mut calm = pin!({
+    /// Returns the connection after a period without large messages, or `None` if it closes first.
+    async fn until_idle(mut self) -> Option<Connection> {
+        let mut idle = pin!({
             let _home = self.home.enter();
             sleep(BACKGROUND_TIME)
         });
@@ -143,10 +142,10 @@ impl Moved {
             let _home = self.home.enter();
             match self.connection.as_mut().and_then(|it| step(it, context)) {
                 None => return Poll::Ready(None),
-                Some(true) => calm.as_mut().reset(Instant::now() + BACKGROUND_TIME),
+                Some(true) => idle.as_mut().reset(Instant::now() + BACKGROUND_TIME),
                 Some(false) => {}
             }
-            calm.as_mut().poll(context).map(|()| self.connection.take())
+            idle.as_mut().poll(context).map(|()| self.connection.take())
         })
         .await
     }
@@ -160,11 +159,11 @@ impl Drop for Moved {
     }
 }
 
-/// Polls a connection. Returns whether it had a long message; `None`: it has ended.
+/// Polls a connection. Returns whether it had a large message, or `None` if it has closed.
 fn step(connection: &mut Connection, context: &mut Context<'_>) -> Option<bool> {
-    HAS_LONG_MESSAGE.set(false);
+    HAS_LARGE_MESSAGE.set(false);
     let goes_on = connection.as_mut().poll(context).is_pending();
-    goes_on.then(|| HAS_LONG_MESSAGE.get())
+    goes_on.then(|| HAS_LARGE_MESSAGE.get())
 }
 
 /// What a new thread does. A node that may not change priorities works with equal ones.

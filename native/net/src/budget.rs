@@ -13,7 +13,7 @@ pub mod response;
 pub mod share;
 
 use crate::grpc::deadline;
-use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL};
+use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL, INBOUND_BYTES, OUTBOUND_BYTES};
 use axum::body::Bytes;
 use share::Share;
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -24,12 +24,12 @@ use tokio::time::{Instant, timeout_at};
 const UNIT: usize = 1 << 10;
 
 /// Request bodies, from their first byte until the request completes.
-pub static BODIES: LazyLock<Budget> =
-    LazyLock::new(|| Budget::with_shares(BODIES_BYTES, |share| &share.bodies));
+pub static INBOUND: LazyLock<Budget> =
+    LazyLock::new(|| Budget::with_shares(INBOUND_BYTES, |share| &share.inbound));
 
 /// Responses and watch events, until the last client has read them.
-pub static ANSWERS: LazyLock<Budget> =
-    LazyLock::new(|| Budget::with_shares(ANSWERS_BYTES, |share| &share.answers));
+pub static OUTBOUND: LazyLock<Budget> =
+    LazyLock::new(|| Budget::with_shares(OUTBOUND_BYTES, |share| &share.outbound));
 
 /// Memory that requests share.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Pools {
         }
     }
 
-    fn for_part(&self, bytes: usize) -> Arc<Semaphore> {
+    fn for_size(&self, bytes: usize) -> Arc<Semaphore> {
         Arc::clone(match bytes {
             ..=BUDGET_MEDIUM => &self.medium,
             _ => &self.large,
@@ -71,10 +71,10 @@ impl Pools {
 
 /// A part of a budget; it is given back when the last copy of this is dropped.
 #[derive(Clone, Debug, Default)]
-pub struct Part {
+pub struct Reservation {
     /// Small ones have none.
     permits: Option<Arc<Permits>>,
-    is_of_write: bool,
+    is_write: bool,
 }
 
 #[derive(Debug)]
@@ -85,7 +85,7 @@ struct Permits {
     /// With this permit, the reservation covers any size.
     excess: Option<OwnedSemaphorePermit>,
     /// The reservation that this one has grown from.
-    base: Part,
+    base: Reservation,
 }
 
 impl Budget {
@@ -109,10 +109,10 @@ impl Budget {
         }
     }
 
-    /// Waits in turn for this many bytes.
-    pub async fn wait(&self, bytes: usize) -> Part {
+    /// Waits for this many bytes, in FIFO order.
+    pub async fn wait(&self, bytes: usize) -> Reservation {
         if bytes <= BUDGET_SMALL {
-            return Part::default();
+            return Reservation::default();
         }
         // Boxed, so that the future of a small request stays small.
         Box::pin(self.permits(bytes, true))
@@ -122,9 +122,9 @@ impl Budget {
 
     /// Reserves memory that many connections share, so no connection's cap applies. `held` is what the
     /// caller already has from this pool.
-    pub async fn wait_shared(&self, bytes: usize, held: &Part) -> Part {
+    pub async fn wait_shared(&self, bytes: usize, held: &Reservation) -> Reservation {
         match bytes {
-            ..=BUDGET_SMALL => Part::default(),
+            ..=BUDGET_SMALL => Reservation::default(),
             _ if held.is_overdraft() => held.clone(),
             _ => Box::pin(self.additional(bytes, held, false))
                 .await
@@ -133,25 +133,25 @@ impl Budget {
     }
 
     /// Extends a reservation to cover this many bytes, without releasing it meanwhile.
-    pub async fn grow(&self, base: Part, bytes: usize) -> Part {
-        let (missing, is_of_write) = (bytes.saturating_sub(base.bytes()), base.is_of_write);
+    pub async fn grow(&self, base: Reservation, bytes: usize) -> Reservation {
+        let (missing, is_write) = (bytes.saturating_sub(base.bytes()), base.is_write);
         if missing <= BUDGET_SMALL {
             return base;
         }
         let mut permits = Box::pin(self.additional(missing, &base, true)).await;
         permits.base = base;
-        permits.into_reservation(bytes).of_write(is_of_write)
+        permits.into_reservation(bytes).for_write(is_write)
     }
 
-    async fn additional(&self, bytes: usize, held: &Part, is_capped: bool) -> Permits {
+    async fn additional(&self, bytes: usize, held: &Reservation, is_capped: bool) -> Permits {
         tokio::select! {
             biased;
             permits = self.permits(bytes, is_capped) => permits,
             overdraft = acquire(Arc::clone(&self.overdraft), 2), if held.is_counted() => Permits {
-                units: acquire(self.all.for_part(bytes), 0).await,
+                units: acquire(self.all.for_size(bytes), 0).await,
                 own: None,
                 excess: Some(overdraft),
-                base: Part::default(),
+                base: Reservation::default(),
             },
         }
     }
@@ -161,7 +161,7 @@ impl Budget {
         let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
         let half = || Pools::new(self.quarter / 2);
         let of_share = |find: fn(&Share) -> &OnceLock<Pools>| {
-            share::with(|share| find(share).get_or_init(half).for_part(bytes))
+            share::with(|share| find(share).get_or_init(half).for_size(bytes))
         };
         let (mut own, mut excess) = (None, None);
         if let Some(free) = self.of_connection.filter(|_| is_capped).and_then(of_share) {
@@ -170,27 +170,27 @@ impl Budget {
         if units > self.quarter {
             excess = Some(acquire(Arc::clone(&self.excess), 2).await);
         }
-        let units = acquire(self.all.for_part(bytes), counted).await;
+        let units = acquire(self.all.for_size(bytes), counted).await;
         Permits {
             units,
             own,
             excess,
-            base: Part::default(),
+            base: Reservation::default(),
         }
     }
 
-    /// The same until [`deadline::of_turn`]; `None`: the turn has not come.
-    pub async fn take(&self, bytes: usize) -> Option<Part> {
+    /// Like [`Budget::wait`], but returns `None` at [`deadline::for_queue`].
+    pub async fn take(&self, bytes: usize) -> Option<Reservation> {
         if bytes <= BUDGET_SMALL {
-            return Some(Part::default());
+            return Some(Reservation::default());
         }
-        let part = timeout_at(deadline::of_turn(Instant::now()), self.wait(bytes));
-        Box::pin(part).await.ok()
+        let reservation = timeout_at(deadline::for_queue(Instant::now()), self.wait(bytes));
+        Box::pin(reservation).await.ok()
     }
 
     /// Whether a request may be waiting for memory.
     #[must_use]
-    pub fn is_short(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         let all = [
             &self.all.medium,
             &self.all.large,
@@ -207,16 +207,16 @@ async fn acquire(free: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
 }
 
 impl Permits {
-    fn into_reservation(self, bytes: usize) -> Part {
+    fn into_reservation(self, bytes: usize) -> Reservation {
         crate::background::note(bytes);
-        Part {
+        Reservation {
             permits: Some(Arc::new(self)),
-            is_of_write: false,
+            is_write: false,
         }
     }
 }
 
-impl Part {
+impl Reservation {
     /// The size that it covers.
     fn bytes(&self) -> usize {
         match &self.permits {
@@ -252,14 +252,14 @@ impl Part {
 
     /// Whether it is for the response to a write, whose client has more time to read it.
     #[must_use]
-    pub fn is_of_write(&self) -> bool {
-        self.is_of_write
+    pub fn is_write(&self) -> bool {
+        self.is_write
     }
 
-    /// Sets [`Part::is_of_write`].
+    /// Sets [`Reservation::is_write`].
     #[must_use]
-    pub fn of_write(mut self, is_of_write: bool) -> Part {
-        self.is_of_write = is_of_write;
+    pub fn for_write(mut self, is_write: bool) -> Reservation {
+        self.is_write = is_write;
         self
     }
 
@@ -287,10 +287,10 @@ impl Part {
 
     /// The same for an answer that goes to the client of this connection now, in [one piece](delivery::whole).
     #[must_use]
-    fn hold_answer(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
-        let is_of_write = self.is_of_write;
+    fn hold_response(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+        let is_write = self.is_write;
         match self.is_counted() {
-            true => delivery::whole(self.hold(bytes), is_of_write),
+            true => delivery::whole(self.hold(bytes), is_write),
             false => self.hold(bytes),
         }
     }
@@ -328,7 +328,7 @@ mod tests {
         assert!(budget.wait_shared(MIB, &first).now_or_never().is_some());
         assert!(
             budget
-                .wait_shared(MIB, &Part::default())
+                .wait_shared(MIB, &Reservation::default())
                 .now_or_never()
                 .is_none()
         );
@@ -337,11 +337,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_parts_wait_in_turn_and_keep_no_smaller_one_waiting() {
+    async fn large_reservations_queue_in_order_and_delay_no_smaller_one() {
         let budget = Budget::new(8 * MIB);
         let huge = || budget.wait(2 * MIB).now_or_never();
-        let [one, two, _three] = [huge(), huge(), huge()].map(|part| part.expect("it is free"));
-        assert!(budget.is_short());
+        let [one, two, _three] =
+            [huge(), huge(), huge()].map(|reservation| reservation.expect("it is free"));
+        assert!(budget.is_exhausted());
         assert!(budget.wait(BUDGET_MEDIUM).now_or_never().is_some());
         let (mut first, mut second) = (pin!(budget.wait(2 * MIB)), pin!(budget.wait(MIB)));
         assert!(first.as_mut().now_or_never().is_none());
@@ -358,9 +359,9 @@ mod tests {
     async fn only_one_part_at_a_time_stands_for_more_than_a_quarter() {
         let budget = Budget::new(8 * MIB);
         let mut first = budget.wait(100 * MIB).await;
-        assert!(!budget.is_short());
+        assert!(!budget.is_exhausted());
         let mut second = pin!(budget.wait(3 * MIB));
-        assert!(second.as_mut().now_or_never().is_none() && budget.is_short());
+        assert!(second.as_mut().now_or_never().is_none() && budget.is_exhausted());
         assert!(budget.wait(2 * MIB).now_or_never().is_some());
         first.shrink(3 * MIB);
         assert!(second.as_mut().now_or_never().is_none());
@@ -370,21 +371,21 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_gets_half_and_its_further_requests_keep_no_other_waiting() {
-        let budget = Budget::with_shares(8 * MIB, |share| &share.bodies);
+        let budget = Budget::with_shares(8 * MIB, |share| &share.inbound);
         for (bytes, half) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
-            let rude = async {
+            let abusive = async {
                 let free = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
-                let mut parts: Vec<Part> = free.collect();
-                assert_eq!(parts.len(), half);
+                let mut reservations: Vec<Reservation> = free.collect();
+                assert_eq!(reservations.len(), half);
                 let mut next = pin!(budget.wait(bytes));
                 assert!(next.as_mut().now_or_never().is_none());
-                assert!(!parts[0].is_wanted() && !budget.is_short());
-                let polite = share::scope(budget.wait(bytes.min(2 * MIB)));
-                assert!(polite.now_or_never().is_some());
-                parts[0].shrink(0);
+                assert!(!reservations[0].is_wanted() && !budget.is_exhausted());
+                let other = share::scope(budget.wait(bytes.min(2 * MIB)));
+                assert!(other.now_or_never().is_some());
+                reservations[0].shrink(0);
                 assert!(next.now_or_never().is_some());
             };
-            share::scope(rude).await;
+            share::scope(abusive).await;
         }
     }
 }

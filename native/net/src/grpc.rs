@@ -35,8 +35,8 @@ pub struct Head {
 }
 
 impl Head {
-    /// `None`: these headers are not those of a gRPC call. Such a request must not be answered like
-    /// one, since gRPC reports its errors with the HTTP status 200.
+    /// Returns `None` for a request that is not gRPC. It needs an HTTP response, because gRPC reports
+    /// errors with status 200.
     pub(crate) fn of_call(fields: &[Field]) -> Option<Head> {
         let (mut head, mut is_post, mut is_grpc) = (Head::default(), false, false);
         for (name, value) in fields {

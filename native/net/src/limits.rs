@@ -40,11 +40,11 @@ pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
 pub const GRPC_STALL: Duration = Duration::from_secs(60);
 
 /// While others wait for the memory of an answer, its client has [`SLOW_TIME`] to read it, and a second
-/// more for each so many bytes. For the response to a write it has [`SLOW_TIME_OF_WRITE`] to begin with.
-pub const READING_BYTES: usize = 8 << 20;
+/// more for each so many bytes. For the response to a write it has [`SLOW_WRITE_TIME`] to begin with.
+pub const READ_RATE_BYTES: usize = 8 << 20;
 
-/// See [`READING_BYTES`]. It is below [`QUEUE_WAIT`], so that those who wait get their turn.
-pub const SLOW_TIME_OF_WRITE: Duration = Duration::from_secs(20);
+/// See [`READ_RATE_BYTES`]. It is below [`QUEUE_WAIT`], so that those who wait get their turn.
+pub const SLOW_WRITE_TIME: Duration = Duration::from_secs(20);
 
 /// See [`SLOW_TIME`].
 pub const SLOW_BYTES: usize = 64 << 10;
@@ -124,10 +124,10 @@ pub const HTTP2_RESETS: Rate = Rate {
 };
 
 /// Memory for all request bodies.
-pub const BODIES_BYTES: usize = 64 << 20;
+pub const INBOUND_BYTES: usize = 64 << 20;
 
 /// Memory for all responses and watch events that clients have not read yet.
-pub const ANSWERS_BYTES: usize = 64 << 20;
+pub const OUTBOUND_BYTES: usize = 64 << 20;
 
 /// Bodies up to this length do not count: the number of requests bounds them.
 pub const BUDGET_SMALL: usize = 16 << 10;

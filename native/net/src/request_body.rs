@@ -1,7 +1,7 @@
 //! Reads the whole body of a request, within a size, a time, and the memory for all bodies
 //! together.
 
-use crate::budget::BODIES;
+use crate::budget::INBOUND;
 use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT};
 use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
@@ -27,7 +27,7 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
     };
     // Only after the first bytes: announcing a large body must not take memory from others.
     let first = timeout(BODY_TIMEOUT, body.frame()).await.map_err(late)?;
-    let part = BODIES.take(length.min(limit)).await;
+    let part = INBOUND.take(length.min(limit)).await;
     // Without memory the body is read and discarded, so that the client gets the error.
     let kept = if part.is_some() { limit } else { 0 };
     // The wait for memory is not the client's fault, so its time begins again.

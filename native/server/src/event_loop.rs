@@ -10,23 +10,24 @@
 //! |-----------------------------|--------------------------------------------------------|
 //! | `node`                      | the node's inputs and outputs, including forwarding    |
 //! | `group`, `host`             | per-replica state                                      |
-//! | `turn`                      | runs one replica                                       |
+//! | `iteration`                      | runs one replica                                       |
 //! | `callers`, `changes`        | replies and reads; leader, membership and disk changes |
-//! | `snapshots`, `long_command` | work on other threads                                  |
+//! | `snapshots`, `large_command` | work on other threads                                  |
 
 mod callers;
 mod changes;
 mod group;
 mod host;
-mod long_command;
+mod iteration;
+mod large_command;
 mod node;
 mod snapshots;
-mod turn;
 
 pub use group::Parts;
 
 use crate::helper::Work;
 use group::GroupDriver;
+use iteration::Iteration;
 use raftwerk_api::forwarding::Forwarder;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
@@ -47,15 +48,14 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
-use turn::Turn;
 
 /// The longest sleep of the loop. The machine may be suspended meanwhile, and a sleep does not
 /// count that time.
-const LONGEST_SLEEP: Span = Span::millis(1_000);
+const MAX_SLEEP: Span = Span::millis(1_000);
 
-/// After turns of this length, the connections and `main` go first, so that busy ranges delay no heartbeat
-/// of `main`.
-const LONG_TURNS: Span = Span::millis(1);
+/// After running ranges for this long, the loop yields to connections and `main`, whose heartbeats must
+/// not be delayed.
+const YIELD_AFTER: Span = Span::millis(1);
 
 /// What the loop shares with the rest of the node.
 pub struct Channels {
@@ -73,7 +73,7 @@ pub struct Channels {
     pub booted: mpsc::UnboundedReceiver<Parts>,
 }
 
-/// See the module. Dropping it waits for the disk.
+/// Drives a node. Dropping it waits for the disk.
 pub struct EventLoop {
     node: Node<Caller>,
     /// One for each replica of the node, `main` first.
@@ -85,7 +85,7 @@ pub struct EventLoop {
 }
 
 impl EventLoop {
-    /// The loop before its first round. `ranges` are the replicas that the log holds beside that of `main`.
+    /// `ranges` are the replicas in the WAL other than `main`.
     #[must_use]
     pub fn new(
         options: Options,
@@ -123,7 +123,7 @@ impl EventLoop {
                     .for_each(|own| own.close(&self.channels.peers));
                 return end;
             }
-            let pause = self.deadline().since(clock::now()).min(LONGEST_SLEEP);
+            let pause = self.deadline().since(clock::now()).min(MAX_SLEEP);
             // An alarm that is too early only costs an empty round; moving it costs in every round.
             let due = Instant::now() + Duration::from_micros(pause.0);
             if alarm.is_elapsed() || due + Duration::from_millis(1) < alarm.deadline() {
@@ -159,7 +159,7 @@ impl EventLoop {
     async fn round(&mut self) -> Option<Result<(), NodeError>> {
         let (mut at, mut since) = (1, clock::now());
         self.serve_main(since);
-        // `main` may start and stop replicas in between. One that is passed over gets its turn next time.
+        // `main` may start and stop replicas in between. A skipped replica runs in the next iteration.
         while let Some(own) = self
             .groups
             .get(at)
@@ -167,11 +167,11 @@ impl EventLoop {
         {
             if own.inbox.has_input() || own.due <= since {
                 let batch = own.inbox.take().urgent;
-                self.turn(at, batch);
+                self.run_replica(at, batch);
                 if let Some(end) = self.groups[at].ended.take() {
                     return Some(end);
                 }
-                if clock::now().since(since) >= LONG_TURNS {
+                if clock::now().since(since) >= YIELD_AFTER {
                     yield_now().await;
                     since = clock::now();
                     self.serve_main(since);
@@ -183,7 +183,7 @@ impl EventLoop {
         self.groups[0].ended.take()
     }
 
-    /// Takes the inbox of `main`, which is also that of the node as a whole.
+    /// Drains the inbox of `main`, which also carries the node's input.
     fn serve_main(&mut self, now: Time) {
         let mut batch = VecDeque::new();
         if self.groups[0].inbox.has_input() {
@@ -206,22 +206,22 @@ impl EventLoop {
         }
         self.advance();
         if !batch.is_empty() || self.groups[0].due <= now {
-            self.turn(0, batch);
+            self.run_replica(0, batch);
         }
     }
 
-    fn turn(&mut self, at: usize, batch: VecDeque<Urgent>) {
+    fn run_replica(&mut self, at: usize, batch: VecDeque<Urgent>) {
         let own = &mut self.groups[at];
         let (group, _speaks) = (own.group, own.span.clone().entered());
-        let mut turn = Turn {
+        let mut iteration = Iteration {
             node: &mut self.node,
             group,
             own,
             peers: &self.channels.peers,
             settings: &self.channels.settings,
         };
-        turn.run(batch);
-        own.due = match own.host.turn.is_over() {
+        iteration.run(batch);
+        own.due = match own.host.budget.is_over() {
             true => Time(0),
             false => self.node[group].deadline().min(own.publisher.view_due()),
         };

@@ -79,7 +79,7 @@ impl Publisher {
     }
 
     /// Begins to publish when somebody watches, and stops when nobody does.
-    pub fn start_turn(&mut self, now: Time) {
+    pub fn start_iteration(&mut self, now: Time) {
         self.sampler.advance(now);
         let on = self.observer.wanted(now);
         if on != self.on {
@@ -94,7 +94,7 @@ impl Publisher {
     }
 
     /// Keeps and publishes a view if it is time, and wakes subscribers.
-    pub fn end_turn(&mut self, raft: &Raft, store: &Store, now: Time) {
+    pub fn end_iteration(&mut self, raft: &Raft, store: &Store, now: Time) {
         if self.observer.wants_state(now) {
             let view = Box::new(self.view(raft, store, now));
             self.observer.keep(ReportKind::View(view));

@@ -1,22 +1,22 @@
 //! What the end of an attempt proves.
 
 use super::Leadership;
-use crate::{ReadRefusal, WriteOutcome};
+use crate::{ReadError, WriteOutcome};
 use raftwerk_core::Refusal;
 use raftwerk_wire::problem::ErrorKind;
 
-/// How an attempt ended without an answer.
+/// How an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Nothing was done: the replica does not lead, and has this belief.
     NotLeader(Leadership),
-    /// Nothing was done, and the next leader may do it: the core refused the request or gave it up
-    /// for good, or not a byte of it was sent.
+    /// Nothing was done, and the next leader may succeed: the core rejected or discarded the request,
+    /// or it was never sent.
     NotExecuted,
     /// Nothing was done, and the same node may do it soon.
     Unready,
     /// Another attempt would end in the same way.
-    Refused,
+    Rejected,
     /// It may have been executed.
     Unknown,
 }
@@ -24,25 +24,25 @@ pub enum Outcome {
 impl Outcome {
     /// Of a request that only the leader serves.
     #[must_use]
-    pub fn of_refusal(why: Refusal) -> Outcome {
+    pub fn of_rejection(why: Refusal) -> Outcome {
         match why {
             Refusal::NotLeader { hint, term } => Outcome::NotLeader(Leadership {
                 term: term.0,
                 leader: hint.map(|node| node.0),
             }),
             Refusal::LeaderLost | Refusal::Transferring => Outcome::NotExecuted,
-            _ => Outcome::Refused,
+            _ => Outcome::Rejected,
         }
     }
 
-    /// Of a write; `None`: it has an answer.
+    /// Classifies a write. Returns `None` if it was applied.
     #[must_use]
     pub fn of_write(outcome: &WriteOutcome) -> Option<Outcome> {
         Some(match outcome {
             WriteOutcome::Applied(_) => return None,
-            WriteOutcome::Refused(why) => Outcome::of_refusal(*why),
+            WriteOutcome::Refused(why) => Outcome::of_rejection(*why),
             WriteOutcome::Damaged | WriteOutcome::NoSpace | WriteOutcome::OldMap => {
-                Outcome::Refused
+                Outcome::Rejected
             }
             WriteOutcome::TooOld(_) => Outcome::Unready,
             WriteOutcome::Lost => Outcome::NotExecuted,
@@ -52,11 +52,11 @@ impl Outcome {
 
     /// Of a read, which only the leader serves or any replica.
     #[must_use]
-    pub fn of_read(why: ReadRefusal, needs_leader: bool) -> Outcome {
+    pub fn of_read(why: ReadError, needs_leader: bool) -> Outcome {
         match why {
-            ReadRefusal::Refused(Refusal::TimedOut) if !needs_leader => Outcome::NotExecuted,
-            ReadRefusal::Refused(why) => Outcome::of_refusal(why),
-            ReadRefusal::Starting => Outcome::Unready,
+            ReadError::Refused(Refusal::TimedOut) if !needs_leader => Outcome::NotExecuted,
+            ReadError::Refused(why) => Outcome::of_rejection(why),
+            ReadError::Starting => Outcome::Unready,
         }
     }
 
@@ -66,11 +66,11 @@ impl Outcome {
         match kind {
             ErrorKind::NotLeader => Outcome::NotLeader(Leadership::default()),
             // A bug would only show again.
-            ErrorKind::Internal => Outcome::Refused,
+            ErrorKind::Internal => Outcome::Rejected,
             _ if kind.is_for_next_leader() => Outcome::NotExecuted,
             _ if kind.may_have_executed() => Outcome::Unknown,
             _ if kind.is_transient() => Outcome::Unready,
-            _ => Outcome::Refused,
+            _ => Outcome::Rejected,
         }
     }
 }

@@ -45,7 +45,7 @@ impl<C> Pending<C> {
         self.callers.remove(&id)
     }
 
-    /// The connection has ended. Returns those that got no reply.
+    /// Returns the requests that had no reply when the connection closed.
     pub fn ended(&mut self) -> impl Iterator<Item = C> + use<C> {
         std::mem::take(&mut self.callers).into_values()
     }

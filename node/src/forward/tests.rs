@@ -1,7 +1,7 @@
 //! The rule, row by row. Times are in milliseconds, and this node is node 1.
 
 use super::*;
-use crate::ReadRefusal;
+use crate::ReadError;
 use raftwerk_core::Refusal;
 use raftwerk_wire::problem::ErrorKind;
 
@@ -21,17 +21,17 @@ fn ms(millis: u64) -> Time {
 
 type Said = &'static str;
 
-fn retry(executor: Executor, effect: Effect, patience: Patience) -> Retry<Said> {
+fn retry(executor: Executor, effect: Effect, retry_window: RetryWindow) -> Retry<Said> {
     let policy = Policy {
         executor,
         effect,
-        patience,
+        retry_window,
     };
     Retry::new(ms(0), Some(1), policy)
 }
 
 fn for_leader(effect: Effect) -> Retry<Said> {
-    retry(Executor::Leader, effect, Patience::Short)
+    retry(Executor::Leader, effect, RetryWindow::Short)
 }
 
 fn at(node: u64, term: u64, until: u64) -> Step<Said> {
@@ -101,10 +101,10 @@ fn a_write_is_repeated_only_if_it_was_not_executed() {
 }
 
 #[test]
-fn no_refusal_makes_up_for_an_attempt_that_may_have_been_executed() {
+fn a_rejection_never_hides_an_earlier_unknown_outcome() {
     let known = led_by(2, 3);
     for (effect, now, then, said) in [
-        (Effect::Idempotent, 300, Outcome::Refused, "silent"),
+        (Effect::Idempotent, 300, Outcome::Rejected, "silent"),
         (Effect::Idempotent, 300, Outcome::Unready, "silent"),
         (Effect::Idempotent, 4_500, Outcome::NotExecuted, "silent"),
         (
@@ -113,7 +113,7 @@ fn no_refusal_makes_up_for_an_attempt_that_may_have_been_executed() {
             Outcome::NotLeader(NOBODY),
             "silent",
         ),
-        (Effect::None, 300, Outcome::Refused, "refused"),
+        (Effect::None, 300, Outcome::Rejected, "refused"),
     ] {
         let mut retry = for_leader(effect);
         retry.next(ms(0), known);
@@ -126,7 +126,7 @@ fn no_refusal_makes_up_for_an_attempt_that_may_have_been_executed() {
 
 #[test]
 fn a_forwarded_request_is_tried_once_and_only_here() {
-    let forwarded = || retry(Executor::LeaderHere, Effect::Idempotent, Patience::Short);
+    let forwarded = || retry(Executor::LeaderHere, Effect::Idempotent, RetryWindow::Short);
     let known = led_by(2, 3);
     let ended = run(forwarded(), known, Outcome::NotLeader(known));
     assert_eq!(ended, (1, End::NotLeader(Some(2))));
@@ -136,15 +136,15 @@ fn a_forwarded_request_is_tried_once_and_only_here() {
 }
 
 #[test]
-fn each_patience_has_its_end() {
+fn each_retry_window_ends() {
     let (leaderless, known) = (Outcome::NotLeader(NOBODY), led_by(2, 3));
-    for (patience, without_leader, unreachable, unready) in [
-        (Patience::Short, 1_000, 4_500, 1),
-        (Patience::Election, 7_000, 7_000, 7_000),
-        (Patience::WithLeader, 1_000, 7_000, 7_000),
+    for (retry_window, without_leader, unreachable, unready) in [
+        (RetryWindow::Short, 1_000, 4_500, 1),
+        (RetryWindow::Election, 7_000, 7_000, 7_000),
+        (RetryWindow::WithLeader, 1_000, 7_000, 7_000),
     ] {
-        let write = || retry(Executor::Leader, Effect::Once, patience);
-        let read = || retry(Executor::Here, Effect::None, patience);
+        let write = || retry(Executor::Leader, Effect::Once, retry_window);
+        let read = || retry(Executor::Here, Effect::None, retry_window);
         let why = End::Failed("why");
         let ended = run(write(), NOBODY, leaderless);
         assert_eq!(ended, (without_leader, End::NoLeader));
@@ -153,9 +153,9 @@ fn each_patience_has_its_end() {
             let ended = |outcome| run(new(), known, outcome);
             assert_eq!(ended(Outcome::NotExecuted), (unreachable, why.clone()));
             assert_eq!(ended(Outcome::Unready), (unready, why.clone()));
-            assert_eq!(ended(Outcome::Refused), (1, why.clone()));
+            assert_eq!(ended(Outcome::Rejected), (1, why.clone()));
         }
-        let renewal = retry(Executor::Leader, Effect::None, patience);
+        let renewal = retry(Executor::Leader, Effect::None, retry_window);
         assert_eq!(run(renewal, known, Outcome::Unknown), (4_500, why));
     }
 }
@@ -163,9 +163,9 @@ fn each_patience_has_its_end() {
 #[test]
 fn a_read_stays_here_and_waits_for_any_leader_even_the_same() {
     let (here, known) = (Step::Here { until: ms(4_500) }, led_by(2, 1));
-    let mut read = retry(Executor::Here, Effect::None, Patience::Short);
+    let mut read = retry(Executor::Here, Effect::None, RetryWindow::Short);
     assert_eq!(read.next(ms(0), known), here);
-    let timed_out = Outcome::of_read(ReadRefusal::Refused(Refusal::TimedOut), false);
+    let timed_out = Outcome::of_read(ReadError::Refused(Refusal::TimedOut), false);
     assert_eq!(read.failed(ms(10), NOBODY, timed_out, "no majority"), here);
     let leaderless = read.failed(ms(20), NOBODY, Outcome::NotLeader(NOBODY), "no leader");
     assert_eq!(leaderless, wait(4_500, 0));
@@ -180,8 +180,8 @@ fn the_error_of_another_node_is_read_as_what_it_proves() {
         (ErrorKind::NoLeader, Outcome::NotExecuted),
         (ErrorKind::Stopping, Outcome::NotExecuted),
         (ErrorKind::Starting, Outcome::Unready),
-        (ErrorKind::Overloaded, Outcome::Refused),
-        (ErrorKind::Unrecognized(503), Outcome::Refused),
+        (ErrorKind::Overloaded, Outcome::Rejected),
+        (ErrorKind::Unrecognized(503), Outcome::Rejected),
         (ErrorKind::Unrecognized(504), Outcome::Unknown),
         (ErrorKind::OutcomeUnknown, Outcome::Unknown),
     ] {

@@ -1,7 +1,7 @@
 //! Whether this node takes part in its cluster, and with which nodes it stays in touch.
 //!
-//! The rules are those of [`Admission`]. The driver judges each greeting by [`Admission::meet`], writes down
-//! what that asks for, and reports here what has come of it.
+//! [`Admission`] has the rules. The driver checks each handshake with [`Admission::meet`], persists
+//! what that requires, and reports the result here.
 
 use super::{Caller, MAIN, Node, Output};
 use crate::admission::{Admission, Disks};
@@ -34,7 +34,7 @@ impl<C: Caller> Node<C> {
         self.outputs.push_back(Output::Admission);
     }
 
-    /// A node has answered the greeting of this one.
+    /// A peer has completed this node's handshake.
     pub(super) fn greeted(&mut self, node: u64) {
         if self.admission.is_open() {
             return;
@@ -62,8 +62,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// Says which nodes it has to stay in touch with. One that has lost its data stops its core instead: its
-    /// members are not those of the cluster.
+    /// Updates the set of peers to connect to. A node that has lost its data stops its core instead,
+    /// because its membership is not the cluster's.
     pub(super) fn stay_in_touch(&mut self, now: Time) {
         let Some(main) = &mut self.groups[MAIN as usize].replica else {
             return;
@@ -73,7 +73,7 @@ impl<C: Caller> Node<C> {
             self.outputs.extend(nodes.map(Output::Peers));
         } else if !std::mem::replace(&mut self.is_shut_out, true) {
             main.input(now, Input::Forgot);
-            self.outputs.push_back(Output::Turn(MAIN));
+            self.outputs.push_back(Output::Run(MAIN));
         }
     }
 }

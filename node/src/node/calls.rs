@@ -13,15 +13,19 @@ use super::{
     Recipient,
 };
 use crate::forward::{Effect, End, Executor, GRACE, Leadership, Outcome, Retry, Step};
-use crate::request::{AdminRequest, ReadRefusal, Reply, Request, WriteOutcome};
+use crate::request::{AdminRequest, ReadError, Reply, Request, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ranges::KeyRange;
 use table::{Open, State, Stepped};
 
 /// The best node for a read that any replica of a range can serve.
-pub fn holder(range: &KeyRange, leader: Option<u64>, answers: impl Fn(u64) -> bool) -> Option<u64> {
-    let reachable = range.replicas.iter().filter(|one| answers(one.node));
+pub fn holder(
+    range: &KeyRange,
+    leader: Option<u64>,
+    is_reachable: impl Fn(u64) -> bool,
+) -> Option<u64> {
+    let reachable = range.replicas.iter().filter(|one| is_reachable(one.node));
     let best = reachable.min_by_key(|one| (one.arriving, one.leaving, Some(one.node) != leader));
     best.map(|one| one.node)
 }
@@ -59,24 +63,24 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    /// A replica has replied to an attempt. Returns the caller if that is its answer.
+    /// Handles a replica's reply to an attempt. Returns the caller if the reply is final.
     pub(super) fn replied(&mut self, attempt: AttemptId, reply: &Reply) -> Option<C> {
         let open = self.calls.remove(attempt)?;
-        let stepped = match open.judge(reply) {
+        let stepped = match open.failure_of(reply) {
             Some(outcome) => Stepped::Failed(outcome, Box::new(Failure::Replied(reply.clone()))),
             None => match open.owner {
                 Owner::Caller(caller) => return Some(caller),
-                _ => Stepped::Answered(Box::new(reply.clone())),
+                _ => Stepped::Succeeded(Box::new(reply.clone())),
             },
         };
         self.calls.stepped.push_back((open, stepped));
-        self.has_news = true;
+        self.is_dirty = true;
         None
     }
 
     pub(super) fn begin_call(&mut self, call: Call, owner: Owner<C>) {
         self.calls.new.push_back((call, owner));
-        self.has_news = true;
+        self.is_dirty = true;
     }
 
     fn fail(&mut self, attempt: AttemptId, outcome: Outcome, why: Failure) {
@@ -86,7 +90,7 @@ impl<C: Caller> Node<C> {
     fn end_step(&mut self, id: AttemptId, how: Stepped) {
         if let Some(open) = self.calls.remove(id) {
             self.calls.stepped.push_back((open, how));
-            self.has_news = true;
+            self.is_dirty = true;
         }
     }
 
@@ -94,7 +98,7 @@ impl<C: Caller> Node<C> {
     pub(super) fn not_begun(&mut self, attempt: AttemptId) {
         let open = self.calls.open.get(&attempt);
         let outcome = match open.map(|open| open.call.policy.executor) {
-            Some(Executor::Here) => Outcome::Refused,
+            Some(Executor::Here) => Outcome::Rejected,
             _ => Outcome::NotExecuted,
         };
         self.fail(attempt, outcome, Failure::Stopped(false));
@@ -134,10 +138,10 @@ impl<C: Caller> Node<C> {
         }
         while let Some((_, id)) = self.calls.throttle.next().filter(|it| it.0 <= now) {
             let open = self.calls.remove(id).expect("a throttled call is open");
-            self.go_on(now, open, Stepped::BackoffIsOver, world);
+            self.resume_call(now, open, Stepped::BackoffIsOver, world);
         }
         while let Some((open, stepped)) = self.calls.stepped.pop_front() {
-            self.go_on(now, open, stepped, world);
+            self.resume_call(now, open, stepped, world);
         }
         while let Some((call, owner)) = self.calls.new.pop_front() {
             if !self.admission.takes_part() {
@@ -188,7 +192,7 @@ impl<C: Caller> Node<C> {
             State::Backoff => return self.end_step(id, Stepped::BackoffIsOver),
             State::Throttled => {
                 let overloaded = Reply::Write(WriteOutcome::Refused(Refusal::Overloaded));
-                return self.fail(id, Outcome::Refused, Failure::Replied(overloaded));
+                return self.fail(id, Outcome::Rejected, Failure::Replied(overloaded));
             }
             State::Here => Failure::TimedOut,
             State::Replaced => Failure::Replaced,
@@ -200,13 +204,19 @@ impl<C: Caller> Node<C> {
         self.fail(id, Outcome::Unknown, why);
     }
 
-    fn go_on(&mut self, now: Time, mut open: Box<Open<C>>, how: Stepped, world: &impl Environment) {
+    fn resume_call(
+        &mut self,
+        now: Time,
+        mut open: Box<Open<C>>,
+        how: Stepped,
+        world: &impl Environment,
+    ) {
         if open.is_gone(now) {
             return;
         }
         let (known, paced) = (self.known(&open.call, world), Time(now.0 * open.call.pace));
         let step = match how {
-            Stepped::Answered(reply) => return self.end_call(now, open.owner, Ok(*reply), world),
+            Stepped::Succeeded(reply) => return self.end_call(now, open.owner, Ok(*reply), world),
             Stepped::WaitIsOver => open.retry.next(paced, known),
             Stepped::BackoffIsOver => open.retry.waited(paced, known, now.since(open.attempted)),
             Stepped::Failed(_, why) if open.backs_off(now, &why) => {
@@ -280,7 +290,7 @@ impl<C: Caller> Node<C> {
         mut end: End<Box<Failure>>,
         world: &impl Environment,
     ) {
-        let starting = Reply::Read(Err(ReadRefusal::Starting));
+        let starting = Reply::Read(Err(ReadError::Starting));
         if let Request::Read { path, .. } = &mut open.call.request {
             if path.is_some() {
                 end = End::Failed(Box::new(Failure::Replied(starting)));
@@ -301,7 +311,7 @@ impl<C: Caller> Node<C> {
             return self.not_begun(id);
         }
         if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
-            return self.fail(id, Outcome::Refused, Failure::StaleSettings);
+            return self.fail(id, Outcome::Rejected, Failure::StaleSettings);
         }
         if call.policy.executor != Executor::Direct
             && let Request::Admin(AdminRequest::Change(change)) = call.request
@@ -316,9 +326,9 @@ impl<C: Caller> Node<C> {
     fn known(&mut self, call: &Call, world: &impl Environment) -> Leadership {
         let mut known = self.group(call.group).leader;
         if call.policy.executor == Executor::Any {
-            let answers = |node| node == self.id || world.answers(node);
+            let is_reachable = |node| node == self.id || world.is_reachable(node);
             let range = self.view().map.group(call.group);
-            let best = range.and_then(|range| holder(range, known.leader, answers));
+            let best = range.and_then(|range| holder(range, known.leader, is_reachable));
             known.leader = best.or(known.leader);
         }
         known
@@ -337,7 +347,7 @@ impl<C: Caller> Node<C> {
             (Owner::Task(task), result) => self.task_replied(now, task, result, world),
             (Owner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
             (Owner::Expiry(group), result) => self.expiry_ended(now, group, result.err()),
-            (Owner::Refused(refused), result) => self.map_read(now, refused, result.is_ok()),
+            (Owner::Rerouted(rerouted), result) => self.map_read(now, rerouted, result.is_ok()),
             #[cfg(feature = "sabotage")]
             (Owner::Nobody, _) => {}
             (Owner::Confirmation, result) => self.confirmation_ended(now, result.is_ok()),

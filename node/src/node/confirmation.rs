@@ -28,7 +28,8 @@ enum State {
     /// There is no map.
     Unused,
     Due(Time),
-    /// It counts from this time, since the map may change while the answer is on its way.
+    /// Validity starts when the read was sent, because the map may change while the response is in
+    /// flight.
     Asked(Time),
 }
 

@@ -33,7 +33,7 @@ pub enum Work<'a> {
 #[derive(Clone)]
 pub(super) struct Group {
     pub replica: Option<Box<Replica<Recipient>>>,
-    /// What the replica gets in its next turn.
+    /// Input for the replica's next run.
     pub requests: VecDeque<(Request, Recipient)>,
     pub campaigns: bool,
     pub phase: Phase,
@@ -121,7 +121,7 @@ impl<C: Caller> Node<C> {
         own.is_some_and(|own| own.raft().view().id().0 == replica)
     }
 
-    /// Keeps a request for the next turn of a replica. False if that does not run.
+    /// Queues a request for a replica. Returns false if the replica is not running.
     pub(super) fn enqueue(&mut self, group: u32, request: Request, to: Recipient) -> bool {
         let own = self.group(group);
         if own.replica.is_none() {
@@ -129,7 +129,7 @@ impl<C: Caller> Node<C> {
         }
         own.requests.push_back((request, to));
         if own.requests.len() == 1 {
-            self.outputs.push_back(Output::Turn(group));
+            self.outputs.push_back(Output::Run(group));
         }
         true
     }
@@ -150,7 +150,7 @@ impl<C: Caller> Node<C> {
         let own = self.group(group);
         if own.replica.is_some() {
             own.campaigns = true;
-            self.outputs.push_back(Output::Turn(group));
+            self.outputs.push_back(Output::Run(group));
         }
     }
 
@@ -191,7 +191,7 @@ impl<C: Caller> Node<C> {
         let own = self.group(group);
         if (group == MAIN || belief.term >= own.leader.term) && belief != own.leader {
             (own.leader, own.has_new_leader) = (belief, true);
-            (self.has_news, self.calls.has_new_leaders) = (true, true);
+            (self.is_dirty, self.calls.has_new_leaders) = (true, true);
         }
     }
 

@@ -115,7 +115,7 @@ impl<C: Caller> Node<C> {
                     if let Some(replica) = &mut group.replica
                         && replica.fit_memory(now, usage)
                     {
-                        self.outputs.push_back(Output::Turn(number));
+                        self.outputs.push_back(Output::Run(number));
                     }
                 }
             }

@@ -1,7 +1,7 @@
 //! The options of a node, what callers ask it for, and what it asks of its driver.
 
 use crate::admission::{Admission, UsedIds};
-use crate::forward::{Effect, End, Executor, Leadership, Outcome, Patience, Policy};
+use crate::forward::{Effect, End, Executor, Leadership, Outcome, Policy, RetryWindow};
 use crate::placement::{self, ReplicaStep};
 use crate::request::{AdminOutcome, Reply, Request, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
@@ -20,7 +20,7 @@ pub struct Options {
     pub admission: Admission,
     /// For how long a confirmation of the map counts. `None`: no range is ever recovered, so none is needed.
     pub confirmed_for: Option<Span>,
-    /// The keys that a hand-over copies with one entry, in bytes.
+    /// The bytes that a migration copies per entry.
     pub piece_bytes: u64,
 }
 
@@ -30,15 +30,15 @@ pub trait Caller {
     fn is_gone(&self, now: Time) -> bool;
 }
 
-/// What a node has to know about the world around it. No method may block. The defaults describe a
-/// cluster in which all is well.
+/// What a node needs to know about its surroundings. No method may block. The defaults describe a
+/// healthy cluster.
 pub trait Environment {
     /// Whether another node has given a sign of life lately.
-    fn answers(&self, _node: u64) -> bool {
+    fn is_reachable(&self, _node: u64) -> bool {
         true
     }
 
-    /// Whether the disk refuses writes of clients.
+    /// Whether the disk is too full for client writes.
     fn is_disk_full(&self) -> bool {
         false
     }
@@ -57,7 +57,7 @@ pub trait Environment {
     fn take_reasons(&self, _map: &mut RangeMap) {}
 }
 
-/// A world in which all is well.
+/// A healthy cluster.
 impl Environment for () {}
 
 /// A request for a group, wherever its leader and its replicas are.
@@ -71,7 +71,7 @@ pub struct Call {
     pub policy: Policy,
     /// Which replica on this node it may use.
     pub replica: OwnReplica,
-    /// How many times faster its time runs out. Few faults of a storm last as long as a server waits.
+    /// Divides its timeouts. Few simulated faults last as long as a server would wait.
     pub pace: u64,
     /// How long it may wait for room at an overloaded leader, in addition to its timeouts.
     pub queue_for: Span,
@@ -102,7 +102,7 @@ pub enum OwnReplica {
 impl Call {
     /// One at a node with a replica. A write is not executed twice.
     #[must_use]
-    pub fn new(group: u32, request: Request, patience: Patience) -> Call {
+    pub fn new(group: u32, request: Request, retry_window: RetryWindow) -> Call {
         let (executor, effect) = match request {
             Request::Write(_) | Request::Admin(_) => (Executor::Leader, Effect::Once),
             Request::Read {
@@ -117,7 +117,7 @@ impl Call {
             policy: Policy {
                 executor,
                 effect,
-                patience,
+                retry_window,
             },
             replica: OwnReplica::Any,
             pace: 1,
@@ -132,7 +132,7 @@ impl Call {
     /// A call for [`Executor::Direct`]. It is queued at the replica without waiting for `advance`.
     #[must_use]
     pub fn direct(group: u32, request: Request) -> Call {
-        let mut call = Call::new(group, request, Patience::Short);
+        let mut call = Call::new(group, request, RetryWindow::Short);
         call.policy.executor = Executor::Direct;
         call
     }
@@ -170,7 +170,7 @@ pub enum AttemptResult<'a> {
     Failed(Outcome, Problem),
 }
 
-/// Why an attempt has no answer.
+/// Why an attempt has failed.
 #[derive(Clone, Debug)]
 pub enum Failure {
     /// A replica has given this reply instead.
@@ -185,7 +185,7 @@ pub enum Failure {
     Replaced,
     /// The replica on this node has stopped. True: it had got the request.
     Stopped(bool),
-    /// The group is gone, since its keys were handed over.
+    /// The group was removed after its keys migrated.
     Retired,
     /// This node takes no part in its cluster.
     Outside,
@@ -220,7 +220,7 @@ pub enum ChangeError {
     TooLarge,
     /// `main` could not be read, so nothing was done.
     NotRead(End<Box<Failure>>),
-    /// The write of the map has no answer.
+    /// Writing the map has failed.
     NotWritten(End<Box<Failure>>),
 }
 
@@ -237,7 +237,7 @@ pub enum LockStep {
         /// Another call has written that key since this one did.
         is_overwritten: bool,
     },
-    /// The client has its turn.
+    /// The client holds the lock.
     Granted {
         /// The revision at which its key was the first.
         revision: u64,
@@ -248,10 +248,10 @@ pub enum LockStep {
     Expired,
 }
 
-/// How far the copy of a hand-over is. The map records that only now and then.
+/// A migration's copy progress, which the map records only occasionally.
 #[derive(Clone, Debug)]
 pub struct Copying {
-    /// The id of the hand-over.
+    /// The migration's ID.
     pub hand_over: u64,
     /// How many keys come before this piece.
     pub copied: u64,
@@ -264,8 +264,8 @@ pub struct Copying {
 /// What the driver has to do.
 #[derive(Clone, Debug)]
 pub enum Output<C> {
-    /// The replica of this group has requests, so it needs a turn.
-    Turn(u32),
+    /// Run this group's replica, which has work.
+    Run(u32),
     /// Send this request to another node.
     Forward(Attempt),
     /// This caller's input has taken effect.
@@ -274,13 +274,13 @@ pub enum Output<C> {
     CaughtUp(C, bool),
     /// Free this replica, which may take long.
     Stopped(Box<crate::Replica<super::Recipient>>),
-    /// A call has ended without an answer.
+    /// A call has failed.
     Ended(C, End<Box<Failure>>),
-    /// A request is to be routed again, and to bring this back if it is refused again. `None`: it gives up.
+    /// Route a request again, and pass this state back if it fails again. `None` means giving up.
     Rerouted(C, Option<super::Rerouting>),
     /// The next step of the call for a lock that has this number.
     Lock(u64, Box<LockStep>),
-    /// This node has not answered in time, so the connection to it may be dead.
+    /// This peer has timed out, so the connection to it may be dead.
     Silent(u64),
     /// A change of the ranges has ended, or the node cannot leave.
     RangesChanged(C, Result<(), ChangeError>),
@@ -291,7 +291,7 @@ pub enum Output<C> {
     Replica(Box<KeyRange>, ReplicaStep),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
-    /// The node has read the next piece of a hand-over.
+    /// The node has read a migration's next chunk.
     Copying(Copying),
     /// The node believes in another leader of this group, or in none.
     Leader(u32, Leadership),

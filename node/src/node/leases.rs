@@ -1,7 +1,7 @@
 //! Connects the groups that this node leads to the lease log in `main` (see `crate::leases`).
 
 use super::calls::Owner;
-use super::tasks::is_refused_as;
+use super::tasks::is_rejected_as;
 use super::{Caller, Failure, MAIN, Node};
 use crate::forward::End;
 use crate::host::Host;
@@ -38,7 +38,7 @@ impl<C: Caller> Node<C> {
         let own = self.group(group);
         own.next_expiry = now + EXPIRY_INTERVAL;
         if let (Some(replica), Some(end)) = (&mut own.replica, error)
-            && is_refused_as(&end, ErrorKind::TooOld)
+            && is_rejected_as(&end, ErrorKind::TooOld)
         {
             replica.leases.expire_locally();
         }

@@ -1,11 +1,11 @@
 //! The calls that wait for a lock at this node, by the recipe of [`crate::locks`].
 //!
-//! The driver performs their reads and writes, since those are the client's and need its rights. The node lets
-//! a call sleep until its key or the one ahead changes. When the call has ended without its turn, the node
-//! removes its key, for as long as that takes: calls often end just because there is no leader.
+//! The driver performs their reads and writes, which need the client's permissions. A call sleeps until
+//! its key or its predecessor changes. If it ends without the lock, the node retries removing its key
+//! indefinitely, because calls often fail for lack of a leader.
 
 use super::calls::Owner;
-use super::tasks::{answer_in, is_refused_as};
+use super::tasks::{is_rejected_as, result_in};
 use super::{Caller, Failure, LockStep, MAIN, Node, Output};
 use crate::forward::{End, RETRY_DELAY};
 use crate::locks::{Step, Waiter, revision_of};
@@ -144,8 +144,8 @@ impl<C: Caller> Node<C> {
             .map_or(Time::NEVER, |(due, _)| *due)
     }
 
-    /// Wakes the calls whose keys have changed, and repeats the cleanups that are due. If the last turn has
-    /// already compacted its own changes, all calls of that group read their queues again, as after a snapshot.
+    /// Wakes the calls whose keys have changed, and retries due cleanups. If the changes are already
+    /// compacted, all of the group's calls reread their queues, as after a snapshot.
     pub(super) fn advance_locks(&mut self, now: Time) {
         let mut due = Vec::new();
         for sleepers in &mut self.locks.sleepers {
@@ -197,7 +197,7 @@ impl<C: Caller> Node<C> {
             Step::Expired => (LockStep::Expired, None),
         };
         self.outputs.push_back(Output::Lock(number, Box::new(step)));
-        self.has_news = true;
+        self.is_dirty = true;
         if let Some(watches) = watches {
             self.sleep(number, watches);
         }
@@ -260,7 +260,7 @@ impl<C: Caller> Node<C> {
         Some(watches)
     }
 
-    /// Makes an attempt at a cleanup. It checks no rights, which the user may have lost.
+    /// Attempts a cleanup. It skips permission checks, because the user may have lost access.
     fn clean_up(&mut self, number: u64) {
         let call = &self.locks.calls[&number];
         let (group, command) = match &call.state {
@@ -284,10 +284,10 @@ impl<C: Caller> Node<C> {
             .calls
             .get_mut(&number)
             .expect("it waits for this");
-        let result = result.map(answer_in);
+        let result = result.map(result_in);
         let has_left = |group: u32| match &result {
             Ok(answer) => *answer == Some(Answer::Refused(StoreError::Moved)),
-            Err(end) => is_refused_as(end, ErrorKind::OldMap) || map.is_retired(group),
+            Err(end) => is_rejected_as(end, ErrorKind::OldMap) || map.is_retired(group),
         };
         let is_refused = |answer: &Answer| {
             matches!(

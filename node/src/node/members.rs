@@ -1,7 +1,7 @@
 //! Changes the members of `main` at its leader, unless the cluster would stop ([`outlook`]).
 //!
-//! An objection may pass, so a change is examined again and again for a while: an earlier change ends, a
-//! learner that was just started answers, and every live voter answers a leader within an election timeout.
+//! An objection may be temporary, so a change is rechecked for a while: an earlier change finishes, a
+//! new learner connects, and every live voter responds within an election timeout.
 
 use super::tasks::TaskId;
 use super::{AttemptId, Caller, Environment, MAIN, Node, Output, Recipient};
@@ -14,7 +14,7 @@ use raftwerk_core::{Outcome, Refusal, Span, Time};
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::view::NodeView;
 
-/// Pause before a change that was refused is examined again.
+/// The delay before a rejected change is rechecked.
 const LOOK_AGAIN: Span = Span::millis(20);
 
 /// A change waits this long for an objection to pass. The rest of the time of a request is for the change
@@ -39,7 +39,8 @@ pub(super) struct Examination<C> {
     wish: ChangeRequest,
     asker: Asker<C>,
     asked: Time,
-    /// Only answers of voters after this time count: an earlier one may be from a node that has just died.
+    /// Only later responses from voters count, because an earlier one may come from a node that has
+    /// just died.
     since: Time,
     state: State,
 }
@@ -92,7 +93,7 @@ impl<C: Caller> Node<C> {
             since: now,
             state: State::Due(now),
         });
-        self.has_news = true;
+        self.is_dirty = true;
     }
 
     /// The replica of `main` has ended a change.
@@ -133,20 +134,20 @@ impl<C: Caller> Node<C> {
                 }
                 State::Begun => State::Ended(AdminOutcome::Refused(Refusal::TimedOut)),
             };
-            self.has_news |= change.due() <= now;
+            self.is_dirty |= change.due() <= now;
             self.examinations.push(change);
         }
     }
 
-    /// A node that does not lead leaves it to its core to refuse.
+    /// At a follower, the core rejects it.
     fn examine(&mut self, now: Time, change: &Examination<C>, world: &impl Environment) -> State {
         let (main, what) = (&self[MAIN], &change.wish.change);
         let leader = NodeView::of(main.raft(), main.store(), now.0, 0);
         if leader.role == Role::Leader
             && let Err(why) = outlook::examine(&leader, what, &world.used_ids(), change.since.0)
-            && let Some(patience) = change.patience(&why, &leader)
+            && let Some(timeout) = change.patience(&why, &leader)
         {
-            return match now.since(change.asked) < patience {
+            return match now.since(change.asked) < timeout {
                 true => State::Due(now + LOOK_AGAIN),
                 false => State::Ended(AdminOutcome::Impossible(why)),
             };

@@ -1,5 +1,5 @@
-//! Requests that were refused by the map or by a seal wait here, until another attempt may succeed. Their
-//! handlers then route them again, since only those know their keys.
+//! Requests that hit an outdated map, sealed keys or an unreachable replica wait here until another
+//! attempt may succeed. The service then routes them again, because only it knows their keys.
 
 use super::calls::Owner;
 use super::tasks::read_of_main;
@@ -10,32 +10,32 @@ use std::collections::VecDeque;
 
 /// How often a request is routed while the map keeps changing.
 const ROUTINGS: u64 = 8;
-/// A request whose keys are being handed over is tried again this often, unless the settings change first.
+/// The retry interval during a migration, unless the settings change first.
 const PAUSE: Span = Span::millis(250);
 /// The delay before a stream is opened at another replica.
 const RECONNECT_DELAY: Span = Span::millis(50);
-/// No request waits longer, whatever its deadline: its rights were checked before it began to wait.
-const LONGEST: Span = Span::millis(120_000);
+/// The maximum wait regardless of the deadline, because the caller was authenticated before it.
+const MAX_WAIT: Span = Span::millis(120_000);
 /// A request gives up this long before its deadline, so that its client learns that nothing was done.
 const MARGIN: Span = Span::millis(1_000);
 
-/// What one request has gone through since it was first refused.
+/// A request's retry state since it first failed.
 #[derive(Clone, Copy, Debug)]
 pub struct Rerouting {
     give_up: Time,
-    /// The attempts that no hand-over has kept waiting.
+    /// The failed attempts that no migration explains.
     attempts: u64,
     /// The last attempt reached no replica, so a newer map is not needed.
     was_unreachable: bool,
 }
 
 impl Rerouting {
-    /// For a request that is first refused now, and whose client may have said how much longer it waits.
+    /// For a request that has just failed for the first time, with `left` until its deadline.
     #[must_use]
     pub fn new(now: Time, left: Option<Span>) -> Rerouting {
         let left = Span(left.map_or(0, |left| left.0.saturating_sub(MARGIN.0)));
         Rerouting {
-            give_up: now + left.clamp(REQUEST, LONGEST),
+            give_up: now + left.clamp(REQUEST, MAX_WAIT),
             attempts: 0,
             was_unreachable: false,
         }
@@ -53,63 +53,63 @@ impl Rerouting {
 
 /// A request that waits.
 #[derive(Clone)]
-pub(super) struct Refused<C> {
+pub(super) struct Rerouted<C> {
     pub caller: C,
     rerouting: Rerouting,
-    /// That of the map by which it was routed.
+    /// The generation of the map that routed it.
     generation: u64,
 }
 
-/// Those that pause, behind the end of their pause, earliest first. The driver limits how many they are.
-pub(super) type Paused<C> = VecDeque<(Time, Box<Refused<C>>)>;
+/// Waiting requests, sorted by wake-up time. The driver limits their number.
+pub(super) type Paused<C> = VecDeque<(Time, Box<Rerouted<C>>)>;
 
 impl<C: Caller> Node<C> {
-    /// Lets a request wait for the newest map, or for a hand-over. Ends with an [`Output::Rerouted`].
+    /// Delays a request until it should be routed again. Ends with [`Output::Rerouted`].
     pub(super) fn reroute(&mut self, now: Time, rerouting: Rerouting, caller: C) {
         let generation = self.settings().ranges.generation;
-        let mut refused = Box::new(Refused {
+        let mut rerouted = Box::new(Rerouted {
             caller,
             rerouting,
             generation,
         });
-        if std::mem::take(&mut refused.rerouting.was_unreachable) {
-            refused.rerouting.give_up = rerouting.give_up.min(now + FORWARD);
-            return self.pause(now + RECONNECT_DELAY, refused);
+        if std::mem::take(&mut rerouted.rerouting.was_unreachable) {
+            rerouted.rerouting.give_up = rerouting.give_up.min(now + FORWARD);
+            return self.pause(now + RECONNECT_DELAY, rerouted);
         }
-        self.begin_call(read_of_main(), Owner::Refused(refused));
+        self.begin_call(read_of_main(), Owner::Rerouted(rerouted));
     }
 
     /// Its read of `main` has ended.
-    pub(super) fn map_read(&mut self, now: Time, mut refused: Box<Refused<C>>, is_newest: bool) {
+    pub(super) fn map_read(&mut self, now: Time, mut rerouted: Box<Rerouted<C>>, is_newest: bool) {
         if !is_newest {
             return self
                 .outputs
-                .push_back(Output::Rerouted(refused.caller, None));
+                .push_back(Output::Rerouted(rerouted.caller, None));
         }
         let pause = match &self.view().map {
-            map if map.generation > refused.generation => Span(0),
+            map if map.generation > rerouted.generation => Span(0),
             map if map.hand_over.is_some() => PAUSE,
-            // The replica that has answered may lag a little.
+            // The replica that responded may lag slightly.
             _ => {
-                refused.rerouting.attempts += 1;
-                Span(PAUSE.0 * (refused.rerouting.attempts - 1) / ROUTINGS)
+                rerouted.rerouting.attempts += 1;
+                Span(PAUSE.0 * (rerouted.rerouting.attempts - 1) / ROUTINGS)
             }
         };
-        self.pause(now + pause, refused);
+        self.pause(now + pause, rerouted);
     }
 
-    fn pause(&mut self, until: Time, refused: Box<Refused<C>>) {
+    fn pause(&mut self, until: Time, rerouted: Box<Rerouted<C>>) {
         let at = self.paused.partition_point(|(due, _)| *due <= until);
-        self.paused.insert(at, (until, refused));
+        self.paused.insert(at, (until, rerouted));
     }
 
     /// Ends the pauses that are over.
     pub(super) fn end_pauses(&mut self, now: Time) {
-        while let Some((_, refused)) = self.paused.pop_front_if(|(due, _)| *due <= now) {
+        while let Some((_, rerouted)) = self.paused.pop_front_if(|(due, _)| *due <= now) {
             let goes_on = |it: &Rerouting| it.attempts < ROUTINGS && now < it.give_up;
-            let rerouting = Some(refused.rerouting).filter(goes_on);
+            let rerouting = Some(rerouted.rerouting).filter(goes_on);
             self.outputs
-                .push_back(Output::Rerouted(refused.caller, rerouting));
+                .push_back(Output::Rerouted(rerouted.caller, rerouting));
         }
     }
 }

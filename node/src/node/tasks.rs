@@ -1,4 +1,4 @@
-//! Carries out the tasks of placement and the changes of the map, by calls like those of any client.
+//! Executes placement tasks and range map changes as ordinary calls.
 
 use super::calls::Owner;
 use super::members::Asker;
@@ -6,7 +6,7 @@ use super::{
     Call, Caller, ChangeError, Copying, Environment, Failure, MAIN, Node, Options, Output,
     OwnReplica,
 };
-use crate::forward::{End, Executor, Patience, REQUEST};
+use crate::forward::{End, Executor, REQUEST, RetryWindow};
 use crate::placement::{Ending, JobId, Refusal, Task};
 use crate::request::{AdminOutcome, AdminRequest, Reply, Request, Subject, WriteOutcome};
 use crate::settings::{Settings, hides_keys};
@@ -95,7 +95,7 @@ impl<C> Tasks<C> {
 /// Ends when this node has applied all that `main` had committed at its begin.
 pub(super) fn read_of_main() -> Call {
     let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
-    Call::new(MAIN, Request::Read { path, subject }, Patience::Short)
+    Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short)
 }
 
 impl<C: Caller> Node<C> {
@@ -107,7 +107,7 @@ impl<C: Caller> Node<C> {
         }
         let job = self.placement.request(now, change);
         self.tasks.operators.push((job, caller));
-        self.has_news = true;
+        self.is_dirty = true;
     }
 
     /// Begins to leave the cluster. That ends only if it is not possible: else the node is removed.
@@ -122,7 +122,7 @@ impl<C: Caller> Node<C> {
         self.begin_call(read_of_main(), Owner::Task(id));
     }
 
-    pub(super) fn answer_operator(&mut self, job: JobId, outcome: Result<(), Refusal>) {
+    pub(super) fn notify_operator(&mut self, job: JobId, outcome: Result<(), Refusal>) {
         let outcome = outcome.map_err(|refusal| match refusal {
             Refusal::Impossible(why) => ChangeError::Impossible(why),
             Refusal::OldMap => ChangeError::OldMap,
@@ -131,7 +131,7 @@ impl<C: Caller> Node<C> {
         self.end_request(job, outcome);
     }
 
-    /// Answers the operator who waits for a job, if one does.
+    /// Reports a job's outcome to its operator, if one is waiting.
     fn end_request(&mut self, job: JobId, outcome: Result<(), ChangeError>) {
         if let Some((_, caller)) = self.tasks.operators.extract_if(.., |it| it.0 == job).next() {
             self.outputs
@@ -204,7 +204,7 @@ impl<C: Caller> Node<C> {
             Task::HandOver(to) => {
                 let id = self.add_task(purpose, TaskState::Administering);
                 let request = Request::Admin(AdminRequest::Transfer(Some(to)));
-                let mut call = Call::new(MAIN, request, Patience::Short);
+                let mut call = Call::new(MAIN, request, RetryWindow::Short);
                 // Only the leader has decided that, and the next one decides by itself.
                 call.policy.executor = Executor::LeaderHere;
                 self.begin_call(call, Owner::Task(id));
@@ -215,7 +215,7 @@ impl<C: Caller> Node<C> {
     /// A write of the node itself.
     pub(super) fn write(&mut self, owner: Owner<C>, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
-        let mut call = Call::new(group, Request::Write(entry.into()), Patience::Short);
+        let mut call = Call::new(group, Request::Write(entry.into()), RetryWindow::Short);
         let range = self.view().map.group(group);
         let serves = group == MAIN || range.is_some_and(|it| it.serving_on(self.id).is_some());
         if !serves || self.group(group).replica.is_none() {
@@ -266,7 +266,7 @@ impl<C: Caller> Node<C> {
                     Ending::Failed
                 });
                 self.placement.ended(now, job, ending);
-                self.has_news = true;
+                self.is_dirty = true;
             }
             Purpose::Caller(caller) => {
                 let outcome = ending.and_then(|ending| match ending {
@@ -337,12 +337,12 @@ impl<C: Caller> Node<C> {
                 return self.propose(now, task);
             }
             (ProposalStep::Reading, Err(end)) => Err(ChangeError::NotRead(end)),
-            (_, Err(end)) if is_refused_as(&end, ErrorKind::OldMap) => Ok(Ending::OldMap),
+            (_, Err(end)) if is_rejected_as(&end, ErrorKind::OldMap) => Ok(Ending::OldMap),
             (_, Err(end)) => Err(ChangeError::NotWritten(end)),
             (ProposalStep::Writing, Ok(reply)) => {
                 if let Some(Answer::Compared {
                     succeeded: true, ..
-                }) = answer_in(reply)
+                }) = result_in(reply)
                 {
                     *self.state(task) = TaskState::CatchingUp;
                 } else if now < proposal.until {
@@ -373,28 +373,28 @@ fn done_if(is_done: bool) -> Ending {
     }
 }
 
-pub(super) fn answer_in(reply: Reply) -> Option<Answer> {
+pub(super) fn result_in(reply: Reply) -> Option<Answer> {
     match reply {
         Reply::Write(WriteOutcome::Applied(write)) => Some(write.answer),
         _ => None,
     }
 }
 
-/// How the write of a step of a hand-over has ended.
+/// The outcome of writing a migration step.
 fn step_ending(result: Result<Reply, End<Box<Failure>>>) -> Ending {
-    match result.map(answer_in) {
-        Err(end) if is_refused_as(&end, ErrorKind::Restoring) => {
+    match result.map(result_in) {
+        Err(end) if is_rejected_as(&end, ErrorKind::Restoring) => {
             Ending::Answered(Answer::Refused(StoreError::Importing))
         }
-        // These pass when the hand-over before has ended, so they are no reason to abort.
+        // These clear once the previous migration ends, so they are no reason to abort.
         Ok(Some(Answer::Refused(StoreError::Sealed | StoreError::Moved))) => Ending::Failed,
         Ok(Some(answer)) => Ending::Answered(answer),
         Ok(None) | Err(_) => Ending::Failed,
     }
 }
 
-/// Whether a write was refused with this kind of error, at this node or another.
-pub(super) fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
+/// Whether a write was rejected with this error kind, locally or by a peer.
+pub(super) fn is_rejected_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
     let End::Failed(failure) = end else {
         return false;
     };
@@ -402,7 +402,7 @@ pub(super) fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
         Failure::Reported(problem) => problem.error_kind() == kind,
         Failure::Replied(Reply::Write(WriteOutcome::OldMap)) => kind == ErrorKind::OldMap,
         Failure::Replied(Reply::Write(WriteOutcome::TooOld(_))) => kind == ErrorKind::TooOld,
-        // No other answer of a store is a failure.
+        // No other store result is a failure.
         Failure::Replied(Reply::Write(WriteOutcome::Applied(_))) => kind == ErrorKind::Restoring,
         _ => false,
     }

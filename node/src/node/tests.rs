@@ -6,7 +6,7 @@ mod migration;
 mod rerouting;
 
 use super::*;
-use crate::forward::{End, Patience};
+use crate::forward::{End, RetryWindow};
 use crate::placement::{ReplicaStep, Timing};
 use crate::{Host, Input as ReplicaInput, Replica, Reply, Request, WriteOutcome};
 use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
@@ -240,7 +240,7 @@ impl Rig {
 
     fn begin_write(&mut self, at: usize, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
-        let call = Call::new(group, Request::Write(entry.into()), Patience::Election);
+        let call = Call::new(group, Request::Write(entry.into()), RetryWindow::Election);
         self.call(at, call);
     }
 

@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::host::{Accepted, Host};
-use crate::request::{ReadPermit, ReadRefusal, Reply, Subject};
+use crate::request::{ReadError, ReadPermit, Reply, Subject};
 use crate::waiting::RequestState;
 use raftwerk_core::{Index, ReadPath, Refusal, Ticket, Time};
 
@@ -51,7 +51,7 @@ impl<C> Replica<C> {
         // An age is known once everything is applied that a leader knew to be committed.
         self.starting &= age.is_none();
         if self.starting {
-            return self.reply(caller, Reply::Read(Err(ReadRefusal::Starting)));
+            return self.reply(caller, Reply::Read(Err(ReadError::Starting)));
         }
         let (index, lease) = (self.applied, None);
         self.permit(now, subject, ReadPermit { index, lease, age }, caller);
@@ -123,6 +123,6 @@ impl<C> Replica<C> {
     }
 
     fn refuse_read(&mut self, caller: C, why: Refusal) {
-        self.reply(caller, Reply::Read(Err(ReadRefusal::Refused(why))));
+        self.reply(caller, Reply::Read(Err(ReadError::Refused(why))));
     }
 }

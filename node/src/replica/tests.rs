@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::admission::PeerSet;
+use crate::apply_budget::{ApplyBudget, Execution};
 use crate::members::Objection;
 use crate::request::{AdminOutcome, AdminRequest, AppliedWrite, Subject, WriteOutcome};
 use crate::settings::Settings;
-use crate::turn::{Execution, Turn};
 use raftwerk_core::{
     Body, ClusterId, Config, Durable, Entry, EntryBody, Members, Payload, ReadPath, Refusal, Round,
     Span, Standing, Term,
@@ -19,7 +19,7 @@ use std::sync::Arc;
 struct TestHost {
     full: bool,
     is_executing: bool,
-    turn: Option<Turn>,
+    turn: Option<ApplyBudget>,
     /// How many commands the replica has decoded and offered for execution.
     offered: u64,
 }
@@ -39,7 +39,7 @@ impl Host for TestHost {
         entry: &raftwerk_kv::DecodedEntry,
     ) -> bool {
         self.offered += 1;
-        let fits = |turn: &mut Turn| turn.place(store, entry) == Execution::Now;
+        let fits = |turn: &mut ApplyBudget| turn.place(store, entry) == Execution::Now;
         !self.is_executing && self.turn.as_mut().is_none_or(fits)
     }
 
@@ -208,7 +208,7 @@ fn is_permitted(reply: &Option<Reply>) -> bool {
     matches!(reply, Some(Reply::Read(Ok(_))))
 }
 
-const LEADER_LOST: Reply = Reply::Read(Err(ReadRefusal::Refused(Refusal::LeaderLost)));
+const LEADER_LOST: Reply = Reply::Read(Err(ReadError::Refused(Refusal::LeaderLost)));
 
 #[test]
 fn a_write_and_a_later_read_are_answered_only_when_the_entry_is_applied() {
@@ -274,7 +274,7 @@ fn a_range_serves_and_listens_only_while_a_confirmed_map_has_its_replica() {
             rig.ask(put()),
             Some(Reply::Write(WriteOutcome::Refused(why)))
         );
-        let refused = Reply::Read(Err(ReadRefusal::Refused(why)));
+        let refused = Reply::Read(Err(ReadError::Refused(why)));
         assert_eq!(rig.ask(read(Subject::Store)), Some(refused));
         let (path, subject) = (None, Subject::Store);
         assert!(is_permitted(&rig.ask(Request::Read { path, subject })));
@@ -342,7 +342,7 @@ fn a_removed_node_leaves_after_two_election_timeouts_unless_its_removal_is_lost(
 #[test]
 fn a_transfer_does_not_overtake_gathered_writes() {
     let mut rig = Rig::leading(Options {
-        gather_writes: true,
+        batch_writes: true,
         ..Options::default()
     });
     for _ in 0..2 {
@@ -403,7 +403,7 @@ fn a_starting_replica_serves_no_stale_read_before_it_has_caught_up() {
         starting: true,
         ..Options::default()
     });
-    let starting = Reply::Read(Err(ReadRefusal::Starting));
+    let starting = Reply::Read(Err(ReadError::Starting));
     assert_eq!(rig.ask(Request::Read { path, subject }), Some(starting));
     rig.elect();
     assert!(is_permitted(&rig.ask(Request::Read { path, subject })));
@@ -567,7 +567,7 @@ fn applying_a_slice_of_the_backlog_reads_only_one_entry_beyond_it() {
     let logged = rig.replica.snapshots.logged;
     for slices in 1..=100 {
         assert_eq!(rig.replica.halted(), None);
-        rig.host.turn = Some(Turn::new(10));
+        rig.host.turn = Some(ApplyBudget::new(10));
         rig.replica.apply(rig.now, to, &mut rig.host);
         assert_eq!(rig.replica.store().revision(), 1 + 10 * slices);
         assert!(rig.host.offered <= 11 * slices);

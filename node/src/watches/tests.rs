@@ -25,7 +25,7 @@ impl Watcher {
     }
 }
 
-fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, WatchRefusal> {
+fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, OpenWatchError> {
     let reader = watches.keys().len();
     let id = watches.open(&watch, store, reader)?;
     watches.publish(store);
@@ -161,7 +161,7 @@ fn a_write_wakes_one_of_ten_thousand() {
             .all(|one| one.try_next(&mut watches) == Ok(None))
     );
     let refusal = open(&mut watches, watch(0), &store).err();
-    assert_eq!(refusal, Some(WatchRefusal::TooMany(10_000)));
+    assert_eq!(refusal, Some(OpenWatchError::TooMany(10_000)));
     assert_eq!(put(&mut watches, &mut store, "77/a"), [77]);
     assert_eq!(all[77].try_next(&mut watches).unwrap().unwrap().revision, 2);
     assert_eq!(

@@ -8,7 +8,7 @@ use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_node::node::{self, AttemptId, Call, Input, Recipient, ReplicaOutput, Step};
 use raftwerk_node::watches::OpenWatches;
-use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
+use raftwerk_node::{self as machine, Accepted, Host, ReadError, Replica};
 use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
@@ -277,10 +277,8 @@ impl Node {
                     age: permit.age.map(|age| age.0),
                 }
             }
-            machine::Reply::Read(Err(ReadRefusal::Refused(why))) => ReplyBody::Refused(why),
-            machine::Reply::Read(Err(ReadRefusal::Starting)) => {
-                ReplyBody::Refused(Refusal::NotReady)
-            }
+            machine::Reply::Read(Err(ReadError::Refused(why))) => ReplyBody::Refused(why),
+            machine::Reply::Read(Err(ReadError::Starting)) => ReplyBody::Refused(Refusal::NotReady),
             machine::Reply::Admin(_) => return None,
         };
         Some(Reply {

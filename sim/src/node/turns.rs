@@ -3,7 +3,7 @@
 //! A turn is one batch of the state machine. A command that is executed aside takes a batch of its own.
 
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::turn::{Execution, Turn};
+use raftwerk_node::apply_budget::{ApplyBudget, Execution};
 
 /// So few keys that the small commands of a storm fill a turn, or fit in none.
 const KEYS_IN_A_TURN: u64 = 8;
@@ -11,7 +11,7 @@ const KEYS_IN_A_TURN: u64 = 8;
 /// See the module.
 #[derive(Clone, Debug)]
 pub(crate) struct Turns {
-    turn: Turn,
+    turn: ApplyBudget,
     /// The entry that is being executed aside.
     aside: Option<u64>,
     /// The changes that this turn has made or compacted.
@@ -21,7 +21,7 @@ pub(crate) struct Turns {
 impl Turns {
     /// One seed in sixteen has them, since measuring is slow.
     pub fn of(setup: &crate::Setup) -> Option<Turns> {
-        let turn = Turn::new(KEYS_IN_A_TURN);
+        let turn = ApplyBudget::new(KEYS_IN_A_TURN);
         #[cfg(feature = "sabotage")]
         let turn = turn.with_fault(setup.planted);
         (setup.seed % 16 == 6).then_some(Turns {
@@ -41,7 +41,7 @@ impl Turns {
             return true;
         }
         let place = self.turn.place(store, entry);
-        self.aside = (place == Execution::Aside).then_some(index);
+        self.aside = (place == Execution::Background).then_some(index);
         place == Execution::Now
     }
 

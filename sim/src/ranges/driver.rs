@@ -25,7 +25,7 @@ struct Around {
 }
 
 impl Environment for Around {
-    fn answers(&self, node: u64) -> bool {
+    fn is_reachable(&self, node: u64) -> bool {
         self.now < self.contacts[node as usize - 1]
     }
 
@@ -109,7 +109,7 @@ impl Cluster {
 
     fn carry_out(&mut self, at: usize, output: Output<Caller>, reports: &mut Vec<LeaderReport>) {
         match output {
-            Output::Turn(group) => self.give_turn(at, group),
+            Output::Run(group) => self.give_turn(at, group),
             Output::Replica(range, step) => self.step_replica(at, range.group, step),
             Output::Forward(Attempt {
                 id,

@@ -7,7 +7,7 @@
 use super::Cluster;
 use super::machine::LATELY;
 use crate::node::Caller;
-use raftwerk_node::forward::{End, Executor, Outcome, Patience};
+use raftwerk_node::forward::{End, Executor, Outcome, RetryWindow};
 use raftwerk_node::node::{AttemptId, AttemptResult, Call, Failure, Input};
 use raftwerk_node::{Reply, Request};
 use raftwerk_wire::client::Problem;
@@ -153,7 +153,7 @@ impl Cluster {
         let process = self.process(at).expect("it was reached");
         match letter.content {
             Content::Request(group, request) => {
-                let mut call = Call::new(group, request, Patience::Short);
+                let mut call = Call::new(group, request, RetryWindow::Short);
                 call.policy.executor = Executor::LeaderHere;
                 self.tell(
                     at,

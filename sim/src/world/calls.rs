@@ -140,7 +140,7 @@ impl World {
         process.advance(now, &());
         while let Some(output) = process.poll() {
             match output {
-                Output::Turn(_) => needs_turn = process.next_work(MAIN).is_some(),
+                Output::Run(_) => needs_turn = process.next_work(MAIN).is_some(),
                 Output::Forward(attempt) => news.push(CallNews::Forwards(attempt)),
                 Output::Ended(Caller::Laboratory { number, .. }, end) => {
                     news.push(CallNews::Ended(number, end));

@@ -7,7 +7,7 @@ use crate::groups::Groups;
 use crate::kv::own_path;
 use crate::limits::JSON_BODY_BYTES;
 use crate::service::{Context, Operation};
-use crate::{Answer, ApiCall, stamped};
+use crate::{ApiCall, HttpResult, stamped};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
@@ -22,13 +22,13 @@ use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
-pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     serve(&groups, &call).await
 }
 
 /// Serves a request whose body has been read.
-pub async fn serve(groups: &Groups, call: &ApiCall) -> Answer {
+pub async fn serve(groups: &Groups, call: &ApiCall) -> HttpResult {
     let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
     let uncommitted = query.widens("uncommitted")?;
@@ -150,7 +150,7 @@ impl Operation for Download<'_> {
     }
 }
 
-/// This node's replica of the source of a hand-over. After a merge, no name leads to it.
+/// The local replica of a migration's source, which has no name after a merge.
 fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
     let settings = groups.node.settings();
     let state = settings.ranges.hand_over.as_ref().filter(|it| it.id == id);
@@ -167,12 +167,12 @@ fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
     })
 }
 
-/// The backup of a cluster with ranges. The term and the revision in its headers are those of `main`.
+/// Backs up a cluster with ranges. The response headers carry the term and revision of `main`.
 async fn of_all_groups(groups: &Groups, call: &ApiCall) -> Result<Backup, ApiError> {
     let (node, permit) = (&groups.node, permit()?);
     let moment = Moment::take(groups).await?;
     // Only now does this node know the users of that moment.
-    node.authorize(&call.caller, |rights| rights.root())?;
+    node.authorize(&call.caller, |permissions| permissions.root())?;
     let (length, revision) = (moment.length, moment.revisions[0]);
     let result = File {
         permit,

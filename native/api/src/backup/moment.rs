@@ -2,7 +2,7 @@
 //! of the groups (`pins`), and fetches their copies.
 
 use super::pins::{HOLD, SILENCE, Size, Step, pin, take_step};
-use super::{PATIENCE, head_of, least_revision};
+use super::{STALL_TIMEOUT, head_of, least_revision};
 use crate::forwarding::{Forwarder, Operation};
 use crate::group::{Group, Origin};
 use crate::groups::{Groups, old_map};
@@ -29,7 +29,7 @@ use tokio::time::{sleep, timeout};
 pub struct Moment {
     /// Length of the backup in bytes.
     pub length: u64,
-    /// The revision of each group, that of `main` first.
+    /// The revision of each group, starting with `main`.
     pub revisions: Vec<u64>,
     pins: Vec<Pin>,
     backup: Backup,
@@ -204,7 +204,7 @@ impl Backup {
             let response = self.forwarder.lock().await.ask(node, envelope);
             response.await
         };
-        timeout(PATIENCE, response)
+        timeout(STALL_TIMEOUT, response)
             .await
             .map_err(|_| ApiError::read_timeout())?
     }
@@ -221,6 +221,6 @@ fn saved(map: &RangeMap, range: &KeyRange, size: &Size) -> SavedRange {
     }
 }
 
-fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ApiError> {
-    serde_json::from_slice(answer).map_err(|_| ApiError::wrong_result())
+fn read<T: DeserializeOwned>(reply: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(reply).map_err(|_| ApiError::wrong_result())
 }

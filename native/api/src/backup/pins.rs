@@ -39,26 +39,26 @@ const BACKUPS: usize = 16;
 /// What the node that takes a backup asks of another.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Step {
-    /// As the leader of the group: keep a copy of the store that has every acknowledged write, instead of
-    /// an earlier one. The answer is its revision.
+    /// At the leader: pin an up-to-date copy of the store, replacing any earlier copy. Returns its
+    /// revision.
     Pin {
         /// Before that, begin to hold back the writes of all groups on this node.
         hold: bool,
     },
-    /// Let those writes go on.
+    /// Resume writes.
     Resume,
-    /// Make a copy a backup. The answer is its [`Size`].
+    /// Prepare a pinned copy for download. Returns its [`Size`].
     Measure {
         /// Its group.
         group: u32,
         /// Its head, with the revision that the copy must have.
         head: Box<Head>,
-        /// The keys that it has staged in a hand-over belong to it.
+        /// It owns the keys that a migration has staged in it.
         owns_staged: bool,
         /// It is saved at this revision, if its own is lower.
         least_revision: u64,
     },
-    /// The answer is the next piece of that backup; none at its end.
+    /// Returns the next chunk of a group's backup, or an empty chunk at the end.
     Read(u32),
     /// The copies are still needed.
     Keep,
@@ -223,13 +223,13 @@ pub async fn take_step(
             let store = with_own_keys(*store, move |_| owns_staged, least_revision).await?;
             let copy = copy_with(*head, store, Default::default()).await?;
             let (length, Head { revision, keys, .. }) = (copy.length(), &copy.preamble().head);
-            let answer = json(&Size {
+            let reply = json(&Size {
                 length,
                 revision: *revision,
                 keys: *keys,
             });
             pins.put(id, group, Pinned::Measured(copy.into()))?;
-            return Ok(answer);
+            return Ok(reply);
         }
         Step::Read(group) => {
             let mut pieces = match pins.take(id, group)? {

@@ -1,4 +1,4 @@
-//! The answers of `/v1/browse` and `/v1/versions` in JSON, and how the pages of ranges become one.
+//! The JSON responses of `/v1/browse` and `/v1/versions`, and the merging of pages across ranges.
 
 use crate::query::bytes;
 use base64::Engine;
@@ -60,7 +60,7 @@ impl Entry {
         }
     }
 
-    /// A key with at most so many bytes of its value. Text is not cut inside a character.
+    /// A key with its value truncated, at a character boundary if it is text.
     pub fn of(item: &KeyValue, most: usize) -> Entry {
         let first = &item.value[..item.value.len().min(most)];
         let text = match std::str::from_utf8(first) {
@@ -90,7 +90,7 @@ impl Entry {
 /// An upper bound for the JSON of these entries.
 pub fn json_bound(entries: &[Entry]) -> usize {
     let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
-    // A byte becomes six when it is escaped, and numbers and names stand beside it.
+    // Escaping expands a byte to at most six. The constant covers field names and numbers.
     let bound = |one: &Entry| {
         let coded = length(&one.key_base64) + length(&one.value_base64);
         256 + coded + 6 * (one.key.len() + length(&one.value))

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// Bytes that one request searches in one store.
 const SEARCH_BYTES: usize = 32 << 20;
 
-/// What a visit to a key counts beside its bytes.
+/// The fixed cost of visiting a key, in bytes.
 const VISIT_BYTES: usize = 64;
 
 /// Keys that are taken from the store at a time.

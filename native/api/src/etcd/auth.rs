@@ -82,7 +82,7 @@ pub async fn user(
 ) -> Result<pb::AuthUserGetResponse, Status> {
     let (header, settings) = current(&call).await?;
     if !matches!(&call.caller, Caller::User(name, _) if *name == request.name) {
-        settings.access.rights(&call.caller)?.root()?;
+        settings.access.permissions(&call.caller)?.root()?;
     }
     let user = settings.access.users.get(&request.name);
     let roles = Vec::from_iter(user.ok_or(AccessError::NoSuchUser)?.roles.clone());
@@ -103,7 +103,7 @@ pub async fn role(
             .is_some_and(|user| user.roles.contains(role))
     };
     if !matches!(&call.caller, Caller::User(name, _) if has_it(name)) {
-        access.rights(&call.caller)?.root()?;
+        access.permissions(&call.caller)?.root()?;
     }
     let permissions = access.roles.get(role).ok_or(AccessError::NoSuchRole)?;
     let perm = permissions.iter().cloned().map(message).collect();

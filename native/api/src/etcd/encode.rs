@@ -1,9 +1,9 @@
-//! Encodes responses. Those that carry keys and values are [`Shared`]: their bytes are made while they are
-//! sent, and a long value goes out of the store's own memory, however many clients read or watch it.
+//! Protobuf encoding of responses. [`Shared`] responses are encoded as they are sent, and large values
+//! are never copied out of the store.
 
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb;
-use crate::pieces::gather;
+use crate::pieces::coalesce;
 use crate::service::KEY_BYTES;
 use bytes::Bytes;
 use prost::Message;
@@ -36,7 +36,7 @@ impl<M: Message + 'static> Encode for M {
     }
 }
 
-/// See the module.
+/// A response that shares its values with the store.
 pub struct Shared<M>(pub M);
 
 impl<M: Split> Encode for Shared<M> {
@@ -47,7 +47,7 @@ impl<M: Split> Encode for Shared<M> {
     fn into_outgoing(self) -> Outgoing {
         let length = self.0.encoded_len();
         if length > BUDGET_SMALL {
-            return Outgoing::in_pieces(length, gather(self.0.split()));
+            return Outgoing::in_pieces(length, coalesce(self.0.split()));
         }
         let mut bytes = Vec::with_capacity(length);
         self.0.encode_raw(&mut bytes);
@@ -67,7 +67,7 @@ pub fn whole(message: &impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-/// What stands before a field of this length, with room for so many more bytes.
+/// The tag and length of a field, with spare capacity for `room` bytes.
 fn field_head(number: u32, length: usize, room: usize) -> Vec<u8> {
     let mut head = Vec::with_capacity(8 + room);
     encode_key(number, WireType::LengthDelimited, &mut head);
@@ -194,8 +194,8 @@ pub(super) mod tests {
         }
     }
 
-    /// Has every sort of operation, with short and long values.
-    pub fn long_transaction() -> pb::TxnResponse {
+    /// Has every kind of operation, with small and large values.
+    pub fn large_transaction() -> pb::TxnResponse {
         let header = Some(pb::ResponseHeader {
             revision: 5,
             ..Default::default()
@@ -241,7 +241,7 @@ pub(super) mod tests {
 
     #[test]
     fn the_pieces_are_the_message_and_long_values_are_not_copied() {
-        assert!(pieces_of(long_transaction()).len() > 5);
+        assert!(pieces_of(large_transaction()).len() > 5);
         let (new, old) = (key(30_000), key(40_000));
         let values = [new.value.as_ptr(), old.value.as_ptr()];
         let pieces = pieces_of(pb::WatchResponse {

@@ -16,14 +16,14 @@ pub const COMPACTED: Status =
     OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
 pub const LEARNER: Status = FailedPrecondition.says("etcdserver: rpc not supported for learner");
 pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
-pub const WRONG_ANSWER: Status = Internal.says(
+pub const WRONG_RESULT: Status = Internal.says(
     "internal error: the response does not match the \
                                                 request",
 );
 
 /// Why a request failed, for code that decides by the cause. A [`Status`] has only a code and a text.
 pub enum RequestError {
-    /// The store has refused the command.
+    /// The store rejected the command.
     Refused(StoreError),
     /// This node or the leader could not serve it.
     Node(ApiError),
@@ -52,7 +52,7 @@ impl From<Status> for RequestError {
 impl From<RequestError> for Status {
     fn from(error: RequestError) -> Status {
         match error {
-            RequestError::Refused(error) => refused(error),
+            RequestError::Refused(error) => rejected(error),
             RequestError::Node(error) => error.into(),
             RequestError::Other(status) => status,
         }
@@ -81,8 +81,8 @@ pub fn invalid(error: CommandError) -> Status {
     }
 }
 
-/// A refusal of the store.
-pub fn refused(error: StoreError) -> Status {
+/// The status for a store error.
+pub fn rejected(error: StoreError) -> Status {
     match error {
         StoreError::Compacted { .. } => COMPACTED,
         StoreError::Future { .. } => {
@@ -98,6 +98,6 @@ pub fn refused(error: StoreError) -> Status {
         | StoreError::Sealed
         | StoreError::Moved
         | StoreError::NoSuchHandOver
-        | StoreError::IncompleteImport => crate::txn::refused(error).into(),
+        | StoreError::IncompleteImport => crate::txn::rejected(error).into(),
     }
 }

@@ -10,7 +10,7 @@ use super::methods::{self, METHODS};
 use crate::decoding;
 use crate::etcd::Etcd;
 use crate::limits::GATEWAY_BODY_BYTES;
-use crate::pieces::{self, gather};
+use crate::pieces::{self, coalesce};
 use crate::recent::{RECENT, Source};
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::State;
@@ -21,7 +21,7 @@ use json::Json;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
 use raftwerk_net::background;
-use raftwerk_net::budget::{ANSWERS, Part, delivery, share};
+use raftwerk_net::budget::{OUTBOUND, Reservation, delivery, share};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::http2::Duplex;
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -41,8 +41,8 @@ const FORM: [(&str, &str); 2] = [
     ("grpc-metadata-content-type", "application/grpc"),
 ];
 
-/// The calls that end when the client hangs up: they may wait for ever, or act on a lock that
-/// the client no longer expects them to. All others answer a client that has only finished sending.
+/// Calls that are cancelled when the client disconnects, because they may wait forever or act on a
+/// lock. Other calls still respond to a half-closed connection.
 const ENDED_BY_HANGUP: [&str; 6] = [
     ".Lock/",
     "/Campaign",
@@ -114,7 +114,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
         return (status, FORM, body).into_response();
     }
     if !method.is_server_streaming() {
-        return answer(call, method, requests, hangup).await;
+        return respond(call, method, requests, hangup).await;
     }
     let mut lines = lines(call, method, requests, hangup).boxed();
     let (status, first) = lines.next().await.unwrap_or_default();
@@ -270,7 +270,7 @@ fn responses(call: Call, requests: Messages, hangup: Option<Hangup>) -> Response
 }
 
 /// Runs a call that has one response.
-async fn answer(
+async fn respond(
     call: Call,
     method: MethodDescriptor,
     requests: Messages,
@@ -290,8 +290,8 @@ async fn answer(
     let body = if message.length() <= BUDGET_SMALL {
         Body::from(text(message, &method))
     } else {
-        let part = message.part.clone();
-        pieces::body(gather(Json::new(message, method.output())), part)
+        let part = message.reservation.clone();
+        pieces::body(coalesce(Json::new(message, method.output())), part)
     };
     (FORM, body).into_response()
 }
@@ -321,16 +321,16 @@ async fn line(
     method: &MethodDescriptor,
 ) -> Result<Bytes, Status> {
     let message = message?;
-    let (length, is_of_write) = (message.length(), message.part.is_of_write());
+    let (length, is_write) = (message.length(), message.reservation.is_write());
     let counted = if length > BUDGET_SMALL {
         JSON_GROWTH * length
     } else {
         0
     };
-    let part = ANSWERS.wait_shared(counted, &message.part).await;
+    let part = OUTBOUND.wait_shared(counted, &message.reservation).await;
     if part.is_overdraft() || !matches!(method.name(), "Watch" | "Observe") {
         let text = translate(message, method, part).await?;
-        return Ok(delivery::whole(text, is_of_write));
+        return Ok(delivery::whole(text, is_write));
     }
     let (pieces, part): (Vec<Bytes>, _) = match part.is_counted() {
         true => background::run(move || (message.collect(), part)).await?,
@@ -339,13 +339,13 @@ async fn line(
     let source = Source::Message(method.clone(), pieces.clone());
     let message = Outgoing::in_pieces(length, Box::new(pieces.into_iter()));
     let text = RECENT.text(source, translate(message, method, part));
-    Ok(delivery::whole(text.await?, is_of_write))
+    Ok(delivery::whole(text.await?, is_write))
 }
 
 async fn translate(
     message: Outgoing,
     method: &MethodDescriptor,
-    part: Part,
+    part: Reservation,
 ) -> Result<Bytes, Status> {
     if !part.is_counted() {
         return Ok(text(message, method).into());

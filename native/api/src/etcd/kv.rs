@@ -1,7 +1,7 @@
 //! The service `KV`, except for `Range` (`list`).
 
 use super::encode::Shared;
-use super::errors::{COMPACTED, RequestError, WRONG_ANSWER, refused};
+use super::errors::{COMPACTED, RequestError, WRONG_RESULT, rejected};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
 use crate::maintenance::steps_before;
@@ -28,14 +28,14 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<Shared<pb::PutRe
         && matches!(written, Err(RequestError::Refused(StoreError::NoSuchKey)))
         && lease::seconds(&call, request.lease).await?.is_none()
     {
-        return Err(refused(StoreError::NoSuchLease));
+        return Err(rejected(StoreError::NoSuchLease));
     }
     let answer = written?;
     let (header, prev_kv) = match answer {
         Answer::Put { revision, .. } => (call.header(revision), None),
         answer => match only(&call, answer)? {
             (header, Response::ResponsePut(put)) => (header, put.prev_kv),
-            _ => return Err(WRONG_ANSWER),
+            _ => return Err(WRONG_RESULT),
         },
     };
     Ok(Shared(pb::PutResponse { header, prev_kv }))
@@ -49,7 +49,7 @@ pub async fn delete(
     let answer = call.write(command).await?;
     let response = background::run_if_large(move || only(&call, answer)).await?;
     let (header, Response::ResponseDeleteRange(deleted)) = response? else {
-        return Err(WRONG_ANSWER);
+        return Err(WRONG_RESULT);
     };
     let response = pb::DeleteRangeResponse { header, ..deleted };
     Ok(Shared(response))
@@ -61,7 +61,7 @@ pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<Shared<pb::TxnRe
     let may_be_stale = operations.map(|operation| {
         matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)
     });
-    // Comparisons alone have not asked for a stale answer.
+    // A transaction with only comparisons is linearizable.
     let fresh = may_be_stale.min() != Some(true);
     let answer = call.transact(transaction, fresh).await?;
     let response = background::run_if_large(move || txn_response(&call, answer)).await?;
@@ -87,7 +87,7 @@ pub async fn compact(
             let _ = record_compaction(&call, revision).await;
             current
         }
-        Ok(_) => return Err(WRONG_ANSWER),
+        Ok(_) => return Err(WRONG_RESULT),
         // etcd rejects a repeated request, but a job must not fail because automatic compaction was faster.
         Err(RequestError::Refused(StoreError::Compacted { .. })) => {
             if !record_compaction(&call, revision).await? {
@@ -128,7 +128,7 @@ fn alone(operation: Operation) -> Command {
 fn only(call: &Call, answer: Answer) -> Result<(Option<pb::ResponseHeader>, Response), Status> {
     let mut whole = txn_response(call, answer)?;
     let response = whole.responses.pop().and_then(|only| only.response);
-    Ok((whole.header, response.ok_or(WRONG_ANSWER)?))
+    Ok((whole.header, response.ok_or(WRONG_RESULT)?))
 }
 
 pub fn txn_response(call: &Call, answer: Answer) -> Result<pb::TxnResponse, Status> {
@@ -138,7 +138,7 @@ pub fn txn_response(call: &Call, answer: Answer) -> Result<pb::TxnResponse, Stat
         answers,
     } = answer
     else {
-        return Err(WRONG_ANSWER);
+        return Err(WRONG_RESULT);
     };
     Ok(responses::transaction(
         call.header(revision),

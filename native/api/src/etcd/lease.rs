@@ -1,9 +1,9 @@
 //! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
-use super::errors::{NO_LEADER, RequestError, WRONG_ANSWER};
+use super::errors::{NO_LEADER, RequestError, WRONG_RESULT};
 use super::methods::Requests;
 use super::{Call, pb};
-use crate::etcd::errors::refused;
+use crate::etcd::errors::rejected;
 use crate::leases::random_id;
 use crate::service::{LeaseIds, LeaseKeys, Lookup, RenewLease, RevokeLease};
 use bytes::Bytes;
@@ -33,7 +33,7 @@ pub async fn grant(
         seconds: ttl.cast_unsigned(),
     };
     let Answer::LeaseGranted { lease, revision } = call.write(command).await? else {
-        return Err(WRONG_ANSWER);
+        return Err(WRONG_RESULT);
     };
     Ok(pb::LeaseGrantResponse {
         header: call.header(revision),
@@ -48,7 +48,7 @@ pub async fn revoke(
     request: pb::LeaseRevokeRequest,
 ) -> Result<pb::LeaseRevokeResponse, Status> {
     let revoked = call.submit(&RevokeLease(request.id)).await?;
-    let revoked = revoked.ok_or_else(|| refused(StoreError::NoSuchLease))?;
+    let revoked = revoked.ok_or_else(|| rejected(StoreError::NoSuchLease))?;
     Ok(pb::LeaseRevokeResponse {
         header: call.header(revoked.revision),
     })

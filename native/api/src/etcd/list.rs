@@ -1,11 +1,11 @@
-//! The method `Range`. A long list is read from a copy of the store while it is sent, a page at a time, so
-//! its memory does not grow with its length.
+//! The `Range` method. Large lists are streamed page by page from a copy of the store, in constant
+//! memory.
 
 use super::encode::{Encode, Shared, range_with};
-use super::errors::{LEARNER, refused};
+use super::errors::{LEARNER, rejected};
 use super::{Call, pb, requests, responses};
 use crate::limits::LIST_MAX;
-use crate::pieces::gather;
+use crate::pieces::coalesce;
 use crate::service::{count_keys, read_keys};
 use prost::Message;
 use prost::encoding::message::encoded_len;
@@ -62,7 +62,7 @@ async fn scan(call: &Call, range: Range, fresh: bool) -> Result<List, Status> {
         let outgoing = background::run(move || paged(store, range, header, count));
         return Ok(List::Paged(outgoing.await?));
     }
-    let found = read_keys(store, range).await?.map_err(refused)?;
+    let found = read_keys(store, range).await?.map_err(rejected)?;
     let response = if found.items.len() > LIST_MAX {
         background::run(move || responses::range(header, found)).await?
     } else {
@@ -71,11 +71,11 @@ async fn scan(call: &Call, range: Range, fresh: bool) -> Result<List, Status> {
     Ok(List::Read(Shared(response)))
 }
 
-/// The number of keys in the interval of a long list whose pages are cheap. With a filter, another order
-/// or a past revision, each page could take a walk over all keys.
+/// The key count of a large list that can be paged cheaply. With a filter, custom order or past
+/// revision, each page could scan all keys.
 fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
-    let is_long = |keys| keys > LIST_MAX as u64;
-    if matches!(range.keys, Keys::One(_)) || !(range.limit == 0 || is_long(range.limit)) {
+    let is_large = |keys| keys > LIST_MAX as u64;
+    if matches!(range.keys, Keys::One(_)) || !(range.limit == 0 || is_large(range.limit)) {
         return None;
     }
     let plain = Range {
@@ -85,7 +85,7 @@ fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
         ..Range::of(range.keys.clone())
     };
     let is_cheap = *range == plain && [0, store.revision()].contains(&range.revision);
-    Some(count_keys(store, &range.keys)).filter(|count| is_cheap && is_long(*count))
+    Some(count_keys(store, &range.keys)).filter(|count| is_cheap && is_large(*count))
 }
 
 /// gRPC sends the length first, so the keys are read twice.
@@ -105,7 +105,7 @@ fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: 
         keys.map(responses::key_value)
     };
     let length = keys().map(|key| encoded_len(2, &key)).sum::<usize>() + response.encoded_len();
-    Outgoing::in_pieces(length, gather(range_with(response, keys())))
+    Outgoing::in_pieces(length, coalesce(range_with(response, keys())))
 }
 
 fn keys(store: Store, mut range: Range) -> impl Iterator<Item = KeyValue> {

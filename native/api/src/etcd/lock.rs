@@ -31,20 +31,20 @@ pub async fn unlock(
     UnlockRequest { key }: UnlockRequest,
 ) -> Result<UnlockResponse, Status> {
     let update = KeyUpdate::unlock(&key);
-    let may_read = call.group.node.authorize(&call.caller, |rights| {
-        rights.keys(Right::Read, &update.range().keys)
+    let may_read = call.group.node.authorize(&call.caller, |permissions| {
+        permissions.keys(Right::Read, &update.range().keys)
     });
     let header = if may_read.is_ok() {
         change(&call, update).await?.header
     } else {
-        // A condition needs the right to read.
+        // A condition requires read permission.
         transact(&call, update.unconditional()).await?.header
     };
     Ok(UnlockResponse { header })
 }
 
 pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse, Status> {
-    let (revision, leader) = queue::wait_for_turn(&call, request).await?;
+    let (revision, leader) = queue::acquire(&call, request).await?;
     let (header, leader) = (call.header(revision), Some(leader));
     Ok(CampaignResponse { header, leader })
 }

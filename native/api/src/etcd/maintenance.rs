@@ -6,7 +6,7 @@ use super::pb::{self};
 use super::snapshot::{CHECKSUM, Snapshot};
 use super::{Call, responses};
 use crate::backup;
-use crate::etcd::errors::refused;
+use crate::etcd::errors::rejected;
 use crate::group::Fence;
 use crate::groups::Scope;
 use crate::members::Transfer;
@@ -81,7 +81,7 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
     let entry = named.map(|alarm| (request.member_id, alarm));
     let act = |Settings { alarms, access, .. }: &mut Settings| {
         if action != AlarmAction::Get {
-            access.rights(&call.caller)?.root()?;
+            access.permissions(&call.caller)?.root()?;
         }
         Ok::<_, Status>(match action {
             AlarmAction::Get => {
@@ -132,7 +132,7 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
         let revision = match u64::try_from(request.revision) {
             Ok(0) => newest,
             Ok(asked) if asked > newest => {
-                return Err(refused(StoreError::Future { revision: newest }));
+                return Err(rejected(StoreError::Future { revision: newest }));
             }
             Ok(asked) if Some(asked) > compacted => asked,
             _ => return Err(COMPACTED),
@@ -154,10 +154,10 @@ async fn hashing<T: Send + 'static>(
     call: &Call,
     work: impl FnOnce(&Store) -> T + Send + 'static,
 ) -> Result<T, Status> {
-    let turn = HASHING.acquire().await;
+    let permit = HASHING.acquire().await;
     let store = call.store(false).await?;
     let done = background::run(move || {
-        let _turn = turn;
+        let _permit = permit;
         work(&store)
     });
     Ok(done.await?)

@@ -125,7 +125,7 @@ struct RunningCall {
     main: Arc<Group>,
     path: &'static str,
     code: Option<Code>,
-    /// When it began, if it counts in the curves of a console.
+    /// Its start time, if the console charts its latency.
     began: Option<Instant>,
     _permit: Option<SemaphorePermit<'static>>,
 }
@@ -160,10 +160,10 @@ pub fn run(call: Call, requests: Messages) -> Responses {
 }
 
 fn dispatch(mut call: Call, requests: Messages) -> Responses {
-    let refuse = |status| stream::iter([Err(status)]).boxed();
+    let reject = |status| stream::iter([Err(status)]).boxed();
     let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
         let path = call.head.path.escape_ascii();
-        return refuse(Code::Unimplemented.because(format!("unknown method {path}")));
+        return reject(Code::Unimplemented.because(format!("unknown method {path}")));
     };
     let (main, permit) = (Arc::clone(&call.etcd.groups.main), CALLS.try_acquire());
     let deadline = call.head.deadline;
@@ -171,11 +171,11 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
         || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
     let began = (is_timed && !call.head.forwarded).then(Instant::now);
     let responses = if permit.is_err() {
-        refuse(BUSY)
+        reject(BUSY)
     } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
-        refuse(LEARNER)
+        reject(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
-        refuse(NO_LEADER)
+        reject(NO_LEADER)
     } else if call.names_range()
         || (call.group.node.local_settings.may_need_users() && !auth::recognize(&mut call))
     {
@@ -306,7 +306,7 @@ where
     interruptible(call, responses.and_then(encode).boxed())
 }
 
-/// Ends a long call when its client should go to another node.
+/// Ends a long-running call when its client should use another node.
 pub fn interruptible(call: Call, responses: Responses) -> Responses {
     let end = async move {
         let closed = async {
@@ -338,11 +338,11 @@ pub fn until(
 
 /// Returns when this node has been without a leader for longer than an election takes.
 async fn leaderless(call: &Call) {
-    let mut news = call.required_group().leader.clone();
-    while news.wait_for(|now| now.leader.is_none()).await.is_ok() {
+    let mut leaders = call.required_group().leader.clone();
+    while leaders.wait_for(|now| now.leader.is_none()).await.is_ok() {
         if timeout(
             ETCD_LEADERLESS,
-            raftwerk_channels::leadership::any(&mut news),
+            raftwerk_channels::leadership::any(&mut leaders),
         )
         .await
         .is_err()

@@ -1,4 +1,4 @@
-//! `/version` and `/health`, as etcd answers them.
+//! The etcd-compatible `/version` and `/health` routes.
 
 use super::maintenance::alarm_type;
 use crate::etcd::Etcd;

@@ -40,10 +40,10 @@ impl Profile {
 
 /// Runs as long as the node does. Whatever fails is tried again in the next round.
 pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
-    let mut news = main.leader.clone();
+    let mut leaders = main.leader.clone();
     let mut logged = false;
     loop {
-        let leader = news.borrow_and_update().leader;
+        let leader = leaders.borrow_and_update().leader;
         if leader.is_some() && matches!(publish(main, profile).await, Ok(true)) && !logged {
             logged = true;
             info!("published to the etcd member list as {:?}", profile.name);
@@ -52,7 +52,7 @@ pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
             keep_used_ids(main).await;
             let _ = follow_up(main).await;
         }
-        if let Ok(Err(_ended)) = timeout(PAUSE, news.changed()).await {
+        if let Ok(Err(_ended)) = timeout(PAUSE, leaders.changed()).await {
             sleep(PAUSE).await;
         }
     }

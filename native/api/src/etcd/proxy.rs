@@ -8,7 +8,7 @@ use crate::service::{Context, Operation};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use futures_util::StreamExt;
 use futures_util::stream::try_unfold;
-use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::channel::{self, CallError};
 use raftwerk_net::grpc::{Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::problem::ApiError;
@@ -108,10 +108,10 @@ fn receive(responses: channel::Responses, may_write: bool) -> Responses {
         let Some(length) = responses.next_length().await.map_err(status)? else {
             return Ok(None);
         };
-        let part = ANSWERS.wait(length).await.of_write(may_write);
+        let reservation = OUTBOUND.wait(length).await.for_write(may_write);
         Ok(responses.next().await.map_err(status)?.map(|message| {
             let mut outgoing = Outgoing::from(message);
-            outgoing.part = part;
+            outgoing.reservation = reservation;
             (outgoing, responses)
         }))
     };

@@ -34,7 +34,7 @@ impl Call {
         self
     }
 
-    /// Whether it is for another store than that of `main`.
+    /// Whether it selects a group other than `main`.
     pub(super) fn names_range(&self) -> bool {
         !self.head.range.is_empty() && self.head.range != MAIN
     }

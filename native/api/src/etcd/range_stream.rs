@@ -5,13 +5,13 @@
 //! page, and as in etcd, the call fails if a compaction overtakes it.
 
 use super::encode::Shared;
-use super::errors::{LEARNER, refused};
+use super::errors::{LEARNER, rejected};
 use super::{Call, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
 use crate::service::read_keys;
 use futures_util::{Stream, TryStreamExt, stream};
 use raftwerk_kv::{KeyValue, Order, Range};
-use raftwerk_net::budget::{Part, response};
+use raftwerk_net::budget::{Reservation, response};
 use raftwerk_net::grpc::{Code, Status};
 
 const SORTED: Status =
@@ -41,7 +41,7 @@ async fn next(reader: Option<Reader>) -> Result<Option<(Response, Option<Reader>
         (response.more, response.count) = (reader.more, reader.count.cast_signed());
     }
     let range_response = Some(response);
-    response::share(&reader.part);
+    response::share(&reader.reservation);
     let response = Shared(pb::RangeStreamResponse { range_response });
     Ok(Some((response, (!ends).then_some(reader))))
 }
@@ -55,7 +55,7 @@ struct Reader {
     page: std::vec::IntoIter<KeyValue>,
     more: bool,
     /// The memory of that page.
-    part: Part,
+    reservation: Reservation,
     /// What is left to read; `None` after the last key, or at the client's limit.
     rest: Option<Range>,
 }
@@ -75,7 +75,7 @@ impl Reader {
             count: 0,
             page: Vec::new().into_iter(),
             more: false,
-            part: Part::default(),
+            reservation: Reservation::default(),
             rest: None,
         };
         (reader.revision, reader.count) = reader.read(range, !request.serializable).await?;
@@ -91,10 +91,10 @@ impl Reader {
         };
         range.limit = wanted.min(RANGE_STREAM_KEYS);
         // It must not wait for a budget of which it holds a part.
-        (self.page, self.part) = Default::default();
+        (self.page, self.reservation) = Default::default();
         let store = self.call.scan(vec![range.keys.clone()], fresh).await?;
         let revision = store.revision();
-        let found = read_keys(store, range.clone()).await?.map_err(refused)?;
+        let found = read_keys(store, range.clone()).await?.map_err(rejected)?;
         let left = wanted - found.items.len() as u64;
         let last = found.items.last().filter(|_| found.more && left > 0);
         self.rest = last.map(|last| Range {
@@ -107,7 +107,8 @@ impl Reader {
             limit: left,
             ..range
         });
-        (self.page, self.more, self.part) = (found.items.into_iter(), found.more, response::take());
+        (self.page, self.more, self.reservation) =
+            (found.items.into_iter(), found.more, response::take());
         Ok((revision, found.count))
     }
 

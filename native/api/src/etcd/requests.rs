@@ -94,7 +94,7 @@ fn operation(operation: &pb::RequestOp) -> Result<Operation, Status> {
         .request
         .as_ref()
         .ok_or(StoreError::NoSuchKey)
-        .map_err(super::errors::refused)?
+        .map_err(super::errors::rejected)?
     {
         Request::RequestRange(request) => range(request).map(Operation::Range),
         Request::RequestPut(request) => put(request),

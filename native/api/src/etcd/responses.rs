@@ -1,4 +1,4 @@
-//! The answers of the store as responses of etcd. Keys and values are shared, not copied.
+//! Converts store results to etcd responses, without copying keys or values.
 
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb::{self, event::EventType};

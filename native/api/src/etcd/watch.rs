@@ -1,8 +1,7 @@
 //! The service `Watch`: many watches on one stream.
 //!
-//! A response is made only when the client has taken the last one, so nothing is queued. Watches that
-//! have events take turns. A response has few events, unless a revision has many: then it waits for their
-//! memory before it reads them.
+//! A response is built only after the client has taken the previous one, so nothing is queued. Watches
+//! with events are served round-robin.
 
 use super::encode::Shared;
 use super::errors::{COMPACTED, STOPPED};
@@ -12,12 +11,12 @@ use super::pb::watch_request::RequestUnion;
 use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
 use super::{Call, requests, responses};
-use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_EVENTS, ETCD_WATCH_PROGRESS};
+use crate::limits::ETCD_WATCH_PROGRESS;
 use crate::service::{Subscription, WatchError};
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
-use raftwerk_kv::{Compacted, Event, Keys, Watch};
+use raftwerk_kv::{Compacted, Keys, Watch};
 use raftwerk_net::background;
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
@@ -30,8 +29,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 /// The id in a response that is about no watch, or about all.
 const NO_WATCH: i64 = -1;
 
-/// How often all watches are read for one request for progress. If the store changes each time
-/// meanwhile, there is no answer, as for a watch that is behind, and the client asks again.
+/// The attempts to bring all watches up to date for a progress request. After that the request is
+/// dropped, as for a lagging watch, and the client asks again.
 const PROGRESS_ROUNDS: u8 = 8;
 
 /// etcd's lower bound for `--watch-progress-notify-interval`.
@@ -322,7 +321,8 @@ impl WatchStream {
         }
     }
 
-    /// Answers a request for progress if all watches have come that far, or lets them read.
+    /// Responds to a progress request if all watches have caught up, and schedules the lagging ones
+    /// otherwise.
     fn progress(&mut self) -> Option<WatchResponse> {
         let behind = self
             .watches

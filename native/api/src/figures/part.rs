@@ -6,7 +6,7 @@ use crate::figures::Sampler;
 use crate::group::Group;
 use crate::limits::{FIGURES_PARTS, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::query::bytes::key_text;
-use crate::{Answer, ApiCall, large_json};
+use crate::{ApiCall, HttpResult, large_json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::Request;
@@ -79,7 +79,7 @@ impl Part {
 }
 
 /// `GET /v1/cluster/figures?seconds=`, which only nodes send.
-pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
+pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let _permit = permit(&PERMITS)?;
     let with_names = sampler.viewer(&call).await.is_some();

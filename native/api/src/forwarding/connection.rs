@@ -1,4 +1,4 @@
-//! One outgoing forwarding connection. It reports each request as answered, not sent, or unknown.
+//! One outgoing forwarding connection. It reports each request as completed, not sent, or unknown.
 
 use super::{ForwardedRequest, Reply, encode, messages, write};
 use crate::group::Kind;
@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
 use raftwerk_channels::call::{Envelope, ForwardResult, Lane};
 use raftwerk_channels::inbox::{Inbox, Urgent};
-use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::budget::OUTBOUND;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
 use raftwerk_net::problem::ApiError;
@@ -167,7 +167,7 @@ async fn exchange(
             if lane == Lane::LargeReads
                 && let Some(waiter) = &throttled
             {
-                let mut memory = pin!(ANSWERS.wait(reply.answer.len()));
+                let mut memory = pin!(OUTBOUND.wait(reply.answer.len()));
                 while !waiter.is_cancelled() && timeout(CANCEL_CHECK, &mut memory).await.is_err() {}
             }
             if let Some(waiter) = throttled.take() {
@@ -186,7 +186,7 @@ async fn exchange(
     }
     for waiter in waiters().ended().chain(throttled) {
         let why = "the request was sent to the leader, but no response arrived (connection lost)";
-        let error = waiter.kind.unanswered(why);
+        let error = waiter.kind.outcome_unknown(why);
         waiter.fail(Outcome::Unknown, &error);
     }
 }
@@ -197,7 +197,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_cancellation_or_a_goodbye_proves_that_a_request_was_not_executed() {
-        for (ids, unanswered, words) in [
+        for (ids, outcome_unknown, words) in [
             (vec![2, 0], Outcome::NotExecuted, "Nothing was done"),
             (vec![2], Outcome::Unknown, "the write may"),
         ] {
@@ -238,7 +238,7 @@ mod tests {
             );
             assert_eq!(second.await.unwrap().unwrap().id, 2);
             let (outcome, problem) = *first.await.unwrap().unwrap_err();
-            assert_eq!(outcome, unanswered);
+            assert_eq!(outcome, outcome_unknown);
             assert!(problem.detail.contains(words));
         }
     }

@@ -17,18 +17,18 @@ use std::borrow::Cow;
 pub struct Head<O> {
     /// The sender has identified it.
     pub caller: Caller,
-    /// If users are enabled there: the revision of the sender's settings.
+    /// The sender's settings revision, if authentication is enabled there.
     pub settings: Option<u64>,
     /// See [`Origin`](crate::group::Origin).
     pub names_range: bool,
     pub operation: O,
 }
 
-/// What the other node does. It answers the first three with an encoded answer of the store, and all
-/// others with JSON.
+/// What the receiver executes. The first three return an encoded store result, and the others return
+/// JSON.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Operation {
-    /// Puts the payload into the log. If `paged`, the answer has only the keys that fit into a page.
+    /// Proposes the payload. If `paged`, the response has at most one page of keys.
     Write {
         paged: bool,
     },
@@ -51,7 +51,7 @@ pub enum Operation {
     Versions(Versions),
     Change(ChangeRequest),
     Transfer(Option<u64>),
-    /// A step of the backup with this id, which has its own answer.
+    /// A step of the backup with this ID.
     Backup(u64, Step),
     /// Finds the key in the middle of these, by size.
     Middle(raftwerk_kv::Keys),

@@ -6,7 +6,7 @@ use crate::forwarding::{ForwardedRequest, Head, Operation};
 use raftwerk_channels::call::{Completion, Envelope, Submission};
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Refusal, Span};
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{Effect, End, Executor};
 use raftwerk_node::node::{Call, Failure, OwnReplica};
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 impl Group {
     /// The node's routing and retry policy for a request.
     pub(super) fn prepare(&self, origin: Origin, request: Request) -> Call {
-        let mut call = Call::new(self.number(), request, origin.patience);
+        let mut call = Call::new(self.number(), request, origin.retry_window);
         call.policy.executor = match call.policy.executor {
             Executor::Here if self.has_store() => Executor::Here,
             _ if origin.forwarded => Executor::LeaderHere,
@@ -47,7 +47,7 @@ impl Group {
         call: Call,
         query: Query,
         envelope: Option<Envelope>,
-        memory: Part,
+        memory: Reservation,
     ) -> impl Future<Output = Result<Completion, ApiError>> + use<'_> {
         let (kind, envelope) = (Kind::of(&call.request), envelope.map(Arc::new));
         let (forwarded, queue_timeout) = (origin.forwarded, origin.queue_timeout());
@@ -60,7 +60,7 @@ impl Group {
             self.node.takes_part(forwarded)?;
             if let Some(waiting) = inbox.try_request(submission) {
                 let queued =
-                    Box::pin(timeout(queue_timeout, inbox.request_in_turn(*waiting))).await;
+                    Box::pin(timeout(queue_timeout, inbox.request_when_ready(*waiting))).await;
                 queued
                     .map_err(|_| error(Refusal::Overloaded))?
                     .map_err(|_| ApiError::stopping())?;
@@ -111,7 +111,13 @@ impl Group {
         call.force = matches!(operation, Operation::Change(change) if change.force);
         let envelope = Some(self.envelope(origin, operation.clone()));
         match self
-            .call(origin, call, Query::Barrier, envelope, Part::default())
+            .call(
+                origin,
+                call,
+                Query::Barrier,
+                envelope,
+                Reservation::default(),
+            )
             .await?
         {
             Completion::Admin(AdminOutcome::Ended(end)) => Ok(Served {

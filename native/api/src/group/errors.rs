@@ -7,7 +7,7 @@ use raftwerk_kv::StoreError;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::End;
 use raftwerk_node::node::Failure;
-use raftwerk_node::{AdminOutcome, ReadRefusal, Reply, Request, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadError, Reply, Request, WriteOutcome};
 use raftwerk_wire::problem::ErrorKind;
 
 /// The kind of a request, which determines what an unknown outcome means for the client.
@@ -29,7 +29,7 @@ impl Kind {
     }
 
     /// The error for a request that may have been executed.
-    pub fn unanswered(self, why: &str) -> ApiError {
+    pub fn outcome_unknown(self, why: &str) -> ApiError {
         match self {
             Kind::Write => ApiError::outcome_unknown(why),
             Kind::Change => ApiError::change_unknown(why),
@@ -38,7 +38,7 @@ impl Kind {
     }
 
     pub fn unreadable(self) -> ApiError {
-        self.unanswered("cannot decode the leader's response")
+        self.outcome_unknown("cannot decode the leader's response")
     }
 }
 
@@ -65,11 +65,15 @@ impl Group {
             Failure::Replied(Reply::Admin(AdminOutcome::Refused(why))) => error(why),
             Failure::Replied(_) => unreachable!("the node treats other replies as successes"),
             Failure::Reported(problem) => ApiError::from_problem(problem),
-            Failure::TimedOut if kind == Kind::Change => kind.unanswered("the change timed out"),
-            Failure::TimedOut => kind.unanswered("the write was not committed in time"),
-            Failure::Silent => kind.unanswered("the leader did not respond in time"),
-            Failure::Replaced => kind.unanswered("a newer leader was elected meanwhile"),
-            Failure::Stopped(true) if kind != Kind::Read => kind.unanswered("this node stopped"),
+            Failure::TimedOut if kind == Kind::Change => {
+                kind.outcome_unknown("the change timed out")
+            }
+            Failure::TimedOut => kind.outcome_unknown("the write was not committed in time"),
+            Failure::Silent => kind.outcome_unknown("the leader did not respond in time"),
+            Failure::Replaced => kind.outcome_unknown("a newer leader was elected meanwhile"),
+            Failure::Stopped(true) if kind != Kind::Read => {
+                kind.outcome_unknown("this node stopped")
+            }
             Failure::Stopped(_) => ApiError::stopping(),
             Failure::Retired => old_map(),
             Failure::Outside => self
@@ -85,7 +89,7 @@ impl Group {
         match outcome {
             // An applied write counts as a failure only if a restore is in progress.
             WriteOutcome::Applied(_) if self.was_recovered() => self.awaiting_keys(),
-            WriteOutcome::Applied(_) => crate::txn::refused(StoreError::Importing),
+            WriteOutcome::Applied(_) => crate::txn::rejected(StoreError::Importing),
             WriteOutcome::Refused(why) => error(why),
             // These bytes stay damaged: the client has to send them again.
             WriteOutcome::Damaged => ApiError::new(
@@ -132,16 +136,16 @@ pub fn stale_settings() -> ApiError {
 }
 
 /// The API error for a rejected read.
-fn read_error(why: ReadRefusal) -> ApiError {
+fn read_error(why: ReadError) -> ApiError {
     match why {
         // The request is not at fault, so the client must be free to ask another node.
-        ReadRefusal::Refused(Refusal::UnknownMember) => {
+        ReadError::Refused(Refusal::UnknownMember) => {
             let why = "this node is not a member: it was removed, or has not finished joining. \
                        Try another node";
             ApiError::new(ErrorKind::Removed, why)
         }
-        ReadRefusal::Refused(why) => error(why),
-        ReadRefusal::Starting => ApiError::starting(),
+        ReadError::Refused(why) => error(why),
+        ReadError::Starting => ApiError::starting(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Which keys a request may use in a group, now that the map may have changed since it was routed.
 
 use super::{Group, Origin};
-use crate::Answer;
+use crate::HttpResult;
 use crate::groups::{old_map, wrong_range};
 use axum::body::Body;
 use axum::http::Response;
@@ -23,11 +23,11 @@ pub enum Fence {
 }
 
 impl Origin<'_> {
-    /// The error for keys that a hand-over has taken from a store, for now or for good.
+    /// The error for keys that are migrating or have migrated.
     pub(super) fn lacks_keys(self, why: StoreError) -> ApiError {
         match why {
             StoreError::Moved if !self.names_range => old_map(),
-            _ => crate::txn::refused(why),
+            _ => crate::txn::rejected(why),
         }
     }
 
@@ -56,7 +56,7 @@ impl Group {
         }
     }
 
-    /// Refuses keys of a range that a client has sent to `main` by name.
+    /// Rejects keys that belong to a range if this group is `main`.
     pub fn check_claims(&self, keys: impl FnOnce() -> Vec<Keys>) -> Result<(), ApiError> {
         let settings = self.node.settings();
         if self.range.is_some() || settings.ranges.ranges.is_empty() {
@@ -68,8 +68,8 @@ impl Group {
             .map_or(Ok(()), |range| Err(wrong_range(range)))
     }
 
-    /// Checks that keys that were routed to `main` still belong there. Its map is also its fence: a client
-    /// that names it must not take a key that was handed over for absent.
+    /// Checks that keys routed to `main` still belong there. A client that selects `main` must not
+    /// mistake a migrated key for a missing one.
     pub fn check_map<K: IntoIterator<Item = Keys>>(
         &self,
         origin: Origin,
@@ -103,9 +103,9 @@ impl Group {
         }
     }
 
-    /// Adds the range whose revision an answer has.
-    pub fn with_range(&self, answer: Answer) -> Answer {
-        let mut response: Response<Body> = answer?;
+    /// Adds the header that names the range of a response's revision.
+    pub fn with_range(&self, result: HttpResult) -> HttpResult {
+        let mut response: Response<Body> = result?;
         if let Some(name) = self
             .range
             .as_ref()

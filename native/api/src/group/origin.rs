@@ -11,7 +11,7 @@ use crate::service::Client;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
-use raftwerk_node::forward::Patience;
+use raftwerk_node::forward::RetryWindow;
 use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use serde::de::DeserializeOwned;
@@ -32,7 +32,7 @@ pub struct Origin<'a> {
     pub unconfirmed: Option<u64>,
     /// When the client stops waiting, if it has said so.
     pub deadline: Option<Instant>,
-    pub patience: Patience,
+    pub retry_window: RetryWindow,
 }
 
 impl Origin<'static> {
@@ -44,7 +44,7 @@ impl Origin<'static> {
         has_session: false,
         unconfirmed: None,
         deadline: None,
-        patience: Patience::Short,
+        retry_window: RetryWindow::Short,
     };
 }
 
@@ -75,11 +75,12 @@ impl Client for ApiCall {
             caller: &self.caller,
             forwarded: self.forwarded(),
             names_range: self.names_range() && !self.is_routed_to_range(),
-            // Routes without sessions refuse the header, and the others need the sequence number too.
+            // Routes without sessions reject the header, and the others also require the sequence
+            // number.
             has_session: self.headers.contains_key(HEADER_SESSION),
             unconfirmed: self.unconfirmed,
             deadline: None,
-            patience: Patience::Short,
+            retry_window: RetryWindow::Short,
         }
     }
 }

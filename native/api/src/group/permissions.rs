@@ -3,19 +3,19 @@
 use super::{Group, Origin, Served, stale_settings};
 use crate::groups::leases_of;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Store};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::{Caller, Rights};
+use raftwerk_node::access::{Caller, Permissions};
 use raftwerk_wire::access::{AccessError, Right};
 use std::sync::LazyLock;
 
 /// Stands in for the store when a check involves no lease.
 static NO_LEASES: LazyLock<Store> = LazyLock::new(Store::new);
 
-type Check<'a> = &'a (dyn Fn(Rights, &Store) -> Result<(), AccessError> + Sync);
+type Check<'a> = &'a (dyn Fn(Permissions, &Store) -> Result<(), AccessError> + Sync);
 
 impl Group {
     /// Checks the permissions for a write.
@@ -25,8 +25,8 @@ impl Group {
             Command::Transaction(transaction) => !leases_of(transaction).is_empty(),
             _ => false,
         };
-        self.check(caller, has_leases, &|rights, store| {
-            rights.command(command, store)
+        self.check(caller, has_leases, &|permissions, store| {
+            permissions.command(command, store)
         })
         .await
     }
@@ -40,8 +40,8 @@ impl Group {
     ) -> Result<Served<QueryResult>, ApiError> {
         // A renewal takes effect as it is read.
         if let Query::KeepAlive(id) = query {
-            self.check(origin.caller, true, &|rights, store| {
-                rights.lease(Right::Write, id, store)
+            self.check(origin.caller, true, &|permissions, store| {
+                permissions.lease(Right::Write, id, store)
             })
             .await?;
         }
@@ -49,8 +49,8 @@ impl Group {
         if let Query::Range(range) = &query
             && !matches!(range.keys, Keys::One(_))
         {
-            self.node.authorize(origin.caller, |rights| {
-                rights.keys(Right::Read, &range.keys)
+            self.node.authorize(origin.caller, |permissions| {
+                permissions.keys(Right::Read, &range.keys)
             })?;
         }
         let found = self.read(origin, path, &query).await?;
@@ -58,8 +58,8 @@ impl Group {
         if found.node == self.node.id {
             self.check_settings(origin)?;
             let has_lease = matches!(query, Query::Lease(_) | Query::LeaseToChange(_));
-            self.check(origin.caller, has_lease, &|rights, store| {
-                allows(&rights, &query, store)
+            self.check(origin.caller, has_lease, &|permissions, store| {
+                allows(&permissions, &query, store)
             })
             .await?;
             self.check_map(origin, || query.keys())?;
@@ -93,26 +93,29 @@ impl Group {
     ) -> Result<(), ApiError> {
         if has_leases
             && self.has_store()
-            && self.node.authorize(caller, |rights| rights.root()).is_err()
+            && self
+                .node
+                .authorize(caller, |permissions| permissions.root())
+                .is_err()
         {
             let store = Box::pin(self.store(false)).await?;
             return Ok(self
                 .node
-                .authorize(caller, |rights| check(rights, &store))?);
+                .authorize(caller, |permissions| check(permissions, &store))?);
         }
         Ok(self
             .node
-            .authorize(caller, |rights| check(rights, &NO_LEASES))?)
+            .authorize(caller, |permissions| check(permissions, &NO_LEASES))?)
     }
 }
 
-fn allows(rights: &Rights, query: &Query, store: &Store) -> Result<(), AccessError> {
+fn allows(permissions: &Permissions, query: &Query, store: &Store) -> Result<(), AccessError> {
     match query {
-        Query::Range(range) => rights.keys(Right::Read, &range.keys),
-        Query::Watch { watch, .. } => rights.keys(Right::Read, &watch.keys),
-        Query::LeaseToChange(id) => rights.change_lease(*id, store),
-        Query::Lease(id) => rights.lease(Right::Read, *id, store),
+        Query::Range(range) => permissions.keys(Right::Read, &range.keys),
+        Query::Watch { watch, .. } => permissions.keys(Right::Read, &watch.keys),
+        Query::LeaseToChange(id) => permissions.change_lease(*id, store),
+        Query::Lease(id) => permissions.lease(Right::Read, *id, store),
         Query::Barrier | Query::KeepAlive(_) | Query::LeaseTime(_) => Ok(()),
-        Query::LeasesAfter(_) | Query::All | Query::AllWithLog => rights.root(),
+        Query::LeasesAfter(_) | Query::All | Query::AllWithLog => permissions.root(),
     }
 }

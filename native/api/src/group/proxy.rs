@@ -5,7 +5,7 @@ use super::Group;
 use crate::groups::{HEADER_ROUTED, address};
 use crate::limits::{CONNECT, FORWARD};
 use crate::login::Logins;
-use crate::{Answer, ApiCall};
+use crate::{ApiCall, HttpResult};
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use raftwerk_net::client::channel::{Requests, Responses};
 use raftwerk_net::limits::REQUEST_HEAD_BYTES;
@@ -26,14 +26,14 @@ impl Group {
     pub fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
         let (settings, leader) = (self.node.settings(), self.leader.borrow().leader);
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
-        let answers = |node| node == self.node.id || self.node.peers.state(node).0;
-        let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, answers));
+        let is_reachable = |node| node == self.node.id || self.node.peers.state(node).0;
+        let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, is_reachable));
         let none = || self.with_advice(ApiError::no_leader());
         best.ok_or_else(none)
     }
 
     /// Proxies a `GET` with a streaming response.
-    pub async fn proxy_get(&self, call: &ApiCall) -> Answer {
+    pub async fn proxy_get(&self, call: &ApiCall) -> HttpResult {
         let node = self.holder(call.forwarded())?;
         check_size(&call.target, &self.proxy_headers(call))?;
         self.node.takes_part(false)?;
@@ -85,7 +85,7 @@ impl Group {
     }
 
     /// Returns `None` if the node is unreachable or stopping.
-    async fn get_at(&self, node: u64, call: &ApiCall) -> Option<Answer> {
+    async fn get_at(&self, node: u64, call: &ApiCall) -> Option<HttpResult> {
         let (url, request) = self.proxy_request(node, &call.target, self.proxy_headers(call))?;
         let channel = self.node.channel_to(node);
         let response = channel.get(&url, request).await.ok()?;

@@ -9,11 +9,11 @@ use crate::groups::old_map;
 use crate::limits::{HEALTH, LEADERLESS};
 use raftwerk_channels::call::Completion;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{QueryResult, ReadResult, TimeToLive};
+use raftwerk_channels::inbox::reply::{QueryResult, ReadResult, TimeToLive};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::background;
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Executor;
 use raftwerk_node::{Request, Subject};
@@ -47,7 +47,13 @@ impl Group {
                 Executor::Here | Executor::LeaderHere | Executor::Direct => None,
                 Executor::Leader | Executor::Any => Some(self.query_envelope(origin, path, query)?),
             };
-            self.call(origin, call, query.clone(), envelope, Part::default())
+            self.call(
+                origin,
+                call,
+                query.clone(),
+                envelope,
+                Reservation::default(),
+            )
         };
         match result.await? {
             Completion::Read(found) => self.served(origin, query.keys().as_ref(), found),
@@ -139,7 +145,7 @@ impl Group {
         let envelope = Some(self.envelope(origin, operation.clone()));
         Ok(
             match self
-                .call(origin, call, Query::All, envelope, Part::default())
+                .call(origin, call, Query::All, envelope, Reservation::default())
                 .await?
             {
                 Completion::Read(found) => {
@@ -199,7 +205,7 @@ impl Group {
             }
             _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
             QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
-            QueryResult::Undecided(why) => Err(crate::txn::refused(why)),
+            QueryResult::Undecided(why) => Err(crate::txn::rejected(why)),
             result => Ok(Served {
                 result,
                 node: self.node.id,

@@ -29,8 +29,8 @@ impl Group {
         with(error, self.advice())
     }
 
-    /// The same for a request that has waited in vain for a hand-over, if one of its groups cannot work.
-    pub fn with_advice_on_hand_over(&self, error: ApiError) -> ApiError {
+    /// Adds advice to a request that timed out on a migration, if one of its groups is unavailable.
+    pub fn with_migration_advice(&self, error: ApiError) -> ApiError {
         let advice = self.node.machine.view().obstacle_to_hand_over();
         with(error, advice)
     }

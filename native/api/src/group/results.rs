@@ -4,12 +4,12 @@ use super::{Group, Kind, Origin, Served};
 use crate::forwarding::{Operation, Reply};
 use raftwerk_channels::call::Envelope;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{LeaseState, QueryResult, TimeToLive};
+use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, TimeToLive};
 use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, Lease, OperationAnswer, RangeResult, Store, StoreError};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::lease::LeaseList;
 
 /// The result type of some [`Query`].
@@ -45,7 +45,7 @@ from_result! {
     Lease(Option<LeaseState>) sized by lease_bytes,
     LeaseTime(TimeToLive),
     Leases(LeaseList),
-    Watcher(Result<Watcher, WatchRefusal>),
+    Watcher(Result<Watcher, OpenWatchError>),
     All(Box<Store>),
 }
 

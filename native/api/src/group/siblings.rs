@@ -61,7 +61,7 @@ impl Group {
             .read(Origin::NODE, Some(ReadPath::Leader), &count)
             .await?;
         let found: Result<RangeResult, StoreError> = found.typed().result;
-        Ok(found.map_err(crate::txn::refused)?.count)
+        Ok(found.map_err(crate::txn::rejected)?.count)
     }
 
     fn sibling_parts(&self, keys: &Keys) -> Vec<Keys> {

@@ -10,18 +10,17 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 impl Group {
-    /// Asks the event loop a question that does not wait behind the requests of clients. `None`: it does not
-    /// answer in time.
+    /// Queries the event loop ahead of client requests. Returns `None` on timeout.
     pub async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> Urgent) -> Option<T> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, result) = oneshot::channel();
         self.replica.as_ref()?.inbox.urgent(question(reply));
-        timeout(HEALTH, answer).await.ok()?.ok()
+        timeout(HEALTH, result).await.ok()?.ok()
     }
 
     /// The status of this node, as its event loop knows it, with the connections to the members.
     ///
     /// # Errors
-    /// The event loop does not answer.
+    /// The event loop is unresponsive.
     pub async fn status(&self) -> Result<Status, ApiError> {
         let mut status = self.ask(Urgent::Status).await.ok_or_else(silent)?;
         self.node.fill_in(&mut status.members);
@@ -46,7 +45,7 @@ impl Group {
     }
 }
 
-/// The error if the event loop does not answer.
+/// The error for an unresponsive event loop.
 pub fn silent() -> ApiError {
     let why = "the node is unresponsive: it is overloaded, blocked on disk I/O, or stopped";
     ApiError::new(ErrorKind::Unhealthy, why)

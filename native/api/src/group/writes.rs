@@ -6,7 +6,7 @@ use raftwerk_channels::call::{Completion, Envelope, Lane};
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::{Answer, Command, Request, StoreError};
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::Reservation;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
@@ -27,7 +27,7 @@ impl Group {
     }
 
     /// Writes an entry regardless of alarms.
-    pub async fn submit(
+    pub async fn write_despite_alarms(
         &self,
         origin: Origin<'_>,
         entry: Payload,
@@ -41,7 +41,7 @@ impl Group {
     /// What happened instead, and whether the write may still happen.
     pub async fn execute(&self, command: Command) -> Result<Answer, ApiError> {
         let request = Request::from(command).encode().into();
-        let applied = self.submit(Origin::NODE, request).await?;
+        let applied = self.write_despite_alarms(Origin::NODE, request).await?;
         self.catch_up().await;
         Ok(applied.answer)
     }
@@ -53,7 +53,7 @@ impl Group {
         entry: Payload,
         lane: Lane,
     ) -> Result<AppliedWrite, ApiError> {
-        let mut memory = Part::default();
+        let mut memory = Reservation::default();
         if entry.len() > BUDGET_SMALL && !origin.forwarded {
             let admitted = Box::pin(timeout(
                 origin.queue_timeout(),
@@ -102,7 +102,10 @@ impl Group {
 
     /// Without the store, this node can check neither the quota nor the permissions for a lease's keys.
     fn has_checked(&self, origin: Origin) -> bool {
-        let is_root = || self.node.authorize(origin.caller, |rights| rights.root());
+        let is_root = || {
+            self.node
+                .authorize(origin.caller, |permissions| permissions.root())
+        };
         self.has_store() || (self.node.quota_bytes.is_none() && is_root().is_ok())
     }
 }
@@ -114,7 +117,7 @@ fn unless_moved(origin: Origin, applied: AppliedWrite) -> Result<AppliedWrite, A
         }
         // The session remembers that this write was rejected (`Command::void`).
         Answer::Refused(StoreError::NoSuchHandOver) if origin.has_session => {
-            Err(crate::txn::refused(StoreError::Moved))
+            Err(crate::txn::rejected(StoreError::Moved))
         }
         _ => Ok(applied),
     }

@@ -1,7 +1,7 @@
 //! The headers of HTTP that make a request conditional (RFC 9110, section 13).
 //!
-//! Such a header protects a value, so a write honours it or is refused; it is never ignored. The
-//! tag of a value is the revision that wrote it.
+//! A conditional header protects a value, so a write either honors it or is rejected. A value's ETag is
+//! the revision that wrote it.
 
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};

@@ -1,5 +1,5 @@
-//! `PUT /v1/kv/{key}?lease=`. Only a transaction can put a key under a lease, so the write becomes
-//! one, and its answer becomes that of a plain write.
+//! `PUT /v1/kv/{key}?lease=`. Only a transaction can attach a lease, so the put is converted to one,
+//! and its result is converted back.
 
 use crate::leases;
 use raftwerk_kv::{
@@ -37,7 +37,7 @@ pub fn command(put: Put, expect: Option<Expect>) -> Command {
     })
 }
 
-/// The answer of such a transaction as that of a plain write. Other answers stay as they are.
+/// Converts such a transaction's result to a plain put result. Other results are unchanged.
 pub fn plain(answer: Answer) -> Answer {
     let Answer::Transaction { answers, .. } = &answer else {
         return answer;

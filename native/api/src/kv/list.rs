@@ -1,13 +1,13 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{fitting, json_bound, limit_of, long_page, merged, path_of};
+use super::{fitting, json_bound, large_page, limit_of, merged, path_of};
 use crate::group::{Group, Origin, Served};
 use crate::groups::{Groups, across};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::query::{Query, bytes};
 use crate::service::{Context, Lookup, Operation};
-use crate::txn::refused;
-use crate::{Answer, ApiCall, json};
+use crate::txn::rejected;
+use crate::{ApiCall, HttpResult, json};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -29,14 +29,14 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// The keys that are left for this page and those after it.
+    /// The keys from this page onward.
     pub fn remaining(&self) -> Keys {
         Keys::prefix(&self.prefix).after(self.after.as_deref())
     }
 }
 
 /// `GET /v1/kv?prefix=&limit=&next=&revision=`.
-pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = path_of(&query)?;
@@ -57,7 +57,7 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
             let (page, served) = found.split();
             let response = match json_bound(&page.items) {
                 ..=BUDGET_MEDIUM => json(StatusCode::OK, &shown(&page)),
-                _ => long_page::respond(page).await?,
+                _ => large_page::respond(page).await?,
             };
             group.with_range(Ok(served.stamp(response, path)))
         }
@@ -123,7 +123,7 @@ pub async fn read(
         .at(group, origin)
         .await?
         .split();
-    let found = found.map_err(refused)?;
+    let found = found.map_err(rejected)?;
     let page = Page {
         items: found.items,
         more: found.more,
@@ -133,14 +133,14 @@ pub async fn read(
     Ok(served.with(page))
 }
 
-/// As much of a page as fits into an answer.
+/// As much of a page as fits in a response.
 pub fn shown(page: &Page) -> ListPage {
     let items = fitting(&page.items, &mut { LIST_BYTES });
     let rest = without_items(page, items.len());
     ListPage { items, ..rest }
 }
 
-/// What stands beside the first `count` items of a page.
+/// The metadata of a page with `count` items.
 pub fn without_items(page: &Page, count: usize) -> ListPage {
     let more = page.more || count < page.items.len();
     let last = page.items[..count].last();

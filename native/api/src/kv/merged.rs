@@ -60,7 +60,7 @@ impl Merger {
     }
 }
 
-/// Reads only those groups that can still reach into the page.
+/// Reads only the groups that can contribute to the page.
 pub async fn page(
     cx: &Context<'_>,
     listing: &Listing,

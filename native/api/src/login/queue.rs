@@ -1,5 +1,5 @@
-//! The order in which passwords are hashed. Addresses take turns, and so do the user names of one address.
-//! So a client that fails again and again, on however many connections, delays another one by a hash or two.
+//! A fair queue for password hashing, round-robin by address and then by user. A client that keeps
+//! failing delays others by only a hash or two, however many connections it uses.
 
 use raftwerk_net::grpc::deadline;
 use raftwerk_wire::access::AccessError;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 /// Passwords of one address that wait.
 const OF_ADDRESS: usize = 512;
 
-/// Those of them that are for the same user.
+/// Queued passwords per address and user.
 const OF_NAME: usize = 384;
 
 /// Names that agree in this many characters share a line.
@@ -25,7 +25,7 @@ pub static HASHING: LazyLock<Queue> = LazyLock::new(|| {
     Queue::new((cores / 2).max(1))
 });
 
-/// See the module. A password passes the line of its name, that of its address, and the common one.
+/// A password passes through its user's queue, its address's queue and the global queue.
 pub struct Queue {
     threads: usize,
     names: Lines<(Option<IpAddr>, String)>,
@@ -33,8 +33,8 @@ pub struct Queue {
     common: Arc<Semaphore>,
 }
 
-/// The right to hash one password.
-pub type Turn = Vec<OwnedSemaphorePermit>;
+/// Permission to hash one password.
+pub type Permit = Vec<OwnedSemaphorePermit>;
 
 impl Queue {
     fn new(threads: usize) -> Queue {
@@ -46,11 +46,11 @@ impl Queue {
         }
     }
 
-    /// Waits for the turn of a password.
+    /// Waits until a password may be hashed.
     ///
     /// # Errors
-    /// Too many of the same address are waiting, or the turn has not come in time.
-    pub async fn turn(&self, from: Option<IpAddr>, name: &str) -> Result<Turn, AccessError> {
+    /// The address's queue is full, or the wait timed out.
+    pub async fn acquire(&self, from: Option<IpAddr>, name: &str) -> Result<Permit, AccessError> {
         // The name stays in memory as a key, and anybody can send a long one.
         let name: String = name.chars().take(NAME_CHARACTERS).collect();
         let lines = [
@@ -59,14 +59,14 @@ impl Queue {
             Arc::clone(&self.common),
         ];
         let passed = async {
-            let mut turn = Vec::new();
+            let mut permit = Vec::new();
             for line in lines {
-                turn.extend(line.acquire_owned().await);
+                permit.extend(line.acquire_owned().await);
             }
-            turn
+            permit
         };
-        let turn = timeout_at(deadline::of_turn(Instant::now()), passed);
-        turn.await.or(Err(AccessError::Busy))
+        let permit = timeout_at(deadline::for_queue(Instant::now()), passed);
+        permit.await.or(Err(AccessError::Busy))
     }
 }
 
@@ -96,13 +96,13 @@ mod tests {
     use super::*;
     use futures_util::future::join_all;
 
-    /// The order in which these get their turn, if they all come at once.
+    /// The order in which these are served if they arrive together.
     async fn order(logins: &[(u8, &str)]) -> Vec<usize> {
         let (queue, order) = (&Queue::new(1), &Mutex::new(Vec::new()));
         let log_in = |(number, &(host, name)): (usize, &(u8, &'_ str))| {
             let (from, name) = (Some(IpAddr::from([127, 0, 0, host])), name.to_string());
             async move {
-                let _turn = queue.turn(from, &name).await.expect("nobody is refused");
+                let _permit = queue.acquire(from, &name).await.expect("nobody is refused");
                 order.lock().expect("sound").push(number);
                 tokio::task::yield_now().await;
             }

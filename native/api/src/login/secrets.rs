@@ -95,8 +95,8 @@ pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128)>
 
 /// The number by which a caller knows a session of the store.
 ///
-/// The store's ids are easy to guess, and whoever names a session can fetch its last answer or
-/// close it. So each user gets the ids encrypted with a key of its own.
+/// The store's session IDs are guessable, and an ID is enough to replay a session's last response or
+/// close it. So IDs are encrypted with a per-user key.
 #[must_use]
 pub fn hide_session(access: &Access, caller: &Caller, id: u64) -> u64 {
     feistel(access, caller, id, 0..8)

@@ -1,5 +1,5 @@
-//! How `raftwerk play` keeps watching and breaking its nodes when users are enabled: it starts them
-//! with a random key in the environment, and shows that key in its own requests.
+//! Authenticates `raftwerk play` to its nodes. It starts them with a random key in the environment, and
+//! presents that key in its requests.
 
 use super::secrets::{self, random_secret};
 use axum::http::{HeaderMap, HeaderValue};

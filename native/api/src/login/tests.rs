@@ -49,10 +49,10 @@ async fn a_password_that_was_wrong_works_when_it_has_been_set() {
         logins.identify(access, shown).await
     };
     assert_eq!(shown(&access).await, Err(AccessError::BadPassword));
-    // A second attempt needs no turn.
-    let turn = HASHING.turn(None, ROOT).await.unwrap();
+    // A second attempt needs no permit.
+    let permit = HASHING.acquire(None, ROOT).await.unwrap();
     assert_eq!(shown(&access).await, Err(AccessError::BadPassword));
-    drop(turn);
+    drop(permit);
     let change = Change::SetPassword(ROOT.into(), secrets::new_password("new"));
     access.change(change).unwrap();
     assert!(shown(&access).await.is_ok());
@@ -73,7 +73,7 @@ proptest! {
 #[tokio::test]
 async fn passwords_are_not_hashed_on_low_priority_threads() {
     let name = || std::thread::current().name().map(str::to_string);
-    let turn = HASHING.turn(None, "").await.unwrap();
-    let (hashing, _) = hash(turn, name).await.unwrap();
+    let permit = HASHING.acquire(None, "").await.unwrap();
+    let (hashing, _) = hash(permit, name).await.unwrap();
     assert_ne!(hashing, raftwerk_net::background::run(name).await.unwrap());
 }

@@ -7,7 +7,7 @@ use crate::group::Group;
 use crate::groups::{Groups, Scope};
 use crate::limits::MAX_NODE_ID;
 use crate::service::{ChangeSettings, Internal};
-use crate::{Answer, json};
+use crate::{HttpResult, json};
 use axum::extract::State;
 use axum::http::StatusCode;
 use raftwerk_net::problem::ApiError;
@@ -20,8 +20,8 @@ use std::time::Duration;
 /// A cluster that rejects writes must still be able to remove a member.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Answers with the id.
-pub async fn reserve(State(groups): State<Arc<Groups>>) -> Answer {
+/// Responds with the ID.
+pub async fn reserve(State(groups): State<Arc<Groups>>) -> HttpResult {
     let main = &groups.main;
     let members = main.status_with_members().await?.members;
     let next = |settings: &mut Settings| {

@@ -50,7 +50,7 @@ pub fn not_transferred(outcome: Outcome) -> ApiError {
     }
 }
 
-/// A membership change that is refused.
+/// The error for a rejected membership change.
 pub fn objection(why: Objection) -> ApiError {
     let (kind, detail) = match why {
         Objection::NotMember(id) => (ErrorKind::UnknownMember, format!("there is no member {id}")),

@@ -10,8 +10,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_net::background;
-use raftwerk_net::budget::delivery::Reading;
-use raftwerk_net::budget::{BODIES, share};
+use raftwerk_net::budget::delivery::Delivery;
+use raftwerk_net::budget::{INBOUND, share};
 use raftwerk_net::grpc::errors::BUSY;
 use raftwerk_net::grpc::{Messages, Outgoing, Status};
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -26,10 +26,10 @@ use tokio::time::{Instant, timeout};
 
 /// Streams that a node serves for another at the same time.
 const FORWARDED_STREAMS: usize = ETCD_CALLS + raftwerk_net::limits::WATCHES;
-/// Bytes of a forwarded stream that its client has not read yet, beside those whose memory is counted.
+/// Uncharged bytes that a stream may buffer for its client.
 const STREAM_PIECE_BYTES: usize = 64 << 10;
 /// Bytes of a longer response that come with one reply.
-const STREAM_LONG_PIECE_BYTES: usize = 1 << 20;
+const STREAM_LARGE_PIECE_BYTES: usize = 1 << 20;
 /// The streams of a node that has not even sent a ping for this long are ended.
 const STREAMS_SILENCE: Duration = Duration::from_secs(60);
 
@@ -133,7 +133,7 @@ pub fn replies(
 }
 
 impl Streams {
-    /// Takes a step. One that is out of turn, or whose stream has ended, loses its waiter.
+    /// Handles a step. If it is unexpected or its stream has ended, the waiter is dropped.
     fn take(
         &mut self,
         handlers: &impl Handlers,
@@ -151,7 +151,7 @@ impl Streams {
             (StreamStep::Next, Some(open)) => {
                 let _ = open
                     .asks
-                    .try_send((most.min(STREAM_LONG_PIECE_BYTES), waiter));
+                    .try_send((most.min(STREAM_LARGE_PIECE_BYTES), waiter));
             }
             (
                 StreamStep::Send,
@@ -186,7 +186,7 @@ impl Streams {
         let ((asks, asked), (messages, sent)) = (mpsc::channel(1), mpsc::channel(1));
         let (number, messages) = (request.stream, Some(messages));
         let opened = handlers.open(request, counted(sent));
-        let task = background::serve(share::inherit(answer(opened, asked).map(drop)));
+        let task = background::serve(share::inherit(respond(opened, asked).map(drop)));
         self.tasks.spawn(task.map(move |()| number));
         self.open.insert(number, OpenStream { asks, messages });
         Ok(())
@@ -197,7 +197,7 @@ impl Streams {
 fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
     let next = |mut sent: mpsc::Receiver<Step<Bytes>>| async move {
         let (message, waiter) = sent.recv().await?;
-        let part = BODIES.take(message.len()).await.ok_or(BUSY);
+        let part = INBOUND.take(message.len()).await.ok_or(BUSY);
         let _ = waiter.send(Reply::default());
         Some((part.map(|part| part.hold(message)), sent))
     };
@@ -205,7 +205,7 @@ fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
 }
 
 /// Hands out the responses in pieces, until they end or the stream is closed.
-async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option<()> {
+async fn respond(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option<()> {
     let Opened {
         mut source,
         has_events,
@@ -213,8 +213,8 @@ async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option
     let (mut unsent, mut ask, mut last) = (Unsent::default(), None, None);
     loop {
         let has_room = last.is_none() && unsent.has_room(ask.is_some());
-        let has_news = !unsent.short.is_empty() || unsent.long.is_some() || last.is_some();
-        let reading = unsent.long.as_mut().map(|long| &long.reading);
+        let has_output = !unsent.short.is_empty() || unsent.large.is_some() || last.is_some();
+        let delivery = unsent.large.as_mut().map(|large| &large.delivery);
         tokio::select! {
             biased;
             // Before the source: a handler must not take a stream that is closed for one that is finished.
@@ -224,7 +224,7 @@ async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option
                 Some(Err(why)) => last = Some(why.into_reply()),
                 None => last = Some(Reply::default()),
             },
-            Some((most, waiter)) = async { ask.take() }, if has_news => {
+            Some((most, waiter)) = async { ask.take() }, if has_output => {
                 let answer = unsent.piece(most)?;
                 if let Some(last) = last.take_if(|_| unsent.short.is_empty()) {
                     return waiter.send(Reply { answer, ..last }).ok();
@@ -232,7 +232,7 @@ async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option
                 let more = true;
                 waiter.send(Reply { answer, more, ..Reply::default() }).ok()?;
             }
-            () = stalled(reading, has_events) => return None,
+            () = stalled(delivery, has_events) => return None,
         }
     }
 }
@@ -242,15 +242,15 @@ async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option
 struct Unsent {
     short: BytesMut,
     /// It follows the short ones, and is made while it is sent.
-    long: Option<Long>,
+    large: Option<Large>,
 }
 
-struct Long {
+struct Large {
     response: Outgoing,
     /// What is left of its current piece, and of all of it.
     piece: Bytes,
     left: usize,
-    reading: Reading,
+    delivery: Delivery,
 }
 
 impl Unsent {
@@ -261,7 +261,7 @@ impl Unsent {
         } else {
             BUDGET_SMALL
         };
-        self.long.is_none() && self.short.len() < most
+        self.large.is_none() && self.short.len() < most
     }
 
     fn add(&mut self, response: Outgoing) {
@@ -270,8 +270,8 @@ impl Unsent {
         if left <= BUDGET_SMALL {
             return self.short.extend(response);
         }
-        self.long = Some(Long {
-            reading: Reading::new(response.part.clone(), Instant::now()),
+        self.large = Some(Large {
+            delivery: Delivery::new(response.reservation.clone(), Instant::now()),
             response,
             piece: Bytes::new(),
             left,
@@ -282,19 +282,19 @@ impl Unsent {
     fn piece(&mut self, most: usize) -> Option<Bytes> {
         let mut piece = std::mem::take(&mut self.short);
         self.short = piece.split_off(most.min(piece.len()));
-        while let Some(long) = self.long.as_mut().filter(|_| piece.len() < most) {
-            if long.reading.is_overdue() {
+        while let Some(large) = self.large.as_mut().filter(|_| piece.len() < most) {
+            if large.delivery.is_overdue() {
                 return None;
             }
-            background::note(long.response.length());
-            if long.piece.is_empty() {
-                long.piece = long.response.next()?;
+            background::note(large.response.length());
+            if large.piece.is_empty() {
+                large.piece = large.response.next()?;
             }
-            let length = long.piece.len().min(most - piece.len());
-            piece.extend_from_slice(&long.piece.split_to(length));
-            long.reading.advance(length);
-            long.left -= length;
-            self.long.take_if(|long| long.left == 0);
+            let length = large.piece.len().min(most - piece.len());
+            piece.extend_from_slice(&large.piece.split_to(length));
+            large.delivery.advance(length);
+            large.left -= length;
+            self.large.take_if(|large| large.left == 0);
         }
         if self.short.is_empty() {
             // A stream that waits keeps no buffer.
@@ -304,11 +304,10 @@ impl Unsent {
     }
 }
 
-/// Returns when the long response, if there is one, has not been asked for in time. That is soon if others
-/// wait for memory.
-async fn stalled(reading: Option<&Reading>, has_events: bool) {
-    let Some(reading) = reading else {
+/// Completes when a pending large response hits the slow-reader timeout.
+async fn stalled(delivery: Option<&Delivery>, has_events: bool) {
+    let Some(delivery) = delivery else {
         return std::future::pending().await;
     };
-    reading.stalled(has_events).await;
+    delivery.stalled(has_events).await;
 }

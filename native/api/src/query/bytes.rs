@@ -40,8 +40,7 @@ pub fn unless_text(bytes: &[u8], text: &str) -> Option<String> {
     (text.as_bytes() != bytes).then(|| STANDARD.encode(bytes))
 }
 
-/// The bytes of a key or value of the API: those in base64 if there are any, else those of the
-/// text. `None`: the base64 is broken.
+/// The bytes of a key or value, from its base64 field if present. Returns `None` for invalid base64.
 #[must_use]
 pub fn exact(text: &str, base64: Option<&str>) -> Option<Vec<u8>> {
     match base64 {

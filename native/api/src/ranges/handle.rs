@@ -17,7 +17,7 @@ const BUSY: &str = "too many pending range or settings changes. Nothing was chan
 const STOPPED: &str = "outcome unknown: this node stopped, so the change may or may not happen. \
                        `raftwerk range list` shows the result";
 
-/// See the module.
+/// A handle for range placement.
 pub struct Ranges {
     pub(super) node: Arc<LocalNode>,
     main: Arc<Group>,
@@ -60,8 +60,8 @@ impl Ranges {
             .await
     }
 
-    /// Gives a hand-over of few keys the time to end.
-    pub(crate) async fn await_hand_over(&self) {
+    /// Waits briefly for a small migration to finish.
+    pub(crate) async fn await_migration(&self) {
         let mut changes = self.node.local_settings.changes();
         let ended = changes.wait_for(|settings| settings.ranges.hand_over.is_none());
         let _ = timeout(REQUEST / 2, ended).await;
@@ -69,14 +69,14 @@ impl Ranges {
 
     /// Whether the replicas of this node have caught up since its start.
     pub(crate) async fn replicas_have_caught_up(&self) -> bool {
-        let answer = timeout(
+        let result = timeout(
             HEALTH,
             self.node
                 .machine
                 .ask(|reply| NodeInput::HasCaughtUp(Caller::CaughtUp(reply))),
         )
         .await;
-        answer == Ok(Some(true))
+        result == Ok(Some(true))
     }
 
     async fn ask(&self, input: impl FnOnce(Caller) -> NodeInput) -> Result<(), ApiError> {

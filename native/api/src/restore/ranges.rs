@@ -66,7 +66,7 @@ impl Operation for AddRange<'_> {
         // A new cluster has no revisions to preserve, so it needs no migration.
         if groups.main.store(true).await?.revision() > 1 {
             map.change(change.clone()).await?;
-            map.await_hand_over().await;
+            map.await_migration().await;
         }
         let view = map.view().await?;
         if view.map.hand_over.is_some() {
@@ -93,11 +93,10 @@ impl Operation for AddRange<'_> {
     }
 }
 
-/// Tells a recovered range what its old group knew about hand-overs. Its bounds cannot change until it has its
-/// keys.
+/// Restores a recovered range's migration state. Its bounds cannot change until it has its keys.
 ///
-/// Once it has them, the source of a hand-over to it drops what it has sealed. So the restore has to say that
-/// it `brings` the keys of that hand-over.
+/// After that, the source of an incoming migration drops its sealed keys. So the restore must confirm
+/// that it `brings` them.
 pub async fn prepare_one(
     groups: &Groups,
     group: &Group,

@@ -5,7 +5,7 @@
 
 use crate::limits::{FORWARDED_REPLY_BYTES, WRITE_COMPARED_KEYS, WRITE_READ_KEYS};
 use raftwerk_kv::{Keys, Limits, Operation, Range, Store, Transaction};
-use raftwerk_net::limits::ANSWERS_BYTES;
+use raftwerk_net::limits::OUTBOUND_BYTES;
 
 /// Why a transaction was rejected without effect.
 #[derive(Debug, PartialEq, Eq)]
@@ -15,20 +15,21 @@ pub struct TooExpensive(pub String);
 pub const KEY_BYTES: usize = 256;
 
 /// With this many keys a response is beyond what a budget counts, whatever their values are.
-const COUNTED_KEYS: usize = ANSWERS_BYTES / 4 / KEY_BYTES;
+const COUNTED_KEYS: usize = OUTBOUND_BYTES / 4 / KEY_BYTES;
 
 /// The reads of a transaction may cover this many keys together, or twice the store if that is more.
 const TRANSACTION_KEYS: usize = 1 << 20;
 
-/// What a key takes in a response beside its name and its value, at most.
+/// The maximum encoded size of a key's metadata.
 const NUMBERS_BYTES: usize = 64;
 
 /// No key takes more in a response.
-const LONGEST_KEY_BYTES: usize = Limits::HIGHEST.value_bytes + (64 << 10);
+const MAX_ITEM_BYTES: usize = Limits::HIGHEST.value_bytes + (64 << 10);
 
-/// Refuses a transaction that visits too many keys. Deletions do not count: they cannot be repeated.
+/// Rejects a transaction that visits too many keys. Deletions are exempt, because they cannot be
+/// repeated.
 pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), TooExpensive> {
-    let read = longer_branch(transaction, &|operation| match operation {
+    let read = larger_branch(transaction, &|operation| match operation {
         Operation::Range(range) => keys_visited(range, store),
         _ => 0,
     });
@@ -55,7 +56,7 @@ pub fn compares_intervals(transaction: &Transaction) -> bool {
 }
 
 /// The bytes that a response can have. If `is_copy`, it comes from another node.
-pub fn longest_response(is_copy: bool) -> usize {
+pub fn max_response_bytes(is_copy: bool) -> usize {
     if is_copy {
         FORWARDED_REPLY_BYTES / 2
     } else {
@@ -67,16 +68,16 @@ pub fn longest_response(is_copy: bool) -> usize {
 pub fn may_exceed(transaction: &Transaction, store: &Store, most: usize) -> bool {
     let keys =
         |operation: &Operation| returned_by(operation).map_or(0, |range| store.keys_read(&range));
-    longer_branch(transaction, &keys) >= most / LONGEST_KEY_BYTES
+    larger_branch(transaction, &keys) >= most / MAX_ITEM_BYTES
 }
 
-/// Refuses a transaction whose response would have `most` bytes or more. This reads all its keys.
+/// Rejects a transaction whose response would reach `most` bytes. This reads all its keys.
 pub fn check_response(
     transaction: &Transaction,
     store: &Store,
     most: usize,
 ) -> Result<(), TooExpensive> {
-    let bytes = longer_branch(transaction, &|operation| {
+    let bytes = larger_branch(transaction, &|operation| {
         let found = returned_by(operation).and_then(|range| store.read(&range).ok());
         let items = found.iter().flat_map(|found| &found.items);
         items
@@ -131,7 +132,7 @@ pub fn bytes_of(reads: &[Range], store: &Store, is_copy: bool) -> Result<usize, 
         let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
         bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
         // The event loop runs on this thread, so the rest is not added up.
-        bytes += lengths.next().map_or(0, |_| ANSWERS_BYTES);
+        bytes += lengths.next().map_or(0, |_| OUTBOUND_BYTES);
     }
     Ok(bytes)
 }
@@ -148,9 +149,9 @@ fn keys_visited(range: &Range, store: &Store) -> usize {
 }
 
 /// The sum over the operations of a branch, for the branch in which that is greater.
-fn longer_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize) -> usize {
+fn larger_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize) -> usize {
     let size_of = |operation: &Operation| match operation {
-        Operation::Transaction(inner) => longer_branch(inner, size),
+        Operation::Transaction(inner) => larger_branch(inner, size),
         single => size(single),
     };
     let sum = |branch: &[Operation]| branch.iter().map(size_of).sum::<usize>();
@@ -252,8 +253,12 @@ mod tests {
                 1,
             )
         };
-        assert!(may_exceed(&delete(true), &store, longest_response(true)));
-        assert!(!may_exceed(&delete(false), &store, longest_response(true)));
+        assert!(may_exceed(&delete(true), &store, max_response_bytes(true)));
+        assert!(!may_exceed(
+            &delete(false),
+            &store,
+            max_response_bytes(true)
+        ));
         assert!(check_response(&delete(true), &store, bytes).is_err());
         assert!(check_response(&delete(true), &store, bytes + 1).is_ok());
         let last = Range {

@@ -68,8 +68,8 @@ impl Operation for LeaseKeys {
                 .await?
                 .result,
         );
-        cx.group.node.authorize(cx.origin.caller, |rights| {
-            rights.lease(Right::Read, id, &store)
+        cx.group.node.authorize(cx.origin.caller, |permissions| {
+            permissions.lease(Right::Read, id, &store)
         })?;
         let measured = background::run(move || {
             let bytes = store
@@ -100,7 +100,7 @@ impl Operation for LeaseIds {
             .result;
         cx.group
             .node
-            .authorize(cx.origin.caller, |rights| rights.root())?;
+            .authorize(cx.origin.caller, |permissions| permissions.root())?;
         Ok(store)
     }
 

@@ -1,10 +1,10 @@
-//! Reads. Point reads are answered in the event loop, and scans get a copy of the store.
+//! Point reads are served in the event loop, and scans get a copy of the store.
 
 use super::{Confirmation, Context, KEY_BYTES, Operation};
 use crate::group::{Fence, FromResult, Group, Origin, Served};
 use crate::limits::LIST_MAX;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{LeaseState, TimeToLive};
+use raftwerk_channels::inbox::reply::{LeaseState, TimeToLive};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
 use raftwerk_net::background;
@@ -73,13 +73,13 @@ impl Operation for Scan {
         let group = cx.group;
         let store = group.copy(cx.origin, self.path).await?.result;
         group.check_settings(cx.origin)?;
-        group.node.authorize(cx.origin.caller, |rights| {
+        group.node.authorize(cx.origin.caller, |permissions| {
             self.keys
                 .iter()
-                .try_for_each(|keys| rights.keys(Right::Read, keys))
+                .try_for_each(|keys| permissions.keys(Right::Read, keys))
         })?;
         for keys in &self.keys {
-            store.check_keys(keys).map_err(crate::txn::refused)?;
+            store.check_keys(keys).map_err(crate::txn::rejected)?;
         }
         for keys in &self.keys {
             group.check_fence(self.fence, keys)?;
@@ -106,7 +106,7 @@ pub async fn read_keys(
             .await
             .map_err(|_| ApiError::stopping())?
     };
-    // A lock call may wait for long after this read.
+    // A lock call keeps its reservation while it waits.
     response::shrink(
         found
             .as_ref()

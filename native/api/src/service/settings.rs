@@ -38,7 +38,7 @@ impl Operation for ChangeAccess {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let change = |settings: &mut Settings| {
-            settings.access.rights(cx.origin.caller)?.root()?;
+            settings.access.permissions(cx.origin.caller)?.root()?;
             settings.access.change(self.0.clone())
         };
         ChangeSettings(&change).execute(cx).await
@@ -58,7 +58,7 @@ impl Operation for ReadAccess {
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         cx.group.refresh_settings(true).await?;
         let settings = cx.group.node.settings();
-        settings.access.rights(cx.origin.caller)?.root()?;
+        settings.access.permissions(cx.origin.caller)?.root()?;
         Ok(settings)
     }
 

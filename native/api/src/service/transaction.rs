@@ -77,7 +77,7 @@ impl<'a> LargeWrite<'a> {
         let store = cx.group.copy(cx.origin, None).await?.result;
         let estimate = cost::check_work(self.transaction, &store)
             .and_then(|()| cost::bytes_of(&self.reads, &store, self.is_copy));
-        let limit = cost::longest_response(self.is_copy);
+        let limit = cost::max_response_bytes(self.is_copy);
         match estimate {
             Ok(bytes) if cost::may_exceed(self.transaction, &store, limit) => {
                 response::reserve(bytes).await?;

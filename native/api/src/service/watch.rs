@@ -3,7 +3,7 @@
 
 use super::{Context, KEY_BYTES, Operation, Scan};
 use crate::group::{Fence, Group, Served};
-use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_EVENTS};
+use crate::limits::{WATCH_BATCH_BYTES, WATCH_BATCH_EVENTS};
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::watches::Watcher;
 use raftwerk_core::ReadPath;
@@ -11,7 +11,7 @@ use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Update, Watch};
 use raftwerk_net::budget::response;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
-use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Operation for Subscribe {
             from_now: self.from_now,
         };
         let found = group.read_checked(cx.origin, self.path, query).await?;
-        let (opened, served) = found.typed::<Result<Watcher, WatchRefusal>>().split();
+        let (opened, served) = found.typed::<Result<Watcher, OpenWatchError>>().split();
         Ok(served.with(match opened {
             Ok(watcher) => Ok(Subscription {
                 group: Arc::clone(group),
@@ -57,8 +57,8 @@ impl Operation for Subscribe {
                 watcher,
                 fence,
             }),
-            Err(WatchRefusal::Compacted(compacted)) => Err(compacted),
-            Err(WatchRefusal::TooMany(limit)) => {
+            Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
+            Err(OpenWatchError::TooMany(limit)) => {
                 let why = format!(
                     "this node has reached its limit of {limit} watches; close one or use another \
                      node"
@@ -72,7 +72,7 @@ impl Operation for Subscribe {
 fn check(group: &Group, caller: &Caller, fence: Fence, keys: &Keys) -> Result<(), ApiError> {
     group
         .node
-        .authorize(caller, |rights| rights.keys(Right::Read, keys))?;
+        .authorize(caller, |permissions| permissions.keys(Right::Read, keys))?;
     group.check_fence(fence, keys)
 }
 
@@ -136,7 +136,7 @@ impl Subscription {
             if batch.fragment && !response::is_reserved() {
                 let mut rest = self.watcher.rest_of_revision();
                 if fragments {
-                    rest = rest.min(ETCD_WATCH_BYTES / EVENT_BYTES);
+                    rest = rest.min(WATCH_BATCH_BYTES / EVENT_BYTES);
                 }
                 // An event may carry both the new and the previous version of its key.
                 response::wait(2 * KEY_BYTES * (batch.events.len() + rest)).await;
@@ -158,11 +158,11 @@ impl Subscription {
             batch.events.extend(update.events.into_iter().map(convert));
             (batch.revision, batch.fragment) = (update.revision, update.fragment);
             batch.is_full = if batch.fragment {
-                fragments && bytes >= ETCD_WATCH_BYTES
+                fragments && bytes >= WATCH_BATCH_BYTES
             } else {
                 complete = batch.events.len();
-                bytes >= ETCD_WATCH_BYTES
-                    || complete >= ETCD_WATCH_EVENTS
+                bytes >= WATCH_BATCH_BYTES
+                    || complete >= WATCH_BATCH_EVENTS
                     || response::is_reserved()
             };
         }

@@ -89,9 +89,9 @@ impl Write {
         if let Command::Put { key, .. } | Command::Delete { key } = &self.request.command
             && self.detail != Detail::Revisions
         {
-            group
-                .node
-                .authorize(origin.caller, |rights| rights.key(Right::Read, key))?;
+            group.node.authorize(origin.caller, |permissions| {
+                permissions.key(Right::Read, key)
+            })?;
         }
         Ok(())
     }
@@ -117,9 +117,13 @@ impl Write {
             return Ok(());
         }
         let entry = Request::tagged(tag.session, tag.sequence, Command::void()).encode();
-        match group.submit(Origin::NODE, entry.into()).await?.answer {
+        match group
+            .write_despite_alarms(Origin::NODE, entry.into())
+            .await?
+            .answer
+        {
             Answer::Refused(StoreError::NoSuchHandOver) | Answer::UnknownSession => Ok(()),
-            // No key has ever moved, so the answer belongs to another write.
+            // No key has ever moved, so the cached result belongs to another write.
             _ if group.node.settings().ranges.hand_overs == 0 => Ok(()),
             Answer::StaleSequence { last } if last != tag.sequence => Ok(()),
             _ => {

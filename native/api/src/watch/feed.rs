@@ -58,7 +58,7 @@ impl Feed {
         if self.ended {
             return Ok(None);
         }
-        // A client that reads a long past must not keep the thread to itself.
+        // Replaying a large history must not monopolize the thread.
         consume_budget().await;
         let group = Arc::clone(&self.group);
         let item = tokio::select! {
@@ -93,8 +93,8 @@ impl Feed {
             return Err(crate::local_node::outside_error(&why));
         }
         if self.until == Until::LeaderIsLost {
-            let mut news = self.group.leader.clone();
-            let known = timeout(LEADERLESS, leadership::any(&mut news)).await;
+            let mut leaders = self.group.leader.clone();
+            let known = timeout(LEADERLESS, leadership::any(&mut leaders)).await;
             known.map_err(|_| ApiError::no_leader())?;
         }
         Ok(())

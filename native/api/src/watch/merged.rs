@@ -9,7 +9,7 @@ use super::stream::end;
 use super::{follows, range_is_gone};
 use crate::groups::{Groups, across, old_map};
 use crate::limits::{REQUEST, RETRY_DELAY};
-use crate::{Answer, ApiCall};
+use crate::{ApiCall, HttpResult};
 use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -57,7 +57,7 @@ pub async fn open(
     call: ApiCall,
     keys: Keys,
     mut names: Vec<String>,
-) -> Answer {
+) -> HttpResult {
     let query = call.parameters()?;
     let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
         let why = "the Last-Event-ID header must be an event ID, such as main:7,users:3";

@@ -10,7 +10,7 @@ use crate::recent::{self, RECENT, Source};
 use axum::body::{Body, Bytes};
 use futures_util::stream::try_unfold;
 use raftwerk_kv::{Change, Event, Update};
-use raftwerk_net::budget::{ANSWERS, Part, delivery};
+use raftwerk_net::budget::{OUTBOUND, Reservation, delivery};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::watch::WatchChange;
 use std::io;
@@ -70,8 +70,8 @@ impl Stream {
 async fn encode(update: &Update, mut continues: bool) -> Bytes {
     // A byte becomes at most six when it is escaped, and two more in base64. Memory becomes free:
     // clients that hold it and do not read are disconnected.
-    let part = ANSWERS
-        .wait_shared(8 * recent::bytes(update), &Part::default())
+    let part = OUTBOUND
+        .wait_shared(8 * recent::bytes(update), &Reservation::default())
         .await;
     let mut text = Vec::new();
     for event in &update.events {

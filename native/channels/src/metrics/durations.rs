@@ -1,4 +1,4 @@
-//! A histogram of durations. That of `prometheus-client` takes a lock for each one.
+//! A lock-free duration histogram. The one in `prometheus-client` locks for each sample.
 
 use super::text::Labels;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
@@ -14,7 +14,7 @@ const BOUNDS: [f64; 17] = [
     10.0, f64::MAX,
 ];
 
-/// See the module.
+/// A duration histogram.
 #[derive(Debug, Default)]
 pub struct Durations {
     counts: [AtomicU64; BOUNDS.len()],

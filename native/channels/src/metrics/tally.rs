@@ -6,7 +6,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// See the module. Each label has a `V`: a counter, or a histogram.
+/// A counter or histogram `V` for each label.
 #[derive(Debug)]
 pub struct Tally<L, V = AtomicU64>(OnceLock<Box<Link<L, V>>>);
 

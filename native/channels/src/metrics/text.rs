@@ -1,4 +1,4 @@
-//! The answer to `GET /metrics`: the names of the metrics, and their text.
+//! The metric names and text format of `GET /metrics`.
 
 use super::{Gauge, KINDS, Metrics};
 use prometheus_client::encoding::text::encode_registry;

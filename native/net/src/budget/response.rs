@@ -1,11 +1,11 @@
-//! Charges responses to [`ANSWERS`] on their way out.
+//! Charges responses to [`OUTBOUND`] on their way out.
 //!
 //! Each request runs inside an [`Account`], which holds its reservation. The transport grows or shrinks
 //! that to the actual response, and releases it once the client has read the bytes. So a handler cannot
 //! forget to pay. The service calls [`reserve`] before it builds something large, so that waiting
 //! requests use no memory.
 
-use super::{ANSWERS, Part};
+use super::{OUTBOUND, Reservation};
 use crate::limits::{BUDGET_SMALL, HTTP2_BUFFER_BYTES};
 use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
@@ -22,7 +22,7 @@ tokio::task_local! {
 /// The memory reserved for a request's next response.
 #[derive(Default)]
 pub struct Account {
-    part: Part,
+    reservation: Reservation,
     is_write: bool,
 }
 
@@ -36,8 +36,8 @@ impl Account {
         })
     }
 
-    fn take(&mut self) -> Part {
-        std::mem::take(&mut self.part).of_write(self.is_write)
+    fn take(&mut self) -> Reservation {
+        std::mem::take(&mut self.reservation).for_write(self.is_write)
     }
 }
 
@@ -46,7 +46,7 @@ impl Account {
 pub struct Exempt;
 
 /// Runs a request in a new account. Returns its output and its reservation.
-pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Output, Part)> {
+pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Output, Reservation)> {
     let mut account = Account::default();
     poll_fn(move |context| {
         account
@@ -61,7 +61,7 @@ pub fn scope<F: Future + Unpin>(mut request: F) -> impl Future<Output = (F::Outp
 /// No memory became available. Only a request that `is_safe` to repeat gives up.
 pub async fn charge(
     mut response: Response<Body>,
-    mut part: Part,
+    mut reservation: Reservation,
     is_safe: bool,
 ) -> Result<Response<Body>, ApiError> {
     let length = response.body().size_hint().exact().map(|it| it as usize);
@@ -70,42 +70,42 @@ pub async fn charge(
     {
         return Ok(response);
     }
-    part = part.of_write(!is_safe);
+    reservation = reservation.for_write(!is_safe);
     if let Some(length) = length {
-        if is_safe && !part.is_counted() {
-            part = allocate(length).await?;
+        if is_safe && !reservation.is_counted() {
+            reservation = allocate(length).await?;
         }
-        part = ANSWERS.grow(part, length).await;
-        part.shrink(length);
+        reservation = OUTBOUND.grow(reservation, length).await;
+        reservation.shrink(length);
         response
             .headers_mut()
             .insert(header::CONTENT_LENGTH, length.into());
     }
-    let hold = move |chunk| charge_chunk(chunk, part.clone()).map(Ok);
+    let hold = move |chunk| charge_chunk(chunk, reservation.clone()).map(Ok);
     Ok(response.map(|body| Body::from_stream(body.into_data_stream().and_then(hold))))
 }
 
 /// A chunk that fits in the connection's buffer needs no memory beyond that.
-async fn charge_chunk(chunk: Bytes, mut part: Part) -> Bytes {
+async fn charge_chunk(chunk: Bytes, mut reservation: Reservation) -> Bytes {
     if chunk.len() > HTTP2_BUFFER_BYTES {
-        part = ANSWERS.grow(part, chunk.len()).await;
+        reservation = OUTBOUND.grow(reservation, chunk.len()).await;
     }
-    part.hold_answer(chunk)
+    reservation.hold_response(chunk)
 }
 
 /// Grows the current reservation for a message that already exists. There is no timeout, because a write
 /// has been executed by now.
 pub(crate) async fn grow(bytes: usize) {
-    set(ANSWERS.grow(take(), bytes).await);
+    set(OUTBOUND.grow(take(), bytes).await);
 }
 
 /// Reserves memory outside any account.
 ///
 /// # Errors
 /// None became available in time.
-pub async fn allocate(bytes: usize) -> Result<Part, ApiError> {
+pub async fn allocate(bytes: usize) -> Result<Reservation, ApiError> {
     let why = "too many large responses are in flight. Nothing was done; try again shortly";
-    ANSWERS
+    OUTBOUND
         .take(bytes)
         .await
         .ok_or_else(|| ApiError::new(ErrorKind::Overloaded, why))
@@ -125,7 +125,7 @@ pub async fn reserve(bytes: usize) -> Result<(), ApiError> {
 /// The same without a timeout, for a response that can no longer be rejected.
 pub async fn wait(bytes: usize) {
     if release_if_less(bytes) {
-        set(ANSWERS.wait(bytes).await);
+        set(OUTBOUND.wait(bytes).await);
     }
 }
 
@@ -135,7 +135,7 @@ pub fn shrink(bytes: usize) {
         if bytes <= BUDGET_SMALL {
             account.take();
         } else {
-            account.part.shrink(bytes);
+            account.reservation.shrink(bytes);
         }
     });
 }
@@ -148,36 +148,36 @@ pub fn mark_write() {
 /// Whether the current request has a reservation.
 #[must_use]
 pub fn is_reserved() -> bool {
-    with(|account| account.part.is_counted())
+    with(|account| account.reservation.is_counted())
 }
 
 /// Takes the current reservation, for the message that is about to be sent.
 #[must_use]
-pub fn take() -> Part {
+pub fn take() -> Reservation {
     with(Account::take)
 }
 
 /// Lets the next message share a reservation that covers several.
-pub fn share(part: &Part) {
-    set(part.clone());
+pub fn share(reservation: &Reservation) {
+    set(reservation.clone());
 }
 
 /// Keeps the current reservation alive for work that may outlive its request.
-pub(crate) fn retain() -> Part {
-    with(|account| account.part.clone())
+pub(crate) fn retain() -> Reservation {
+    with(|account| account.reservation.clone())
 }
 
 /// Returns whether a larger reservation is needed. The old one is released first, to avoid deadlock.
 fn release_if_less(bytes: usize) -> bool {
-    let is_less = bytes > BUDGET_SMALL && with(|account| account.part.bytes()) < bytes;
+    let is_less = bytes > BUDGET_SMALL && with(|account| account.reservation.bytes()) < bytes;
     if is_less {
         drop(take());
     }
     is_less
 }
 
-fn set(part: Part) {
-    with(|account| account.part = part);
+fn set(reservation: Reservation) {
+    with(|account| account.reservation = reservation);
 }
 
 fn with<T: Default>(change: impl FnOnce(&mut Account) -> T) -> T {
@@ -190,14 +190,14 @@ fn with<T: Default>(change: impl FnOnce(&mut Account) -> T) -> T {
 mod tests {
     use super::*;
     use crate::budget::share;
-    use crate::limits::ANSWERS_BYTES;
+    use crate::limits::OUTBOUND_BYTES;
     use std::pin::pin;
 
     /// A connection's share has room for one response of this size.
-    const LARGE: usize = ANSWERS_BYTES / 5;
+    const LARGE: usize = OUTBOUND_BYTES / 5;
 
     fn has_room() -> bool {
-        ANSWERS.wait(LARGE).now_or_never().is_some()
+        OUTBOUND.wait(LARGE).now_or_never().is_some()
     }
 
     #[tokio::test]
@@ -209,7 +209,9 @@ mod tests {
                 if is_exempt {
                     response.extensions_mut().insert(Exempt);
                 }
-                let response = charge(response, Part::default(), true).await.unwrap();
+                let response = charge(response, Reservation::default(), true)
+                    .await
+                    .unwrap();
                 let mut body = response.into_body().into_data_stream();
                 let unsent = body.try_next().await.unwrap();
                 assert_eq!(has_room(), is_exempt);
@@ -230,8 +232,8 @@ mod tests {
                     }
                     Response::new(Body::from(vec![0; LARGE]))
                 });
-                let (response, part) = scope(handler).await;
-                let response = charge(response, part, true).await.unwrap();
+                let (response, reservation) = scope(handler).await;
+                let response = charge(response, reservation, true).await.unwrap();
                 let mut body = response.into_body().into_data_stream();
                 let unsent = body.try_next().await.unwrap();
                 drop(body);

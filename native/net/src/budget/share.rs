@@ -5,7 +5,7 @@
 //! The unit is not the address, since a proxy or a host may have all the clients of a node.
 
 use super::Pools;
-use super::delivery::Answers;
+use super::delivery::UnreadResponses;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 
@@ -16,10 +16,10 @@ tokio::task_local! {
 /// Most connections never need these, so each is made when it is first used.
 #[derive(Default)]
 pub(super) struct Share {
-    pub bodies: OnceLock<Pools>,
-    pub answers: OnceLock<Pools>,
+    pub inbound: OnceLock<Pools>,
+    pub outbound: OnceLock<Pools>,
     requests: OnceLock<Arc<Semaphore>>,
-    pub unread: Answers,
+    pub unread: UnreadResponses,
 }
 
 /// Serves a connection with a share of its own.

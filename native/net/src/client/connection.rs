@@ -2,7 +2,7 @@
 //! hyper hands back has certainly not left.
 
 use super::{Client, ClientError, Limits, Response, address, connect, dial};
-use crate::budget::ANSWERS;
+use crate::budget::OUTBOUND;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::client::conn::http1;
@@ -139,7 +139,7 @@ pub(super) async fn read(
     let (parts, body) = answer.into_parts();
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
-    let Some(part) = ANSWERS.take(length.min(limits.body)).await else {
+    let Some(part) = OUTBOUND.take(length.min(limits.body)).await else {
         let why = format!("not enough memory for the response from {authority}");
         return Err(ClientError::Unknown(why));
     };

@@ -3,8 +3,8 @@
 use super::errors::BUSY;
 use super::{Code, Messages, Outgoing, Responses, Status, deadline};
 use crate::background;
-use crate::budget::BODIES;
-use crate::budget::delivery::Reading;
+use crate::budget::INBOUND;
+use crate::budget::delivery::Delivery;
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
@@ -68,11 +68,11 @@ async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option
 
 /// A slow link may take its time, unless others wait for the memory of its message.
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
-    let part = BODIES.take(length).await.ok_or(BUSY)?;
+    let reservation = INBOUND.take(length).await.ok_or(BUSY)?;
     streams.lock().expect(id, length);
     let (mut message, began) = (Vec::with_capacity(length), Instant::now());
     while message.len() < length {
-        if began.elapsed() > SLOW_TIME && part.is_wanted() {
+        if began.elapsed() > SLOW_TIME && reservation.is_wanted() {
             return Err(LATE);
         }
         let goal = length.min(message.len() + SLOW_BYTES);
@@ -88,7 +88,7 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
         };
         timeout(BODY_TIMEOUT, step).await.or(Err(LATE))??;
     }
-    Ok(part.hold(message))
+    Ok(reservation.hold(message))
 }
 
 /// Sends the responses, and how they ended.
@@ -137,12 +137,12 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let bytes = message.length();
     let length = (bytes as u64).to_be_bytes();
     let (mut prefix, is_small) = (&length[3..], bytes <= BUDGET_SMALL);
-    let is_counted = message.part.is_counted();
-    let mut reading =
-        (is_counted || !is_small).then(|| Reading::new(message.part.clone(), Instant::now()));
+    let is_counted = message.reservation.is_counted();
+    let mut delivery = (is_counted || !is_small)
+        .then(|| Delivery::new(message.reservation.clone(), Instant::now()));
     let mut since_pause = 0;
     for piece in message {
-        // Only in a pause can the connection move to the background, and others have their turn.
+        // Yield, so that other tasks run and the connection can move to the background.
         background::note(bytes);
         if since_pause >= HTTP2_BUFFER_BYTES {
             since_pause = 0;
@@ -150,26 +150,26 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
         }
         since_pause += piece.len();
         let mut data = std::mem::take(&mut prefix).chain(piece);
-        let Some(reading) = &mut reading else {
+        let Some(delivery) = &mut delivery else {
             poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
             continue;
         };
-        if !Box::pin(send_long(streams, id, data, reading)).await {
+        if !Box::pin(send_large(streams, id, data, delivery)).await {
             return false;
         }
     }
     true
 }
 
-/// Sends a piece of a long message. Its client has less time if others wait for the memory.
-async fn send_long(
+/// Sends one chunk of a large message, subject to the slow-reader timeout.
+async fn send_large(
     streams: &SharedStreams,
     id: u32,
     mut data: impl Buf,
-    reading: &mut Reading,
+    delivery: &mut Delivery,
 ) -> bool {
-    reading.advance(data.remaining());
-    while !reading.is_overdue() {
+    delivery.advance(data.remaining());
+    while !delivery.is_overdue() {
         let before = data.remaining();
         let progress =
             poll_fn(
@@ -183,7 +183,7 @@ async fn send_long(
             is_done = progress => if is_done {
                 return true;
             },
-            () = reading.stalled(false) => break,
+            () = delivery.stalled(false) => break,
         }
     }
     false

@@ -27,14 +27,14 @@ const UNITS: [(u8, u64); 6] = [
 const LARGEST: u128 = 99_999_999;
 
 tokio::task_local! {
-    /// That of the call that is being polled.
+    /// The deadline of the call being polled.
     static DEADLINE: Instant;
 }
 
 /// Until when the request that calls this may wait in a queue that it has `joined`. If it has a deadline, it
 /// is that deadline which ends it.
 #[must_use]
-pub fn of_turn(joined: Instant) -> Instant {
+pub fn for_queue(joined: Instant) -> Instant {
     let deadline = DEADLINE.try_with(|deadline| *deadline);
     deadline.unwrap_or(joined) + QUEUE_WAIT
 }
@@ -94,7 +94,7 @@ mod tests {
         let deadline = Instant::now() + 100 * QUEUE_WAIT;
         for given in [Some(deadline), None] {
             let call = stream::once(async move {
-                assert_eq!(of_turn(Instant::now()) > deadline, given.is_some());
+                assert_eq!(for_queue(Instant::now()) > deadline, given.is_some());
                 Ok(bytes::Bytes::new().into())
             });
             assert!(limit(given, call.boxed()).next().await.unwrap().is_ok());

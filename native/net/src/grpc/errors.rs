@@ -16,12 +16,12 @@ pub const BUSY: Status = ResourceExhausted.says("etcdserver: too many requests")
 pub const NO_SPACE: Status = ResourceExhausted.says("etcdserver: mvcc: database space exceeded");
 /// The node is stopping.
 pub const STOPPED: Status = Unavailable.says("etcdserver: server stopped");
-/// No answer came in time; a write may have been executed.
+/// The request timed out. A write may have been executed.
 pub const TIMED_OUT: Status = Unavailable.says("etcdserver: request timed out");
 /// The request is too long.
 pub const TOO_LARGE: Status = InvalidArgument.says("etcdserver: request is too large");
 
-/// Whether no answer came in time, which etcd reports as [`TIMED_OUT`].
+/// Whether etcd would report this error as [`TIMED_OUT`].
 #[must_use]
 pub fn is_timeout(kind: ErrorKind) -> bool {
     use ErrorKind::{NoLeader, NoMajority, OutcomeUnknown, Timeout};

@@ -1,8 +1,8 @@
-//! A response on its way out. A long one is made piece by piece, no faster than its client reads.
+//! An outgoing gRPC message, and its memory. Large ones are encoded only as fast as the client reads.
 
 use super::{Code, Status};
 use crate::background;
-use crate::budget::{Part, response};
+use crate::budget::{Reservation, response};
 use crate::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
@@ -19,7 +19,7 @@ pub struct Outgoing {
     whole: Option<Bytes>,
     pieces: Option<Pieces>,
     /// The memory that it takes until it is sent.
-    pub part: Part,
+    pub reservation: Reservation,
 }
 
 type Encoder = Box<dyn FnOnce() -> Outgoing + Send>;
@@ -57,7 +57,7 @@ impl Outgoing {
     fn settle(mut self, memory: usize) -> Outgoing {
         // Its values are copies if they came from the leader.
         response::shrink(memory + self.length);
-        self.part = response::take();
+        self.reservation = response::take();
         self
     }
 
@@ -68,7 +68,7 @@ impl Outgoing {
             length,
             whole: None,
             pieces: Some(pieces),
-            part: Part::default(),
+            reservation: Reservation::default(),
         }
     }
 
@@ -85,7 +85,7 @@ impl From<Bytes> for Outgoing {
             length: whole.len(),
             whole: Some(whole),
             pieces: None,
-            part: Part::default(),
+            reservation: Reservation::default(),
         }
     }
 }

@@ -1,19 +1,19 @@
 //! Delivers a replica's replies. Permitted reads are looked up here, before the store changes again.
 
-use super::turn::Turn;
+use super::iteration::Iteration;
 use raftwerk_api::limits::LIST_MAX;
 use raftwerk_channels::call::Completion;
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{LeaseState, QueryResult, ReadResult, TimeToLive};
+use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, ReadResult, TimeToLive};
 use raftwerk_channels::node::Caller;
 use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadError, ReadPermit, Reply, WriteOutcome};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use tracing::error;
 
-impl Turn<'_> {
+impl Iteration<'_> {
     pub(super) fn deliver(&self, caller: Option<Caller>, reply: Reply) {
         self.count(&reply);
         let Some(Caller::Call(pending)) = caller else {
@@ -40,7 +40,7 @@ impl Turn<'_> {
                 self.own.metrics.refused.inc();
                 self.own.metrics.failed_proposals.inc();
             }
-            Reply::Read(Err(ReadRefusal::Refused(_)))
+            Reply::Read(Err(ReadError::Refused(_)))
             | Reply::Admin(AdminOutcome::Refused(_) | AdminOutcome::Impossible(_)) => {
                 self.own.metrics.refused.inc();
             }

@@ -1,6 +1,6 @@
 //! Reacts to changes of a replica's situation: its leader, its members, its disk, and its end.
 
-use super::turn::Turn;
+use super::iteration::Iteration;
 use crate::report::BROKEN;
 use raftwerk_channels::error::NodeError;
 
@@ -28,7 +28,7 @@ fn damage_error(entry: LogId) -> String {
     )
 }
 
-impl Turn<'_> {
+impl Iteration<'_> {
     /// In `main`: records what an output says about the nodes of the cluster.
     pub(super) fn note_members(&mut self, output: &Output) {
         if !self.is_main() {

@@ -25,7 +25,7 @@ use tracing::Span;
 
 /// A replica that is ready to run.
 pub struct Parts {
-    /// The group: 0 for `main`, or that of a range.
+    /// The group number, which is 0 for `main`.
     pub group: u32,
     /// Its core and its store, with their threads on the disk.
     pub booted: Booted,
@@ -43,7 +43,7 @@ pub struct Parts {
     pub span: Span,
 }
 
-/// See the module, and [`Parts`] for the fields of the same names. Dropping it waits for the disk.
+/// A replica's I/O state. [`Parts`] documents the shared fields. Dropping it waits for the disk.
 pub struct GroupDriver {
     pub(super) group: u32,
     pub(super) host: ServerHost,
@@ -56,7 +56,7 @@ pub struct GroupDriver {
     pub(super) metrics: Arc<Metrics>,
     pub(super) status: Status,
     pub(super) span: Span,
-    /// When it needs a turn even without input.
+    /// When it must run even without input.
     pub(super) due: Time,
     /// Whether the log had lost something at the start.
     pub(super) was_suspect: bool,
@@ -128,7 +128,7 @@ impl GroupDriver {
             metrics: parts.metrics,
             status: parts.status,
             span: parts.span,
-            // The first turn publishes the start, and handles the outputs of the boot.
+            // The first iteration publishes the initial state, and handles the boot outputs.
             due: Time(0),
             was_suspect,
             staged: Vec::new(),

@@ -1,7 +1,7 @@
 //! What a replica has to know about the server around it: its peers, its watches and its metrics.
 
 use super::group::Parts;
-use super::long_command::LongCommand;
+use super::large_command::LargeCommand;
 use crate::limits::KEYS_ON_THE_LOOP;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
@@ -9,7 +9,7 @@ use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
 
-use raftwerk_node::turn::{Execution, Turn};
+use raftwerk_node::apply_budget::{ApplyBudget, Execution};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
 use raftwerk_peers::Peers;
@@ -22,15 +22,15 @@ use tracing::warn;
 /// A leader warns at most this often that memory forces it to compact.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// See the module.
+/// The server's implementation of [`Host`].
 pub(super) struct ServerHost {
     group: u32,
     peers: Arc<Peers>,
     metrics: Arc<Metrics>,
     pub watches: Watches,
     inbox: Arc<Inbox>,
-    pub turn: Turn,
-    pub long_command: LongCommand,
+    pub budget: ApplyBudget,
+    pub large_command: LargeCommand,
     pub disk_full: bool,
 
     /// The revision of the store before the command that it executes.
@@ -47,8 +47,8 @@ impl ServerHost {
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
             inbox: Arc::clone(&parts.inbox),
-            turn: Turn::new(KEYS_ON_THE_LOOP),
-            long_command: LongCommand::None,
+            budget: ApplyBudget::new(KEYS_ON_THE_LOOP),
+            large_command: LargeCommand::None,
             disk_full: false,
 
             revision: parts.booted.store.revision(),
@@ -118,26 +118,26 @@ impl Host for ServerHost {
         command: &Payload,
         entry: &DecodedEntry,
     ) -> bool {
-        if self.long_command.is_done(index) {
+        if self.large_command.is_done(index) {
             return true;
         }
-        let place = self.turn.place(store, entry);
-        if place == Execution::Aside {
-            self.long_command.begin(store, index, command, &self.inbox);
+        let place = self.budget.place(store, entry);
+        if place == Execution::Background {
+            self.large_command.begin(store, index, command, &self.inbox);
         }
         place == Execution::Now
     }
 
     fn is_executing(&self) -> bool {
-        self.turn.is_over()
+        self.budget.is_over()
             || matches!(
-                self.long_command,
-                LongCommand::Running | LongCommand::Done(_)
+                self.large_command,
+                LargeCommand::Running | LargeCommand::Done(_)
             )
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
-        let finished = self.long_command.finish(store, index);
+        let finished = self.large_command.finish(store, index);
         finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
     }
 

@@ -25,7 +25,7 @@ struct Server<'a> {
 }
 
 impl Environment for Server<'_> {
-    fn answers(&self, node: u64) -> bool {
+    fn is_reachable(&self, node: u64) -> bool {
         self.peers.state(node).0
     }
 
@@ -99,7 +99,7 @@ impl EventLoop {
     fn output(&mut self, output: Output<Caller>) {
         let peers = &self.channels.peers;
         match output {
-            Output::Turn(group) => {
+            Output::Run(group) => {
                 let own = self.groups.iter_mut().find(|own| own.group == group);
                 own.into_iter().for_each(|own| own.due = Time(0));
             }

@@ -1,7 +1,7 @@
 //! Connects the replica to the snapshot thread, which does everything slow: it writes the store,
 //! decodes a received snapshot before the core sees it, and frees stores that are replaced.
 
-use super::turn::Turn;
+use super::iteration::Iteration;
 use raftwerk_core::{LogId, SnapshotMeta, Time};
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Store;
@@ -9,7 +9,7 @@ use raftwerk_node::Input;
 use raftwerk_node::node::Step;
 use tracing::{info, warn};
 
-impl Turn<'_> {
+impl Iteration<'_> {
     /// Handles a report of the snapshot thread.
     pub(super) fn snapshot_report(&mut self, now: Time, report: Report) {
         match report {

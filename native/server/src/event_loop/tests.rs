@@ -2,11 +2,11 @@
 
 mod damage;
 mod disk;
-mod long_command;
+mod large_command;
 mod rig;
 
 use super::*;
-use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_channels::observe::After;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_core::{EntryBody, Index, LogId, NodeId, Raft, ReadPath, Term};

@@ -5,7 +5,7 @@ use crate::limits::{
     CONFIRMED, CONFIRMED_ELECTIONS, LEAVE, LEAVE_BLOCKED, RANGE_REPORTS, TAKE_OVER,
 };
 use clap::Args;
-use raftwerk_api::limits::{HAND_OVER_PIECE_BYTES, REQUEST};
+use raftwerk_api::limits::{MIGRATION_CHUNK_BYTES, REQUEST};
 use raftwerk_core::Span;
 use raftwerk_node::admission::Admission;
 use raftwerk_node::node;
@@ -51,7 +51,7 @@ impl NodeOptions {
             placement: self.for_placement(checked),
             admission,
             confirmed_for: Some(Span(elections.max(CONFIRMED.as_micros() as u64))),
-            piece_bytes: HAND_OVER_PIECE_BYTES,
+            piece_bytes: MIGRATION_CHUNK_BYTES,
         }
     }
 

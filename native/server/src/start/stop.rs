@@ -18,7 +18,7 @@ use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use raftwerk_net::shutdown::ShutdownPhase;
-use raftwerk_node::forward::{End, Executor, Patience};
+use raftwerk_node::forward::{End, Executor, RetryWindow};
 use raftwerk_node::node::{Call, Failure, MAIN};
 use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Reply, Request};
 use std::time::Duration;
@@ -91,7 +91,7 @@ impl Node {
             let mut call = Call::new(
                 group,
                 Request::Admin(AdminRequest::Transfer(None)),
-                Patience::Short,
+                RetryWindow::Short,
             );
             call.policy.executor = Executor::LeaderHere;
             let (submission, ended) = Submission::new(call);

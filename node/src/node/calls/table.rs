@@ -1,7 +1,7 @@
 //! The calls in progress, with their states and timers.
 
 use crate::forward::{Executor, FORWARDED_QUEUE_WAIT, Outcome, Retry};
-use crate::node::rerouting::Refused;
+use crate::node::rerouting::Rerouted;
 use crate::node::tasks::TaskId;
 use crate::node::throttle::Throttle;
 use crate::node::{Attempt, AttemptId, Call, Caller, Failure, Output};
@@ -21,7 +21,7 @@ pub(in crate::node) enum Owner<C> {
     Caller(C),
     Task(TaskId),
     Confirmation,
-    Refused(Box<Refused<C>>),
+    Rerouted(Box<Rerouted<C>>),
     /// The call for a lock that has this number.
     Cleanup(u64),
     /// The expiry of this group's shared leases.
@@ -33,12 +33,12 @@ pub(in crate::node) enum Owner<C> {
 /// The calls in progress. The driver limits how many of its callers wait.
 #[derive(Clone)]
 pub(in crate::node) struct Calls<C> {
-    /// Those that have yet to take their first step.
+    /// Calls that have not started yet.
     pub(super) new: VecDeque<(Call, Owner<C>)>,
     pub(super) open: BTreeMap<AttemptId, Box<Open<C>>>,
     /// When the step of each ends.
     pub(super) timers: BTreeSet<(Time, AttemptId)>,
-    /// Those whose step has ended, and how.
+    /// Calls whose step has ended, with its result.
     pub(super) stepped: VecDeque<(Box<Open<C>>, Stepped)>,
     last_id: u64,
     /// When the latest backoff ends.
@@ -77,7 +77,7 @@ pub(super) struct Open<C> {
 
 #[derive(Clone, Copy)]
 pub(super) enum State {
-    /// The replica on this node has its request, or gets it in its next turn.
+    /// It is queued or running at the local replica.
     Here,
     /// It waits in the [`Throttle`].
     Throttled,
@@ -93,7 +93,7 @@ pub(super) enum State {
 
 #[derive(Clone)]
 pub(super) enum Stepped {
-    Answered(Box<Reply>),
+    Succeeded(Box<Reply>),
     Failed(Outcome, Box<Failure>),
     BackoffIsOver,
     WaitIsOver,
@@ -154,7 +154,7 @@ impl<C: Caller> Open<C> {
     pub(super) fn is_gone(&self, now: Time) -> bool {
         match &self.owner {
             Owner::Caller(caller) => caller.is_gone(now),
-            Owner::Refused(refused) => refused.caller.is_gone(now),
+            Owner::Rerouted(rerouted) => rerouted.caller.is_gone(now),
             _ => false,
         }
     }
@@ -176,22 +176,23 @@ impl<C: Caller> Open<C> {
         why.is_overload() && was_queued && now < self.queue_until
     }
 
-    /// What a reply proves; `None`: it is the answer.
-    pub(super) fn judge(&self, reply: &Reply) -> Option<Outcome> {
+    /// How an attempt has failed, or `None` if this reply is final.
+    pub(super) fn failure_of(&self, reply: &Reply) -> Option<Outcome> {
         match reply {
             _ if self.call.policy.executor == Executor::Direct => None,
-            // The store refuses this before it looks at sessions, so an earlier attempt may have been executed.
+            // The store rejects this before it checks sessions, so an earlier attempt may have been
+            // executed.
             Reply::Write(WriteOutcome::Applied(write))
                 if write.answer == Answer::Refused(StoreError::Importing) =>
             {
-                Some(Outcome::Refused)
+                Some(Outcome::Rejected)
             }
             Reply::Write(outcome) => Outcome::of_write(outcome),
             Reply::Read(permit) => {
                 let needs_leader = self.call.policy.executor != Executor::Here;
                 permit.err().map(|why| Outcome::of_read(why, needs_leader))
             }
-            Reply::Admin(AdminOutcome::Refused(why)) => Some(Outcome::of_refusal(*why)),
+            Reply::Admin(AdminOutcome::Refused(why)) => Some(Outcome::of_rejection(*why)),
             Reply::Admin(_) => None,
         }
     }

@@ -4,7 +4,7 @@ use super::*;
 
 fn put() -> Call {
     let entry = raftwerk_kv::Request::from(Command::put("a", "1")).encode();
-    Call::new(MAIN, Request::Write(entry.into()), Patience::Short)
+    Call::new(MAIN, Request::Write(entry.into()), RetryWindow::Short)
 }
 
 impl Rig {
@@ -96,7 +96,7 @@ fn throttled_put(bytes: usize) -> Call {
     Call {
         is_throttled: true,
         queue_for: Span::millis(15_000),
-        ..Call::new(MAIN, Request::Write(entry.into()), Patience::Election)
+        ..Call::new(MAIN, Request::Write(entry.into()), RetryWindow::Election)
     }
 }
 
@@ -185,12 +185,12 @@ fn a_stale_read_at_a_starting_replica_can_fall_back_to_read_index() {
             0,
             Call {
                 falls_back,
-                ..Call::new(MAIN, read, Patience::Short)
+                ..Call::new(MAIN, read, RetryWindow::Short)
             },
         );
         rig.until(|rig| !rig.answers.is_empty());
         assert_eq!(rig.answers[0].is_ok(), succeeds);
-        let starting = Reply::Read(Err(crate::ReadRefusal::Starting));
+        let starting = Reply::Read(Err(crate::ReadError::Starting));
         assert!(
             succeeds || matches!(rig.answer(), Err(Failure::Replied(reply)) if reply == starting)
         );

@@ -1,4 +1,4 @@
-//! Calls that wait for the lock `m`. The number of each is that of its lease.
+//! Calls that wait for the lock `m`. Each call's number is also its lease ID.
 
 use super::*;
 use crate::locks::{Waiter, revision_of};

@@ -53,7 +53,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
         if need == Need::Root {
             call.group
                 .node
-                .authorize(&call.caller, |rights| rights.root())?;
+                .authorize(&call.caller, |permissions| permissions.root())?;
         }
         return Ok(call);
     }
@@ -63,7 +63,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
         .map_err(|error| call.status(error))?;
     match call.etcd.users.identify(call.credentials(), need).await {
         Ok(caller) => call.caller = caller,
-        // Clients expect the refusal of each watch, not of the stream.
+        // Clients expect each watch to be rejected, not the stream.
         Err(_) if names(&call).0 == "Watch" => {}
         Err(error) => return Err(error.into()),
     }

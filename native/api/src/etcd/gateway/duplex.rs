@@ -5,7 +5,7 @@ use crate::limits::GATEWAY_FRAME_BYTES;
 use axum::body::{Body, BodyDataStream, Bytes};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use prost_reflect::MethodDescriptor;
-use raftwerk_net::budget::BODIES;
+use raftwerk_net::budget::INBOUND;
 use raftwerk_net::grpc::errors::BUSY;
 use raftwerk_net::grpc::{Code, Messages, Status};
 use raftwerk_net::limits::BODY_TIMEOUT;
@@ -63,7 +63,7 @@ impl Reader {
             if text.len() > GATEWAY_FRAME_BYTES {
                 return Err(TOO_LARGE);
             }
-            let part = BODIES.take(text.len()).await.ok_or(BUSY)?;
+            let part = INBOUND.take(text.len()).await.ok_or(BUSY)?;
             if end.is_some() || !self.receive().await? {
                 return Ok(part.hold(text));
             }

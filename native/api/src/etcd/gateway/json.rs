@@ -1,5 +1,4 @@
-//! Turns an encoded response into JSON, by its description. A long one is translated field by field, while
-//! its pieces are made.
+//! Converts protobuf responses to JSON by their descriptors. Large ones are converted incrementally.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::{Buf, Bytes};
@@ -16,7 +15,7 @@ pub struct Json {
     input: Input,
     /// The description of the whole message, until its first part is made.
     whole: Option<MessageDescriptor>,
-    /// The long messages that have begun, the innermost last.
+    /// The stack of large messages being converted.
     open: Vec<Object>,
     /// What is left of a field of bytes that has begun.
     bytes_left: Option<usize>,
@@ -43,7 +42,7 @@ impl Json {
         }
     }
 
-    /// All of a short message, or the beginning of a long one.
+    /// A complete small message, or the start of a large one.
     fn message(&mut self, message: MessageDescriptor, length: usize) -> Option<Vec<u8>> {
         if length <= BUDGET_SMALL {
             return Some(to_json(self.input.take(length)?, message));
@@ -167,7 +166,7 @@ impl Input {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd::encode::{tests::long_transaction, whole};
+    use crate::etcd::encode::{tests::large_transaction, whole};
     use crate::etcd::{gateway::find, pb};
 
     #[test]
@@ -177,7 +176,7 @@ mod tests {
             users: vec!["a \"name\"".repeat(100); 30],
         };
         for (path, encoded) in [
-            ("/v3/kv/txn", whole(&long_transaction())),
+            ("/v3/kv/txn", whole(&large_transaction())),
             ("/v3/auth/user/list", whole(&users)),
         ] {
             let message = find(path).unwrap().1.output();

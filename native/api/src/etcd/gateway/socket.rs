@@ -1,10 +1,10 @@
 //! A call of the gateway on a WebSocket.
 //!
-//! The library keeps buffers as long as the longest frame for as long as the socket lives. So responses
-//! are sent in fragments, for which axum's socket has no way, and only calls that end soon take long messages.
+//! The library never shrinks its frame buffers. So responses are fragmented, which axum's socket cannot
+//! do, and only short-lived calls accept large messages.
 
 use super::{Call, lines, requests};
-use crate::limits::{GATEWAY_FRAME_BYTES, GATEWAY_LONG_SOCKETS, HEALTH, PEER_READ_BYTES};
+use crate::limits::{GATEWAY_FRAME_BYTES, GATEWAY_LARGE_SOCKETS, HEALTH, PEER_READ_BYTES};
 use crate::websocket::TRY_AGAIN;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -13,7 +13,7 @@ use futures_util::{Sink, SinkExt, StreamExt, stream};
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use prost_reflect::MethodDescriptor;
-use raftwerk_net::budget::{BODIES, Part};
+use raftwerk_net::budget::{INBOUND, Reservation};
 use raftwerk_net::limits::{BODY_TIMEOUT, QUEUE_WAIT};
 use std::io::Cursor;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -31,8 +31,8 @@ type Socket = WebSocketStream<TokioIo<Upgraded>>;
 /// The methods whose request may be as long as a body.
 const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 
-/// A long message may come in fragments, so each of these counts as the longest body.
-static LONG_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LONG_SOCKETS);
+/// A fragmented message has no known length, so each one reserves the maximum.
+static LARGE_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LARGE_SOCKETS);
 
 /// Why a socket is closed.
 type End = (CloseCode, &'static str);
@@ -110,14 +110,14 @@ async fn admit(
     connection: &mut (impl AsyncRead + Unpin),
     first: &mut Vec<u8>,
     body_bytes: usize,
-) -> Result<Option<(SemaphorePermit<'static>, Part)>, End> {
-    let is_long = timeout(BODY_TIMEOUT, begins_long(connection, first)).await;
-    if !is_long.ok().flatten().ok_or(LATE)? {
+) -> Result<Option<(SemaphorePermit<'static>, Reservation)>, End> {
+    let is_large = timeout(BODY_TIMEOUT, begins_long(connection, first)).await;
+    if !is_large.ok().flatten().ok_or(LATE)? {
         return Ok(None);
     }
     let in_turn = async {
-        let turn = LONG_SOCKETS.acquire().await.expect("it is never closed");
-        Some((turn, BODIES.wait(body_bytes).await))
+        let permit = LARGE_SOCKETS.acquire().await.expect("it is never closed");
+        Some((permit, INBOUND.wait(body_bytes).await))
     };
     let busy = "too many large requests are in progress. Nothing was done";
     timeout(QUEUE_WAIT, in_turn)
@@ -248,7 +248,7 @@ mod tests {
         ];
         assert!(begin(&short[0]).is_none());
         assert!(matches!(begin(&short.concat()), Some(Ok(None))));
-        assert_eq!(admitted.len(), GATEWAY_LONG_SOCKETS);
-        assert!(BODIES.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
+        assert_eq!(admitted.len(), GATEWAY_LARGE_SOCKETS);
+        assert!(INBOUND.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
     }
 }

@@ -1,4 +1,5 @@
-//! A call that waits for its turn. The node keeps it; this performs its reads and writes, as those of the client.
+//! A call that waits for a lock. The node tracks it, and this module runs its reads and writes with the
+//! client's permissions.
 
 use super::unknown;
 use crate::etcd::errors::{BUSY, RequestError, STOPPED, is_timeout};
@@ -36,13 +37,10 @@ impl Drop for Entered {
 }
 
 /// Returns the key of a client when it is the first in its queue, behind the revision of the store.
-pub async fn wait_for_turn(
-    call: &Call,
-    request: CampaignRequest,
-) -> Result<(u64, LeaderKey), Status> {
+pub async fn acquire(call: &Call, request: CampaignRequest) -> Result<(u64, LeaderKey), Status> {
     let permit = Arc::clone(&call.etcd.lock_calls).try_acquire_owned();
     let _permit = permit.map_err(|_| BUSY)?;
-    let (mut lease, is_long) = (request.lease, request.value.len() > BUDGET_SMALL);
+    let (mut lease, is_large) = (request.lease, request.value.len() > BUDGET_SMALL);
     let owns_lease = lease == 0;
     if owns_lease {
         let (ttl, id) = (DEFAULT_TTL, 0);
@@ -85,7 +83,7 @@ pub async fn wait_for_turn(
             // Only this call would keep that value in memory, for any time.
             LockStep::Sleeps {
                 is_overwritten: true,
-            } if is_long => return Err(REPLACED),
+            } if is_large => return Err(REPLACED),
             // The store has the value now, so others may have the memory of the request.
             LockStep::Sleeps { .. } => drop(request.take()),
             LockStep::Granted { revision, created } => {

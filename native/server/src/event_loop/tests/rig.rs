@@ -4,7 +4,7 @@ use super::*;
 use raftwerk_channels::call::{CallResult, Completion, Submission};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::ReadResult;
+use raftwerk_channels::inbox::reply::ReadResult;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{ClusterId, Config, Durable, Entry, Members, Payload, Write, WriteSeq};
@@ -17,7 +17,7 @@ use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk};
 use raftwerk_disk::wal::faulty::MemFiles;
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_kv::{Command, Keys, Range};
-use raftwerk_node::forward::{End, Patience};
+use raftwerk_node::forward::{End, RetryWindow};
 use raftwerk_node::node::{Call, Failure};
 use raftwerk_node::{Reply, Request};
 use raftwerk_peers::records::PeerDisks;
@@ -226,7 +226,7 @@ impl Rig {
 
     fn submit(&self, request: Request, query: Query) -> oneshot::Receiver<CallResult> {
         let (mut submission, result) =
-            Submission::new(Call::new(MAIN, request, Patience::Election));
+            Submission::new(Call::new(MAIN, request, RetryWindow::Election));
         submission.pending.query = query;
         self.inbox.request(submission).expect("room");
         result

@@ -1,4 +1,4 @@
-//! Commands that are executed in a later turn, or beside the loop.
+//! Commands that are deferred to a later iteration or another thread.
 
 use super::rig::Rig;
 use super::*;
@@ -13,7 +13,7 @@ fn transaction(success: Vec<Operation>) -> Command {
     })
 }
 
-/// Writes so many times 128 keys.
+/// Writes batches of 128 keys.
 fn fill(rig: &Rig, batches: u64) {
     let put = |key: u64| {
         Operation::Put(Put {
@@ -30,7 +30,7 @@ fn fill(rig: &Rig, batches: u64) {
     }
 }
 
-/// Sends the commands together, and waits for their answers.
+/// Sends the commands together, and waits for their results.
 fn execute<const N: usize>(rig: &Rig, commands: [Command; N]) -> [Answer; N] {
     let answers = commands.map(|command| {
         let command = raftwerk_kv::Request::from(command).encode().into();

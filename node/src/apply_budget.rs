@@ -1,25 +1,25 @@
-//! Bounds the work that the store does in one turn of a driver, so that no request holds up Raft.
+//! Bounds the store's work per loop iteration, so that no request delays Raft.
 //!
-//! A short entry can concern any number of keys, and any number of entries can be committed at once.
-//! So a turn has an allowance of keys. A command that no turn has room for is executed on a clone of the
-//! store, beside the driver.
+//! A small entry can touch any number of keys, and any number of entries can commit at once. So each
+//! iteration has a budget of keys. A command that exceeds a whole budget runs in the background, on a
+//! copy of the store.
 
 use raftwerk_kv::{DecodedEntry, Store};
 
 /// When and where a command is executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Execution {
-    /// In this turn.
+    /// In this iteration.
     Now,
-    /// In the next turn, which the driver begins without waiting for input.
-    NextTurn,
-    /// Beside the driver.
-    Aside,
+    /// In the next iteration, which the driver starts without waiting for input.
+    NextIteration,
+    /// On another thread.
+    Background,
 }
 
-/// What is left of a turn.
+/// The remaining budget of the current iteration.
 #[derive(Clone, Debug)]
-pub struct Turn {
+pub struct ApplyBudget {
     limit: u64,
     left: u64,
     is_over: bool,
@@ -27,11 +27,11 @@ pub struct Turn {
     fault: Option<crate::Fault>,
 }
 
-impl Turn {
-    /// The commands of each turn may touch this many keys or past changes together.
+impl ApplyBudget {
+    /// Each iteration may touch this many keys or past versions.
     #[must_use]
-    pub fn new(limit: u64) -> Turn {
-        Turn {
+    pub fn new(limit: u64) -> ApplyBudget {
+        ApplyBudget {
             limit,
             left: limit,
             is_over: false,
@@ -43,30 +43,30 @@ impl Turn {
     /// The same with a rule that it breaks.
     #[cfg(feature = "sabotage")]
     #[must_use]
-    pub fn with_fault(self, fault: Option<crate::Fault>) -> Turn {
-        Turn { fault, ..self }
+    pub fn with_fault(self, fault: Option<crate::Fault>) -> ApplyBudget {
+        ApplyBudget { fault, ..self }
     }
 
-    /// The next turn begins.
+    /// Starts the next iteration.
     pub fn begin(&mut self) {
         (self.left, self.is_over) = (self.limit, false);
     }
 
-    /// Whether a command waits for the next turn.
+    /// Whether a command is waiting for the next iteration.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// Places the next command. [`Execution::Now`] uses up its share of the turn.
+    /// Schedules the next command. [`Execution::Now`] deducts its cost.
     pub fn place(&mut self, store: &Store, entry: &DecodedEntry) -> Execution {
         let keys = store.keys_touched(entry, self.limit).max(1);
         if keys > self.limit {
-            return Execution::Aside;
+            return Execution::Background;
         }
         if keys > self.left {
             self.is_over = true;
-            return Execution::NextTurn;
+            return Execution::NextIteration;
         }
         if !broken!(self.fault, EndlessTurn) {
             self.left -= keys;
@@ -81,7 +81,7 @@ mod tests {
     use raftwerk_kv::{Command, Keys, Operation, Request, Transaction};
 
     #[test]
-    fn commands_share_a_turn_and_one_that_fits_in_none_goes_aside() {
+    fn commands_share_a_budget_and_an_oversized_one_runs_in_the_background() {
         let mut store = Store::new();
         for (index, key) in (1..).zip(["a", "b", "c"]) {
             store.apply(index, 0, &Request::from(Command::put(key, "")).encode());
@@ -95,15 +95,18 @@ mod tests {
         .encode();
         let delete = DecodedEntry::new(&delete);
 
-        let mut turn = Turn::new(7);
-        let places = [(); 3].map(|()| turn.place(&store, &delete));
+        let mut budget = ApplyBudget::new(7);
+        let places = [(); 3].map(|()| budget.place(&store, &delete));
         assert_eq!(
             places,
-            [Execution::Now, Execution::Now, Execution::NextTurn]
+            [Execution::Now, Execution::Now, Execution::NextIteration]
         );
-        assert!(turn.is_over());
-        turn.begin();
-        assert_eq!(turn.place(&store, &delete), Execution::Now);
-        assert_eq!(Turn::new(2).place(&store, &delete), Execution::Aside);
+        assert!(budget.is_over());
+        budget.begin();
+        assert_eq!(budget.place(&store, &delete), Execution::Now);
+        assert_eq!(
+            ApplyBudget::new(2).place(&store, &delete),
+            Execution::Background
+        );
     }
 }

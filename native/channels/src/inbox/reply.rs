@@ -4,7 +4,7 @@ use crate::watches::Watcher;
 
 use raftwerk_kv::{KeyValue, Lease, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::watches::OpenWatchError;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
@@ -20,7 +20,7 @@ pub type ViewReply = oneshot::Sender<Box<NodeView>>;
 pub struct ReadResult {
     /// What the store holds.
     pub result: QueryResult,
-    /// A hand-over has taken some of these keys from the store, so the result lacks them.
+    /// Some of the keys are migrating or have migrated, so the result lacks them.
     pub missing: Option<StoreError>,
     /// Revision of the store.
     pub revision: u64,
@@ -52,14 +52,14 @@ pub enum QueryResult {
     Range(Result<RangeResult, StoreError>),
     /// The lease that is kept alive, or is to be changed; `None`: it has ended.
     Kept(Option<Lease>),
-    /// The store cannot say yet whether the lease exists: a restore or a hand-over may bring it.
+    /// A restore or migration in progress may still bring the lease.
     Undecided(StoreError),
     /// A lease; `None`: it has ended.
     Lease(Option<LeaseState>),
     /// A page of leases.
     Leases(LeaseList),
     /// The reader of a new watch.
-    Watcher(Result<Watcher, WatchRefusal>),
+    Watcher(Result<Watcher, OpenWatchError>),
     /// The whole store.
     All(Box<Store>),
     /// The same, and the entries that follow it in the log; `None` while a snapshot replaces both.

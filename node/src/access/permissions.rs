@@ -1,5 +1,5 @@
-//! What a caller may do. A [`Caller`] holds no rights: each check looks them up again, so a stream
-//! that is open for long loses them as soon as its user does.
+//! Permission checks. A [`Caller`] holds no permissions itself: each check looks them up, so an open
+//! stream loses access as soon as its user does.
 
 use super::{Access, ROOT};
 use raftwerk_kv::{Command, Keys, Operation, Payload, Store, Transaction};
@@ -38,8 +38,8 @@ pub struct Permission {
     pub right: Right,
 }
 
-/// The rights of one caller at one moment. Each check fails with [`AccessError::Denied`].
-pub enum Rights<'a> {
+/// The permissions of one caller at one moment. Each check fails with [`AccessError::Denied`].
+pub enum Permissions<'a> {
     /// It has the role `root`, or users are not enabled.
     All,
     /// The user's name, and the permissions of all its roles in key order.
@@ -49,14 +49,14 @@ pub enum Rights<'a> {
 type Checked = Result<(), AccessError>;
 
 impl Access {
-    /// The rights of a caller.
+    /// The permissions of a caller.
     ///
     /// # Errors
     /// It is not a user, or not any more.
-    pub fn rights(&self, caller: &Caller) -> Result<Rights<'_>, AccessError> {
+    pub fn permissions(&self, caller: &Caller) -> Result<Permissions<'_>, AccessError> {
         let user = match caller {
-            _ if !self.enabled => return Ok(Rights::All),
-            Caller::Supervisor => return Ok(Rights::All),
+            _ if !self.enabled => return Ok(Permissions::All),
+            Caller::Supervisor => return Ok(Permissions::All),
             Caller::Anonymous => return Err(AccessError::Anonymous),
             Caller::User(name, since) => self
                 .users
@@ -66,7 +66,7 @@ impl Access {
         let (name, user) = user.ok_or(AccessError::BadToken)?;
         let roles = &user.roles;
         if roles.contains(ROOT) {
-            return Ok(Rights::All);
+            return Ok(Permissions::All);
         }
         let mut all: Vec<_> = roles
             .iter()
@@ -74,11 +74,11 @@ impl Access {
             .flatten()
             .collect();
         all.sort_by_key(|permission| &permission.key);
-        Ok(Rights::Only(name, all))
+        Ok(Permissions::Only(name, all))
     }
 }
 
-impl Rights<'_> {
+impl Permissions<'_> {
     /// Checks for the role `root`.
     pub fn root(&self) -> Checked {
         self.require(false, "the root role")
@@ -87,7 +87,7 @@ impl Rights<'_> {
     /// Fails with the missing permission, unless it is granted or the caller is unrestricted.
     fn require(&self, is_granted: bool, permission: impl Display) -> Checked {
         match self {
-            Rights::Only(user, _) if !is_granted => Err(AccessError::Denied(format!(
+            Permissions::Only(user, _) if !is_granted => Err(AccessError::Denied(format!(
                 "user {user:?} lacks {permission}"
             ))),
             _ => Ok(()),
@@ -112,7 +112,7 @@ impl Rights<'_> {
 
     /// The first key from this one on for which the caller lacks a right.
     fn first_denied(&self, right: Right, from: &[u8]) -> Option<Vec<u8>> {
-        let Rights::Only(_, permissions) = self else {
+        let Permissions::Only(_, permissions) = self else {
             return None;
         };
         if right == Right::ReadWrite {
@@ -139,7 +139,7 @@ impl Rights<'_> {
     /// The parts of an interval that may be read, in order and without overlaps.
     #[must_use]
     pub fn readable(&self, keys: &Keys) -> Vec<Keys> {
-        let Rights::Only(_, permissions) = self else {
+        let Permissions::Only(_, permissions) = self else {
             return vec![keys.clone()];
         };
         // The first key that no part has reached yet.
@@ -273,11 +273,11 @@ mod tests {
         let leases = vec![lease];
         let revoke = Command::RevokeLeases { leases };
         assert!(
-            Rights::Only("ada", Vec::new())
+            Permissions::Only("ada", Vec::new())
                 .command(&revoke, &store)
                 .is_err()
         );
-        assert!(Rights::All.command(&revoke, &store).is_ok());
+        assert!(Permissions::All.command(&revoke, &store).is_ok());
     }
 
     fn may_write(key: u8, end: Option<u8>) -> Permission {
@@ -296,7 +296,7 @@ mod tests {
         ) {
             granted.sort_unstable();
             let permissions = Vec::from_iter(granted.iter().map(|(key, end)| may_write(*key, *end)));
-            let rights = Rights::Only("ada", permissions.iter().collect());
+            let rights = Permissions::Only("ada", permissions.iter().collect());
             let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
             let searches = std::cell::Cell::new(0);
             let all = rights.each_key(Right::Write, |from| {
@@ -323,7 +323,7 @@ mod tests {
                 *reads && *key <= byte && end.is_some_and(|end| end == 0 || byte < end)
             });
             let keys = Keys::Between([first].into(), [first + length].into());
-            let allowed = Rights::Only("ada", permissions.iter().collect()).keys(Right::Read, &keys);
+            let allowed = Permissions::Only("ada", permissions.iter().collect()).keys(Right::Read, &keys);
             prop_assert_eq!(allowed.is_ok(), (first..first + length).all(covered));
         }
     }

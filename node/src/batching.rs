@@ -1,11 +1,11 @@
-//! Gathers writes at the leader, so that they share a round (thesis 10.2.2).
+//! Batches writes at the leader, so that they share a round (thesis 10.2.2).
 //!
 //! A round costs every node a sync and several messages, however few entries it has. So writes wait
 //!
 //! - while a round is in flight: they would have to wait for the end of its sync anyway. Where rounds
 //!   take long, several are still in flight.
 //! - after a round with several writes, until as many have arrived again. Clients mostly write again as
-//!   soon as they are answered, and would otherwise stay in two groups that just miss each other. If
+//!   soon as they get a response, and would otherwise stay in two groups that just miss each other. If
 //!   they do not come, the next rounds do not wait for them.
 //!
 //! So the only client of a cluster never waits.
@@ -14,7 +14,7 @@ use raftwerk_core::{Span, Time};
 use std::collections::VecDeque;
 
 /// Longest wait of a write. If nothing else wakes the server, its alarm adds up to two milliseconds.
-const PATIENCE: Span = Span::millis(2);
+const MAX_DELAY: Span = Span::millis(2);
 
 /// This many writes are worth a round of their own.
 const ENOUGH: usize = 128;
@@ -27,7 +27,7 @@ const REST: u8 = 3;
 
 /// The writes that wait, and until when.
 #[derive(Clone, Debug)]
-pub(crate) struct Gathering<W> {
+pub(crate) struct Batcher<W> {
     writes: VecDeque<W>,
     /// One of them must not wait.
     urgent: bool,
@@ -42,9 +42,9 @@ pub(crate) struct Gathering<W> {
     rest: u8,
 }
 
-impl<W> Gathering<W> {
-    pub fn new() -> Gathering<W> {
-        Gathering {
+impl<W> Batcher<W> {
+    pub fn new() -> Batcher<W> {
+        Batcher {
             writes: VecDeque::new(),
             urgent: false,
             passing: false,
@@ -65,7 +65,7 @@ impl<W> Gathering<W> {
         self.urgent = true;
     }
 
-    /// The next write that passes. Call this after [`Gathering::decide`] until there is none.
+    /// The next write that passes. Call this after [`Batcher::decide`] until there is none.
     pub fn pop(&mut self) -> Option<W> {
         self.passing &= !self.writes.is_empty();
         self.writes.pop_front_if(|_| self.passing)
@@ -87,7 +87,7 @@ impl<W> Gathering<W> {
             }
             (self.urgent, self.passing) = (false, true);
         } else if !self.writes.is_empty() {
-            self.until.get_or_insert(now + PATIENCE);
+            self.until.get_or_insert(now + MAX_DELAY);
         }
     }
 
@@ -102,7 +102,7 @@ impl<W> Gathering<W> {
             self.rest -= 1;
         } else if answered >= SEVERAL {
             self.expected = ENOUGH.min(self.writes.len() + answered);
-            self.until = Some(self.due().min(now + PATIENCE.min(Span(2 * took.0))));
+            self.until = Some(self.due().min(now + MAX_DELAY.min(Span(2 * took.0))));
         }
     }
 }
@@ -112,18 +112,18 @@ mod tests {
     use super::*;
 
     /// Takes new writes, whether a round is in flight, and the time. Returns how many writes pass.
-    fn gathering() -> impl FnMut(usize, bool, u64) -> usize {
-        let mut gathering = Gathering::new();
+    fn batcher() -> impl FnMut(usize, bool, u64) -> usize {
+        let mut batcher = Batcher::new();
         move |count, busy, micros| {
-            (0..count).for_each(|write| gathering.add(write));
-            gathering.decide(busy, Time(micros));
-            std::iter::from_fn(|| gathering.pop()).count()
+            (0..count).for_each(|write| batcher.add(write));
+            batcher.decide(busy, Time(micros));
+            std::iter::from_fn(|| batcher.pop()).count()
         }
     }
 
     #[test]
     fn few_writes_wait_only_for_a_round_in_flight_and_not_for_long() {
-        let mut pass = gathering();
+        let mut pass = batcher();
         assert_eq!(pass(1, false, 0), 1);
         assert_eq!([pass(2, true, 0), pass(0, false, 5)], [0, 2]);
         assert_eq!(
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn two_groups_of_clients_that_write_again_become_one() {
-        let mut pass = gathering();
+        let mut pass = batcher();
         assert_eq!([pass(8, false, 0), pass(8, true, 300)], [8, 0]);
         assert_eq!([pass(0, false, 500), pass(7, false, 800)], [0, 0]);
         assert_eq!(pass(1, false, 900), 16);
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn clients_that_do_not_come_are_waited_for_briefly_and_seldom() {
-        let mut pass = gathering();
+        let mut pass = batcher();
         assert_eq!([pass(8, false, 0), pass(4, false, 500)], [8, 0]);
         assert_eq!([pass(0, false, 1_499), pass(0, false, 1_500)], [0, 4]);
         let next = [2_000, 2_500, 3_000, 3_500].map(|micros| pass(4, false, micros));
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_write_that_has_waited_for_a_round_does_not_begin_to_wait_anew() {
-        let mut pass = gathering();
+        let mut pass = batcher();
         assert_eq!([pass(8, false, 0), pass(1, true, 100)], [8, 0]);
         assert_eq!([pass(0, false, 1_900), pass(0, false, 2_100)], [0, 1]);
     }

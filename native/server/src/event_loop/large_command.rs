@@ -1,4 +1,4 @@
-//! Executes a command that takes long, such as the deletion of a million keys, beside the loop.
+//! Executes large commands, such as deleting a million keys, on another thread.
 //!
 //! A clone of the store executes it on another thread, and then replaces the store. Later commands, and
 //! the reads that must see them, wait. Raft does not: the loop goes on with heartbeats, votes and appends.
@@ -10,23 +10,23 @@ use raftwerk_kv::{Answer, Store};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
-/// The last long command of a group.
+/// A group's latest large command.
 #[derive(Default)]
-pub(super) enum LongCommand {
+pub(super) enum LargeCommand {
     #[default]
     None,
     Running,
-    /// The clone has executed it, with this answer.
+    /// The copy has executed it, with this result.
     Done(Box<(Store, Answer)>),
     /// The clone has replaced this store.
     Replaced(Box<Store>),
 }
 
-impl LongCommand {
+impl LargeCommand {
     /// Begins to execute the command at `index`. The inbox gets [`Urgent::Executed`].
     pub fn begin(&mut self, store: &Store, index: u64, command: &Payload, inbox: &Arc<Inbox>) {
         let (mut store, command, inbox) = (store.clone(), command.clone(), Arc::clone(inbox));
-        let earlier = std::mem::replace(self, LongCommand::Running);
+        let earlier = std::mem::replace(self, LargeCommand::Running);
         let executing = spawn_blocking(move || {
             drop(earlier);
             let answer = store.apply(index, 0, &command);
@@ -40,16 +40,16 @@ impl LongCommand {
 
     /// Whether the clone has executed the command at `index`.
     pub fn is_done(&self, index: u64) -> bool {
-        matches!(self, LongCommand::Done(done) if done.0.applied() == index)
+        matches!(self, LargeCommand::Done(done) if done.0.applied() == index)
     }
 
     /// Replaces the store by the clone, if that has executed the command at `index`.
     pub fn finish(&mut self, store: &mut Store, index: u64) -> Option<Answer> {
         if self.is_done(index)
-            && let LongCommand::Done(done) = std::mem::take(self)
+            && let LargeCommand::Done(done) = std::mem::take(self)
         {
             let (clone, answer) = *done;
-            *self = LongCommand::Replaced(Box::new(std::mem::replace(store, clone)));
+            *self = LargeCommand::Replaced(Box::new(std::mem::replace(store, clone)));
             return Some(answer);
         }
         None
@@ -59,9 +59,9 @@ impl LongCommand {
     /// overtaken it.
     pub fn tidy(&mut self, applied: u64) {
         let is_over = match self {
-            LongCommand::None | LongCommand::Running => false,
-            LongCommand::Done(done) => done.0.applied() <= applied,
-            LongCommand::Replaced(old) => old.applied() <= applied,
+            LargeCommand::None | LargeCommand::Running => false,
+            LargeCommand::Done(done) => done.0.applied() <= applied,
+            LargeCommand::Replaced(old) => old.applied() <= applied,
         };
         if is_over {
             let over = std::mem::take(self);

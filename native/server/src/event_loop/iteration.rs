@@ -1,8 +1,8 @@
-//! The turn of one replica: it gets its input, and is drained once. Writes go to the log thread, messages
-//! to the connections, and replies to the callers.
+//! Runs one replica for one loop iteration. Its writes go to the WAL thread, its messages to the peers,
+//! and its replies to the callers.
 
 use super::group::GroupDriver;
-use super::long_command::LongCommand;
+use super::large_command::LargeCommand;
 use crate::report;
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::Urgent;
@@ -17,8 +17,8 @@ use raftwerk_peers::Peers;
 use std::collections::VecDeque;
 use tracing::{error, info};
 
-/// See the module.
-pub(super) struct Turn<'a> {
+/// One replica, borrowed for one loop iteration.
+pub(super) struct Iteration<'a> {
     pub node: &'a mut Node<Caller>,
     pub group: u32,
     pub own: &'a mut GroupDriver,
@@ -26,10 +26,10 @@ pub(super) struct Turn<'a> {
     pub settings: &'a LocalSettings,
 }
 
-impl Turn<'_> {
+impl Iteration<'_> {
     pub fn run(&mut self, batch: VecDeque<Urgent>) {
         let now = clock::now();
-        self.own.publisher.start_turn(now);
+        self.own.publisher.start_iteration(now);
         for urgent in batch {
             self.urgent(now, urgent);
         }
@@ -41,12 +41,12 @@ impl Turn<'_> {
             self.input(now, Input::Deadline);
         }
         self.step(now, Step::Flush);
-        self.own.host.turn.begin();
+        self.own.host.budget.begin();
         self.drain(now);
         // After the watches have let go of the old store, so that they do not free it here.
         self.own
             .host
-            .long_command
+            .large_command
             .tidy(self.node[self.group].applied().0);
         let commit = self.node[self.group].raft().view().commit();
         self.own.snapshots.committed(commit.0);
@@ -60,10 +60,10 @@ impl Turn<'_> {
         self.publish(now);
     }
 
-    /// Lets observers, handlers and metrics see the state after a turn.
+    /// Publishes the state to observers, handlers and metrics.
     fn publish(&mut self, now: Time) {
         let (raft, store) = (self.node[self.group].raft(), self.node[self.group].store());
-        self.own.publisher.end_turn(raft, store, now);
+        self.own.publisher.end_iteration(raft, store, now);
         let progress = self.own.inbox.progress();
         let campaigned = progress.campaigns();
         progress.publish(raft, store);
@@ -120,7 +120,7 @@ impl Turn<'_> {
                 }
                 self.input(now, Input::Streamed(to, lane, outcome));
             }
-            Urgent::Executed(done) => self.own.host.long_command = LongCommand::Done(done),
+            Urgent::Executed(done) => self.own.host.large_command = LargeCommand::Done(done),
             Urgent::Ping(reply) => {
                 // A node that lost its data can still report that.
                 if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
@@ -207,8 +207,8 @@ impl Turn<'_> {
         }
         let to = self.node[self.group].applicable();
         let before = self.node[self.group].applied();
-        let is_aside = matches!(self.own.host.long_command, LongCommand::Running);
-        if to <= before || is_aside || self.own.host.turn.is_over() {
+        let is_in_background = matches!(self.own.host.large_command, LargeCommand::Running);
+        if to <= before || is_in_background || self.own.host.budget.is_over() {
             return false;
         }
         self.step(now, Step::Apply(to));

@@ -1,19 +1,20 @@
-//! The JSON of a long page of a list, made from the store's values while the client reads it.
+//! Streams the JSON of a large page from the store's values.
 //!
-//! serde writes the page without its items, and a long item without its value. The rest is put in between.
+//! serde encodes the page without its items, and a large item without its value. The rest is spliced
+//! in.
 
 use super::list::without_items;
 use super::{fits, item, json_length};
-use crate::Answer;
+use crate::HttpResult;
 use crate::limits::LIST_BYTES;
-use crate::pieces::{self, gather};
+use crate::pieces::{self, coalesce};
 use axum::http::{HeaderValue, header};
 use axum::response::IntoResponse;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use raftwerk_kv::{KeyValue, Page, Payload};
 use raftwerk_net::background;
-use raftwerk_net::budget::Part;
+use raftwerk_net::budget::Reservation;
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::problem::ApiError;
 use serde::Serialize;
@@ -23,7 +24,7 @@ use std::iter::{from_fn, once};
 const STEP: usize = 6 << 10;
 
 /// Streams a page.
-pub async fn respond(page: Page) -> Answer {
+pub async fn respond(page: Page) -> HttpResult {
     let measured = background::run(move || encode(page)).await;
     let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
     let headers = [
@@ -33,10 +34,14 @@ pub async fn respond(page: Page) -> Answer {
         ),
         (header::CONTENT_LENGTH, HeaderValue::from(length)),
     ];
-    Ok((headers, pieces::body(gather(parts), Part::default())).into_response())
+    Ok((
+        headers,
+        pieces::body(coalesce(parts), Reservation::default()),
+    )
+        .into_response())
 }
 
-/// As much of a page as fits into an answer: its length, and its parts.
+/// The length and chunks of as much of a page as fits in a response.
 fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
     let mut left = LIST_BYTES;
     let lengths = page.items.iter().map(|kv| json_length(&item(kv)));
