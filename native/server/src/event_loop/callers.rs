@@ -7,7 +7,7 @@ use raftwerk_channels::clock;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::reply::{LeaseState, QueryResult, ReadResult, TimeToLive};
 use raftwerk_channels::node::Caller;
-use raftwerk_kv::{Keys, Range, RangeResult, Store, StoreError};
+use raftwerk_kv::Keys;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::{AdminOutcome, ReadError, ReadPermit, Reply, WriteOutcome};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
@@ -68,7 +68,7 @@ impl Iteration<'_> {
             Query::Range(range) if range.revision > 0 && !matches!(range.keys, Keys::One(_)) => {
                 QueryResult::All(store.clone().into())
             }
-            Query::Range(range) => QueryResult::Range(read_range(store, &range)),
+            Query::Range(range) => QueryResult::Range(store.read(&range)),
             Query::LeaseToChange(_) if store.is_importing() => {
                 QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
             }
@@ -129,20 +129,5 @@ impl Iteration<'_> {
             leases: rest.by_ref().take(LIST_MAX).collect(),
             more: rest.next().is_some(),
         }
-    }
-}
-
-/// A plain point read needs no range scan.
-fn read_range(store: &Store, range: &Range) -> Result<RangeResult, StoreError> {
-    match &range.keys {
-        Keys::One(key) if *range == Range::of(range.keys.clone()) => {
-            let items = Vec::from_iter(store.get(key));
-            Ok(RangeResult {
-                count: items.len() as u64,
-                more: false,
-                items,
-            })
-        }
-        _ => store.read(range),
     }
 }
