@@ -335,7 +335,8 @@ async fn lease_with_keys(group: &Group, origin: Origin<'_>, id: i64) -> Result<R
 /// The reply with a result in JSON.
 async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
     let text = serde_json::to_vec(&served.result).expect("all keys are texts");
-    response::reserve(text.len()).await?;
+    // A membership change has been executed by now, so it can no longer be rejected.
+    response::wait(text.len()).await;
     Ok(served.reply(text))
 }
 

@@ -28,8 +28,10 @@ impl Group {
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
         let is_reachable = |node| node == self.node.id || self.node.peers.state(node).0;
         let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, is_reachable));
-        let none = || self.with_advice(ApiError::no_leader());
-        best.ok_or_else(none)
+        best.ok_or_else(|| match settings.ranges.is_retired(self.number()) {
+            true => crate::old_map(),
+            false => self.with_advice(ApiError::no_leader()),
+        })
     }
 
     /// Proxies a `GET` with a streaming response.
