@@ -1,5 +1,4 @@
-//! Makes a core that can break its rules: a copy of `src` with a branch for each difference that the
-//! `.diff` files beside this one describe.
+//! Applies mutants: copies a crate's `src`, with a run-time branch for each change in its `sabotage/*.diff`.
 //!
 //! ```diff
 //! # e5-length (P5.4.1): Logs are compared by length alone.
@@ -12,13 +11,16 @@
 //! exactly once, so the build fails when a rule has moved. Indentation does not matter. Two names are
 //! special: `always` is a plain change, and `any-rule` applies while any rule is broken.
 //!
+//! The core selects its mutant per node, and the other crates per thread (`kv/sabotage/switch.rs`). Their
+//! `lib.rs` marks each patched module with `#[cfg(not(feature = "sabotage"))]`.
+//!
 //! A branch must hold whole statements, so each difference grows until it does. This relies on the
 //! indentation that rustfmt gives.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// In the order of the table of rules.
@@ -32,12 +34,17 @@ const FILES: [&str; 7] = [
     "disks",
 ];
 
-/// A rule and how it is taken away.
+const MARK: &str = r#"#[cfg(not(feature = "sabotage"))]"#;
+const PATCH: &str = "raftwerk_kv::sabotage::Patch";
+
+/// A mutant.
 #[derive(Debug)]
 pub struct Rule {
     name: String,
     section: String,
     what: String,
+    /// An expression that is true while the mutant is active.
+    switch: String,
     edits: Vec<Edit>,
 }
 
@@ -71,28 +78,86 @@ enum Kind {
     Condition,
 }
 
-/// Writes the copy and its root, `core.rs`, into a folder.
-pub fn run(core: &Path, out: &Path) -> Result<(), String> {
-    let mut rules = Vec::new();
-    for name in FILES {
-        let path = core.join("sabotage").join(name).with_extension("diff");
-        rules.extend(read(&text(&path)?).map_err(|why| format!("{}: {why}", path.display()))?);
-    }
-    copy(&core.join("src"), out, &rules)?;
-    let known = |edit: &&Edit| core.join("src").join(&edit.file).is_file();
-    if let Some(lost) = rules
-        .iter()
-        .flat_map(|rule| &rule.edits)
-        .find(|edit| !known(edit))
-    {
-        return Err(format!("there is no file src/{}", lost.file));
-    }
+/// Writes the patched core and its root, `core.rs`, into a directory.
+pub fn weave_core(core: &Path, out: &Path) -> Result<(), String> {
+    let diffs = FILES.map(|name| core.join("sabotage").join(name).with_extension("diff"));
+    let rules = patch(core, out, &diffs, core_switch)?;
     let switches = text(&core.join("sabotage/switches.rs"))? + &table(&rules);
     write(&out.join("sabotage.rs"), &switches)?;
     write(
         &out.join("core.rs"),
         &root(&text(&core.join("src/lib.rs"))?)?,
     )
+}
+
+/// Writes a patched crate into a directory. `mutated.rs` declares its marked modules and lists its mutants.
+pub fn weave_crate(package: &Path, out: &Path) -> Result<(), String> {
+    let mut diffs = list(&package.join("sabotage"))?;
+    diffs.retain(|path| path.extension().is_some_and(|it| it == "diff"));
+    let rules = patch(package, out, &diffs, |name| {
+        format!("raftwerk_kv::sabotage::is_active({name:?})")
+    })?;
+    let lib = text(&package.join("src/lib.rs"))?;
+    let marked = lib
+        .lines()
+        .zip(lib.lines().skip(1))
+        .filter(|(line, _)| *line == MARK);
+    let mut root = String::from_iter(
+        marked.map(|(_, module)| format!("#[allow(warnings, clippy::all)]\n{module}\n")),
+    );
+    let directory = package.file_name().unwrap_or_default().display();
+    let mut patches = String::new();
+    for Rule {
+        name,
+        section,
+        what,
+        edits,
+        ..
+    } in &rules
+    {
+        let mut diff = String::new();
+        for Edit { file, lines } in edits {
+            let module = file.split(['/', '.']).next().unwrap_or(file);
+            if !root.contains(&format!("mod {module};")) {
+                return Err(format!(
+                    "{name}: mark `mod {module};` in src/lib.rs with {MARK}"
+                ));
+            }
+            diff += &format!("--- {directory}/src/{file}\n{}\n", lines.join("\n"));
+        }
+        if name != "always" {
+            patches += &format!(
+                "{PATCH} {{ name: {name:?}, section: {section:?}, behavior: {what:?}, diff: {diff:?} }},\n"
+            );
+        }
+    }
+    root +=
+        &format!("/// This crate's mutants.\npub const MUTANTS: &[{PATCH}] = &[\n{patches}];\n");
+    write(&out.join("mutated.rs"), &root)
+}
+
+/// Reads the diffs, and writes the patched copy of `src`.
+fn patch(
+    package: &Path,
+    out: &Path,
+    diffs: &[PathBuf],
+    switch: fn(&str) -> String,
+) -> Result<Vec<Rule>, String> {
+    let (source, mut rules) = (package.join("src"), Vec::new());
+    for path in diffs {
+        rules.extend(
+            read(&text(path)?, switch).map_err(|why| format!("{}: {why}", path.display()))?,
+        );
+    }
+    if let Some(edit) = rules
+        .iter()
+        .flat_map(|it| &it.edits)
+        .find(|it| !source.join(&it.file).is_file())
+    {
+        return Err(format!("there is no file src/{}", edit.file));
+    }
+    copy(&source, out, "", &rules)?;
+    Ok(rules)
 }
 
 /// The text of a file, with the same line ends whichever an editor on Windows has saved.
@@ -105,24 +170,32 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
     fs::write(path, text).map_err(|why| format!("cannot write {}: {why}", path.display()))
 }
 
-fn copy(from: &Path, to: &Path, rules: &[Rule]) -> Result<(), String> {
-    let failed = |why: io::Error| format!("cannot copy {}: {why}", from.display());
-    fs::create_dir_all(to).map_err(failed)?;
-    for entry in fs::read_dir(from).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let (path, name) = (entry.path(), entry.file_name());
+/// The sorted entries of a directory.
+fn list(directory: &Path) -> Result<Vec<PathBuf>, String> {
+    let paths: io::Result<BTreeSet<_>> =
+        fs::read_dir(directory).and_then(|all| all.map(|it| Ok(it?.path())).collect());
+    paths
+        .map(Vec::from_iter)
+        .map_err(|why| format!("cannot list {}: {why}", directory.display()))
+}
+
+/// Patches the Rust files below `prefix`.
+fn copy(from: &Path, to: &Path, prefix: &str, rules: &[Rule]) -> Result<(), String> {
+    fs::create_dir_all(to.join(prefix))
+        .map_err(|why| format!("cannot write {}: {why}", to.display()))?;
+    for path in list(&from.join(prefix))? {
+        let name = format!("{prefix}{}", path.file_name().unwrap_or_default().display());
         if path.is_dir() {
-            copy(&path, &to.join(name), &[])?;
-        } else {
-            let name = name.to_string_lossy();
-            write(&to.join(&*name), &weave(&name, &text(&path)?, rules)?)?;
+            copy(from, to, &(name + "/"), rules)?;
+        } else if name.ends_with(".rs") {
+            write(&to.join(&name), &weave(&name, &text(&path)?, rules)?)?;
         }
     }
     Ok(())
 }
 
-/// Reads a file of differences.
-pub fn read(text: &str) -> Result<Vec<Rule>, String> {
+/// Parses a diff file. `switch` turns a mutant's name into the condition of its branches.
+pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Rule>, String> {
     let mut rules: Vec<Rule> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         if let Some(title) = line.strip_prefix("# ") {
@@ -134,6 +207,7 @@ pub fn read(text: &str) -> Result<Vec<Rule>, String> {
                 name: name.to_string(),
                 section: section.trim_end_matches(')').to_string(),
                 what: what.to_string(),
+                switch: switch(name),
                 edits: Vec::new(),
             });
             continue;
@@ -173,7 +247,7 @@ impl Edit {
         let mut places = places.by_ref().filter(|(_, window)| is_here(window));
         let (Some((at, _)), None) = (places.next(), places.next()) else {
             return Err(format!(
-                "this text is not there exactly once:\n{}",
+                "update the diff in `sabotage/`; this text must occur exactly once:\n{}",
                 old.join("\n")
             ));
         };
@@ -244,7 +318,7 @@ fn is_code(line: &&&str) -> bool {
 
 /// Whether the line opens a block of statements, not a `match`, a value or an `impl`.
 fn opens_statements(line: &str) -> bool {
-    const FIRST: [&str; 10] = [
+    const FIRST: [&str; 11] = [
         "if ",
         "} else",
         "while ",
@@ -253,11 +327,12 @@ fn opens_statements(line: &str) -> bool {
         "fn ",
         "pub fn ",
         "pub(crate) fn ",
+        "pub(super) fn ",
         ")",
         "{",
     ];
     let line = line.trim();
-    let opens = FIRST.iter().any(|first| line.starts_with(first));
+    let opens = FIRST.iter().any(|first| line.starts_with(first)) || line.contains(" = if ");
     line.ends_with('{')
         && (opens
             || ["=> {", "| {", "else {"]
@@ -398,7 +473,7 @@ fn groups<'a>(lines: &[&str], mut placed: Vec<PlacedEdit<'a>>) -> Vec<Vec<Placed
 fn without(lines: &[&str], group: &[PlacedEdit], rule: &str) -> String {
     let span = group[0].span.clone();
     let mut text: Vec<&str> = lines[span.clone()].to_vec();
-    for edit in group.iter().rev().filter(|edit| edit.rule.name == rule) {
+    for edit in group.iter().rev().filter(|edit| edit.rule.switch == rule) {
         let (start, end) = (
             edit.changed.start - span.start,
             edit.changed.end - span.start,
@@ -408,9 +483,9 @@ fn without(lines: &[&str], group: &[PlacedEdit], rule: &str) -> String {
     text.join("\n")
 }
 
-/// The rules of a group.
-fn names<'a>(group: &[PlacedEdit<'a>]) -> BTreeSet<&'a str> {
-    group.iter().map(|edit| edit.rule.name.as_str()).collect()
+/// The mutants of a group, identified by their switches.
+fn switches<'a>(group: &[PlacedEdit<'a>]) -> BTreeSet<&'a str> {
+    group.iter().map(|edit| edit.rule.switch.as_str()).collect()
 }
 
 /// What the only statement of a group names, if it does so in every branch, as `let NAME = `.
@@ -418,7 +493,7 @@ fn named(lines: &[&str], group: &[PlacedEdit]) -> Option<String> {
     let old = lines[group[0].span.clone()].join("\n");
     let name = split(&old)?.0.to_string();
     let same = |rule: &&str| split(&without(lines, group, rule)).is_some_and(|new| new.0 == name);
-    names(group).iter().all(same).then_some(name)
+    switches(group).iter().all(same).then_some(name)
 }
 
 /// `let NAME = VALUE;` in two.
@@ -456,16 +531,16 @@ fn branches(lines: &[&str], group: &[PlacedEdit]) -> String {
         None => text.to_string(),
     };
     let mut text = name.clone().unwrap_or_default();
-    for rule in names(group) {
-        let (breaks, new) = (breaks(rule), part(&without(lines, group, rule)));
-        text += &format!("if {breaks} {{\n{new}\n}} else ");
+    for rule in switches(group) {
+        let new = part(&without(lines, group, rule));
+        text += &format!("if {rule} {{\n{new}\n}} else ");
     }
     text += &format!("{{\n{}\n}}", part(&old));
     text + if name.is_some() { ";" } else { "" }
 }
 
-/// Whether a rule is broken, as an expression.
-fn breaks(rule: &str) -> String {
+/// The switch of a core mutant.
+fn core_switch(rule: &str) -> String {
     match rule {
         "any-rule" => "crate::sabotage::breaks_any()".to_string(),
         _ => format!("crate::sabotage::breaks(crate::Rule::{})", ident(rule)),
@@ -478,10 +553,10 @@ fn conditions(lines: &[&str], group: &[PlacedEdit], old: &str) -> String {
         unreachable!("it was looked at");
     };
     let mut text = format!("{start}if (");
-    for rule in names(group) {
+    for rule in switches(group) {
         let new = without(lines, group, rule);
         let new = condition(new.trim()).map_or("", |(_, condition)| condition);
-        text += &format!("if {} {{ {new} }} else ", breaks(rule));
+        text += &format!("if {rule} {{ {new} }} else ");
     }
     text + &format!("{{ {condition_kept} }}) {{")
 }
@@ -489,12 +564,12 @@ fn conditions(lines: &[&str], group: &[PlacedEdit], old: &str) -> String {
 /// Arms of a `match` get conditions: first come those that stand there without a rule.
 fn arms(lines: &[&str], group: &[PlacedEdit], old: &str) -> String {
     let (mut text, mut kept) = (String::new(), Vec::new());
-    for rule in names(group) {
+    for rule in switches(group) {
         let new = without(lines, group, rule);
         if new.trim().is_empty() {
-            kept.push(format!("!{}", breaks(rule)));
+            kept.push(format!("!{rule}"));
         } else {
-            text += &guarded(&new, &breaks(rule));
+            text += &guarded(&new, rule);
         }
     }
     text + &if kept.is_empty() {

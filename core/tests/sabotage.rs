@@ -19,11 +19,8 @@ impl Raft {
 
 /// The source with a rule that can be broken, without blanks.
 fn woven(difference: &str) -> Result<String, String> {
-    let rules = weave::read(&format!(
-        "# a-rule (P5): It is gone.\n--- x.rs\n{difference}"
-    ))?;
-    let text = weave::weave("x.rs", SOURCE, &rules)?;
-    let text = text.replace("crate::sabotage::breaks(crate::Rule::ARule)", "BROKEN");
+    let diff = format!("# a-rule (P5): It is gone.\n--- x.rs\n{difference}");
+    let text = weave::weave("x.rs", SOURCE, &weave::read(&diff, |_| "BROKEN".into())?)?;
     Ok(text.split_whitespace().collect())
 }
 

@@ -36,9 +36,11 @@ mod command;
 mod deletions;
 mod digest;
 mod entry;
+#[cfg(not(feature = "sabotage"))]
 mod hand_over;
 mod history;
 mod import;
+#[cfg(not(feature = "sabotage"))]
 mod lease_log;
 mod lease_note;
 mod leases;
@@ -47,6 +49,7 @@ mod payload;
 mod range;
 mod record;
 mod session;
+#[cfg(not(feature = "sabotage"))]
 mod snapshot;
 mod store;
 mod table;
@@ -54,10 +57,18 @@ mod transaction;
 mod versions;
 mod watch;
 
+// Mutation tests replace the modules marked above with patched copies.
+#[cfg(feature = "sabotage")]
+include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
+#[cfg(feature = "sabotage")]
+#[path = "../sabotage/switch.rs"]
+pub mod sabotage;
+#[cfg(feature = "sabotage")]
+extern crate self as raftwerk_kv;
+
 pub use answer::{Answer, KeyValue, StoreError};
 pub use codec::DecodeError;
-/// Whether this build can leave sessions out of snapshots, to prove that a check notices it. Must
-/// be false in a server.
+/// Whether this build contains mutants. Must be false in a server.
 pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag, keys_of};

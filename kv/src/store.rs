@@ -231,35 +231,6 @@ impl Store {
         }
     }
 
-    /// The same store without its sessions: what a snapshot would contain if it left them out
-    /// (thesis 6.3).
-    #[cfg(feature = "sabotage")]
-    #[must_use]
-    pub fn without_sessions(&self) -> Self {
-        Self {
-            sessions: Sessions::new(),
-            ..self.clone()
-        }
-    }
-
-    /// Breaks a rule: the keys that a hand-over has staged are not refused any more.
-    #[cfg(feature = "sabotage")]
-    pub fn lift_seal(&mut self) {
-        if let Some(open) = self
-            .imports
-            .as_mut()
-            .and_then(|it| it.hand_overs.open.as_mut())
-        {
-            open.parts.clear();
-        }
-    }
-
-    /// Breaks a rule: the store answers for revisions of which it has no versions.
-    #[cfg(feature = "sabotage")]
-    pub fn deny_compaction(&mut self) {
-        self.past = Past::Versions(Versions::new(0, Vec::new()));
-    }
-
     /// From now on, the store keeps past versions. It begins with the newest revision: the versions
     /// before it are not known on every replica.
     fn keep_versions(&mut self) {

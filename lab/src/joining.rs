@@ -33,7 +33,6 @@ pub use judge::{Check, Counts, Violation};
 use machine::{Flags, Machine, Process};
 pub use majority::play_with_majority;
 use raftwerk_core::{Message, Span, Time};
-use raftwerk_node::Fault;
 use raftwerk_sim::{Purpose, Stream};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,12 +50,12 @@ const TICK: Span = Span::millis(10);
 /// The ticks of the three phases; the second ends as soon as it has succeeded.
 const PHASES: [u32; 3] = [2_500, 6_000, 300];
 
-/// Plays a seed, with a fault planted in every node or without one.
+/// Plays a seed.
 ///
 /// # Errors
 /// The first check that has failed.
-pub fn play(seed: u64, fault: Option<Fault>) -> Result<Counts, Violation> {
-    let mut storm = Storm::new(seed, fault);
+pub fn play(seed: u64) -> Result<Counts, Violation> {
+    let mut storm = Storm::new(seed);
     storm.run_fault_phase()?;
     storm.heal()?;
     storm.lose_most_disks();
@@ -70,7 +69,6 @@ pub fn play(seed: u64, fault: Option<Fault>) -> Result<Counts, Violation> {
 struct Storm {
     now: Time,
     luck: Stream,
-    fault: Option<Fault>,
     /// Whether nodes crash and links are cut.
     stormy: bool,
     machines: Vec<Machine>,
@@ -86,11 +84,10 @@ struct Storm {
 }
 
 impl Storm {
-    fn new(seed: u64, fault: Option<Fault>) -> Storm {
+    fn new(seed: u64) -> Storm {
         let mut storm = Storm {
             now: Time(0),
             luck: Stream::new(seed, Purpose::Course, 22),
-            fault,
             stormy: true,
             machines: Vec::new(),
             cuts: BTreeSet::new(),

@@ -22,7 +22,6 @@
 mod courses;
 pub mod explore;
 pub mod figures;
-#[cfg(feature = "sabotage")]
 pub mod joining;
 pub mod linear;
 mod ranges;

@@ -13,20 +13,6 @@
 //! | `recoveries` | its operator, who recovers such a range                         |
 //! | `saved`      | the stores from which that range gets its keys                  |
 
-/// Whether a cluster has a planted fault. Without the feature `sabotage` this is the constant `false`.
-#[cfg(feature = "sabotage")]
-macro_rules! planted {
-    ($cluster:expr, $fault:ident) => {
-        $cluster.world(0).setup().planted == Some(raftwerk_node::Fault::$fault)
-    };
-}
-#[cfg(not(feature = "sabotage"))]
-macro_rules! planted {
-    ($cluster:expr, $fault:ident) => {
-        cfg!(feature = "sabotage")
-    };
-}
-
 mod backups;
 pub(crate) mod hand_overs;
 mod ledger;

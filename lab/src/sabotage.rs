@@ -1,266 +1,321 @@
-//! How each rule of the core is broken, and which check must notice (trap X6).
+//! Mutation testing: injects one bug at a time, and requires a named check to fail (trap X6).
 //!
-//! A simulator that never fails proves nothing. Each [`Plan`] breaks one rule in one node or in all
-//! of them and plays a [`Course`] with seed after seed. Some check must fail, there or in a scope
-//! of the explorer; no rule is exempt. The binary `sabotage` runs all plans and writes the result
-//! to `lab/SABOTAGE.md` ([`page`]).
+//! Mutants are diffs in the `sabotage` directory of each crate. The [`manifest`] says which profile
+//! catches each one, and [`page`] renders it as `lab/SABOTAGE.md`.
 
-mod fourteen;
+mod lessons;
+pub mod manifest;
 pub mod page;
-mod planted;
-mod ranges;
-mod table;
 
 use crate::courses::Course;
 use crate::storm::{Effort, replay};
-pub use fourteen::{Lesson, lessons};
-pub(crate) use planted::planted_in_files;
-pub use planted::{JOINING, Planted};
+pub use lessons::{Lesson, lessons};
 use raftwerk_core::{Rule, Switches};
-pub use raftwerk_sim::HARM;
-use raftwerk_sim::{HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};
-pub use table::plans;
+use raftwerk_kv::sabotage::{Guard, Patch, activate};
+use raftwerk_sim::{HARM, HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// What is broken.
+/// A row of the manifest: a bug, and how it is caught.
 #[derive(Clone, Copy, Debug)]
-pub enum Target {
-    /// A rule that every node keeps.
-    Rule(Rule),
-    /// An optional rule, switched off.
-    Option(&'static Optional),
-    /// A rule that the hosts of all nodes keep.
-    Host(&'static Careless),
-    /// A rule of the replicas or of their watches.
-    Node(&'static Planted<raftwerk_node::Fault>),
-    /// A rule of the server's files.
-    Files(&'static Planted<raftwerk_disk::sabotage::Fault>),
-}
-
-/// A rule of the host around a core.
-#[derive(Debug)]
-pub struct Careless {
-    name: &'static str,
-    section: &'static str,
-    what: &'static str,
-    rule: HostRule,
-}
-
-/// A rule that can be switched off.
-#[derive(Debug)]
-pub struct Optional {
-    name: &'static str,
-    section: &'static str,
-    what: &'static str,
-    off: fn(&mut Switches),
-}
-
-/// Which nodes break the rule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
-    /// One node, picked by the seed, among others that keep the rule.
-    One,
-    /// Every node, because a single one would do no harm or be outvoted.
-    All,
-}
-
-/// How a rule is broken, and what must notice.
-#[derive(Clone, Copy, Debug)]
-pub struct Plan {
-    /// What is broken.
-    pub broken: Target,
-    /// Which nodes break it.
-    pub who: Who,
-    /// The course to play.
-    pub course: &'static Course,
-    /// A test that notices; for a rule of the core, one of the core's tests.
+pub struct Mutant {
+    /// The name in the diff.
+    pub name: &'static str,
+    /// What the mutant changes.
+    pub target: Target,
+    /// Whether every node is mutated. Otherwise the seed picks one, which only the core supports.
+    pub on_all_nodes: bool,
+    /// The simulation profile that catches it.
+    pub profile: &'static str,
+    /// The check that must fail, or part of its message. Empty if only the model checker catches it.
+    pub check: &'static str,
+    /// The seed to try first.
+    pub seed: Option<u64>,
+    /// The guarantee that is violated if every node is mutated and the run continues, with a seed.
+    pub consequence: Option<(&'static str, u64)>,
+    /// The model checker's result.
+    pub explored: Option<Counterexample>,
+    /// A unit test of the rule, or empty.
     pub test: &'static str,
 }
 
-impl Plan {
-    /// The name of what is broken.
+/// What a mutant changes.
+#[derive(Clone, Copy, Debug)]
+pub enum Target {
+    /// The core, by a diff.
+    Core(Rule),
+    /// The crates above the core, by a diff.
+    Patch(&'static Patch),
+    /// No code: the cluster is configured or operated unsafely.
+    Setting(&'static Setting),
+}
+
+/// An unsafe way to configure or operate a cluster.
+#[derive(Debug)]
+pub struct Setting {
+    name: &'static str,
+    section: &'static str,
+    behavior: &'static str,
+    /// `None` for an operator error, which is a [`HostRule`].
+    disable: Option<fn(&mut Switches)>,
+}
+
+static SETTINGS: [Setting; 4] = [
+    Setting {
+        name: "pre-vote",
+        section: "T9.6",
+        behavior: "A candidate increments its term without a pre-vote.",
+        disable: Some(|switches| switches.pre_vote = false),
+    },
+    Setting {
+        name: "check-quorum",
+        section: "T6.2",
+        behavior: "A leader that loses contact with its quorum does not step down.",
+        disable: Some(|switches| switches.check_quorum = false),
+    },
+    Setting {
+        name: "stickiness",
+        section: "T4.2.3",
+        behavior: "A node votes although it hears from a leader.",
+        disable: Some(|switches| switches.stickiness = false),
+    },
+    Setting {
+        name: HostRule::NewId.name_and_effect().0,
+        section: "T3.8",
+        behavior: HostRule::NewId.name_and_effect().1,
+        disable: None,
+    },
+];
+
+/// A violation that the model checker finds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counterexample {
+    /// The scope that is searched.
+    pub scope: &'static str,
+    /// The check that fails.
+    pub check: &'static str,
+    /// The length of the shortest path.
+    pub steps: usize,
+}
+
+fn patches() -> impl Iterator<Item = &'static Patch> {
+    [
+        raftwerk_kv::MUTANTS,
+        raftwerk_wire::MUTANTS,
+        raftwerk_node::MUTANTS,
+        raftwerk_disk::MUTANTS,
+    ]
+    .into_iter()
+    .flatten()
+}
+
+/// Everything that can be injected, by name.
+fn targets() -> impl Iterator<Item = (&'static str, Target)> {
+    let core = Rule::ALL
+        .iter()
+        .map(|rule| (rule.name(), Target::Core(*rule)));
+    core.chain(patches().map(|patch| (patch.name, Target::Patch(patch))))
+        .chain(SETTINGS.iter().map(|it| (it.name, Target::Setting(it))))
+}
+
+impl Mutant {
+    /// The manifest's first row with this name.
     #[must_use]
-    pub fn name(&self) -> &'static str {
-        match self.broken {
-            Target::Rule(rule) => rule.name(),
-            Target::Option(option) => option.name,
-            Target::Host(host) => host.name,
-            Target::Node(node) => node.name,
-            Target::Files(files) => files.name,
-        }
+    pub fn named(name: &str) -> Option<Mutant> {
+        manifest::rows().iter().find(|it| it.name == name).copied()
     }
 
-    /// The section of the paper or thesis.
+    /// The rule's source in the paper or thesis, or empty.
     #[must_use]
     pub fn section(&self) -> &'static str {
-        match self.broken {
-            Target::Rule(rule) => rule.section(),
-            Target::Option(option) => option.section,
-            Target::Host(host) => host.section,
-            Target::Node(_) | Target::Files(_) => "-",
+        match self.target {
+            Target::Core(rule) => rule.section(),
+            Target::Patch(patch) => patch.section,
+            Target::Setting(setting) => setting.section,
         }
     }
 
-    /// What happens without it.
+    /// The bug, in one sentence.
     #[must_use]
-    pub fn what(&self) -> &'static str {
-        match self.broken {
-            Target::Rule(rule) => rule.what(),
-            Target::Option(option) => option.what,
-            Target::Host(host) => host.what,
-            Target::Node(node) => node.what,
-            Target::Files(files) => files.what,
+    pub fn behavior(&self) -> &'static str {
+        match self.target {
+            Target::Core(rule) => rule.what(),
+            Target::Patch(patch) => patch.behavior,
+            Target::Setting(setting) => setting.behavior,
         }
     }
 
-    /// Whether it is a rule of the core, and so the test is one of the core's.
+    /// The change to the source.
     #[must_use]
-    pub fn is_of_core(&self) -> bool {
-        !matches!(
-            self.broken,
-            Target::Host(_) | Target::Node(_) | Target::Files(_)
+    pub fn diff(&self) -> String {
+        if let Target::Core(rule) = self.target {
+            let edits = rule.edits().iter();
+            return edits
+                .map(|it| format!("--- core/src/{}\n{}\n", it.file, it.lines.join("\n")))
+                .collect();
+        }
+        patches()
+            .filter(|it| it.name == self.name)
+            .map(|it| it.diff)
+            .collect()
+    }
+
+    /// Whether it changes the core or the core's configuration.
+    #[must_use]
+    pub fn is_in_core(&self) -> bool {
+        matches!(
+            self.target,
+            Target::Core(_)
+                | Target::Setting(Setting {
+                    disable: Some(_),
+                    ..
+                })
         )
     }
 
-    /// Whether a check can fail because of this rule. If another check fails, an unintended rule is
-    /// broken: that is a bug and does not count.
+    /// Whether [`Mutant::setup`] holds the mutant, so that a link can carry it.
     #[must_use]
-    pub fn may_show_in(&self, check: &str) -> bool {
-        let narrow = NARROW.iter().find(|(name, _)| *name == check);
-        let about = |rules: &str| rules.split(' ').any(|rule| self.name().starts_with(rule));
-        narrow.is_none_or(|(_, rules)| about(rules))
+    pub fn is_in_setup(&self) -> bool {
+        self.is_in_core() || HostRule::named(self.name).is_some()
     }
 
-    /// The world of a seed, with the rule broken.
+    /// Activates the mutant on this thread, unless its setup does that.
     #[must_use]
-    pub fn world(&self, seed: u64) -> World {
-        self.world_by(self.who, seed)
+    pub fn activate(&self) -> Option<Guard> {
+        (!self.is_in_setup()).then(|| activate(self.name))
     }
 
-    /// The same, with the rule broken by other nodes.
+    /// The profile and a seed's setup, if the profile simulates a single group.
     #[must_use]
-    pub fn world_by(&self, who: Who, seed: u64) -> World {
-        World::new(&self.setup_by(who, seed))
-    }
-
-    /// The setup of a seed.
-    #[must_use]
-    pub fn setup(&self, seed: u64) -> Setup {
-        self.setup_by(self.who, seed)
-    }
-
-    fn setup_by(&self, who: Who, seed: u64) -> Setup {
-        let mut setup: Setup = (self.course.setup)(seed);
-        let one = Stream::new(seed, Purpose::Course, 0).within(1, setup.nodes);
-        let nodes = match who {
-            Who::One => 1 << one,
-            Who::All => (1 << (setup.nodes + 1)) - 2,
+    pub fn setup(&self, seed: u64) -> Option<(&'static Course, Setup)> {
+        let profile = Course::named(self.profile)?;
+        let mut setup = (profile.setup)(seed);
+        let nodes = match self.on_all_nodes {
+            true => (1 << (setup.nodes + 1)) - 2,
+            false => 1 << Stream::new(seed, Purpose::Course, 0).within(1, setup.nodes),
         };
-        match self.broken {
-            Target::Rule(rule) => setup.sabotage = Some(Sabotage { rule, nodes }),
-            Target::Option(option) => (option.off)(&mut setup.switches),
-            Target::Host(host) => setup.careless = Some(host.rule),
-            Target::Node(node) => setup.planted = Some(node.fault),
-            Target::Files(files) => setup.planted_in_files = Some(files.fault as u8),
+        match self.target {
+            Target::Core(rule) => setup.sabotage = Some(Sabotage { rule, nodes }),
+            Target::Setting(Setting {
+                disable: Some(disable),
+                ..
+            }) => disable(&mut setup.switches),
+            _ => setup.careless = HostRule::named(self.name),
         }
-        setup
+        Some((profile, setup))
     }
 
-    /// The failing world of a seed as a run that can be shared, shrunk with at most `tries`
-    /// attempts. Everyone who plays it sees the same check fail, with the same rule switched off.
-    /// `None` if it does not fail again: some courses inject messages that cannot be sent by hand,
-    /// and some checks run only at the end of a course.
+    /// Runs a seed with the mutant. Returns the first violation or panic.
     #[must_use]
-    pub fn run(&self, seed: u64, steps: u64, check: &str, tries: u64) -> Option<Run> {
-        if let Target::Node(_) | Target::Files(_) = self.broken {
-            return None;
+    pub fn failure(&self, seed: u64, steps: u64) -> Option<String> {
+        let (_active, mut world) = (self.activate(), None);
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            let Some((profile, setup)) = self.setup(seed) else {
+                return run_cluster(self.profile, seed);
+            };
+            (profile.play)(world.insert(World::new(&setup)), steps);
+            None
+        }));
+        match world.as_ref().and_then(World::violation) {
+            Some(it) => Some(format!("{}, event {}: {}", it.check, it.event, it.detail)),
+            None => result.unwrap_or_else(|cause| Some(format!("panic: {}", panic_message(cause)))),
         }
-        let mut world = World::recorded(&self.setup(seed), false);
-        (self.course.play)(&mut world, steps);
+    }
+
+    /// Mutates every node, and continues a seed until one of Raft's guarantees is violated.
+    #[must_use]
+    pub fn consequence_of(&self, seed: u64, steps: u64) -> Option<&'static str> {
+        let (_, setup) = Mutant {
+            on_all_nodes: true,
+            ..*self
+        }
+        .setup(seed)?;
+        let mut world = None;
+        // The violations before a panic still count.
+        let _ = catch_unwind(AssertUnwindSafe(|| {
+            let world = world.insert(World::new(&setup));
+            while world.events() < steps && world.step() {}
+            world.check_everything();
+        }));
+        world?
+            .broken_checks()
+            .into_iter()
+            .find(|check| HARM.contains(check))
+    }
+
+    /// A failing seed as a run for the web UI, shrunk in at most `tries` attempts.
+    ///
+    /// Returns `None` if a link cannot reproduce the failure, for example because the profile forges messages.
+    #[must_use]
+    pub fn shrunk_run(&self, seed: u64, steps: u64, tries: u64) -> Option<Run> {
+        let (profile, setup) = self.setup(seed).filter(|_| self.is_in_setup())?;
+        let mut world = World::recorded(&setup, false);
+        (profile.play)(&mut world, steps);
         let fails = |run: &Run| {
             let mut world = World::recorded(&run.setup, false);
             let seen = replay(&mut world, run, &Effort::default()).violation?;
-            (seen.check == check).then(|| Run::of(&world))
+            (seen.check == self.check).then(|| Run::of(&world))
         };
         Some(shrink(&Run::of(&world), tries, &fails)?.run)
     }
 }
 
-/// Checks that cover a single subject, each with the prefixes of the rules that can make it fail.
-/// All other checks may fail whatever rule is broken.
-const NARROW: [(&str, &str); 20] = [
-    ("Bounded log", "c5-"),
-    ("Commit rule", "r13-"),
-    ("Complete watches", "watch- rights-"),
-    ("Elected by a majority", "e1- e2- e3- e4- m4- r14- d9-"),
-    ("Election timer", "e8- e9- e12- e20- p5-1- l9-"),
-    ("Every ticket ends once", "c3- e12- l12- m8-for-ever"),
-    ("Fit to lead", "d8- m4-check-quorum"),
-    ("Handing over", "e13- m11-"),
-    (
-        "Leases keep their time",
-        "lease- lock- read-before-apply wrong-caller forward-wrong-caller",
-    ),
-    ("Looking back", "r9- r10-"),
-    ("Members one step at a time", "m s6-forget-members"),
-    (
-        "One lease at a time",
-        "l6- l7- l8- l9- m4- r14- e1- e2- e3- e4- d9-",
-    ),
-    ("One vote per term", "e1- e2- d9-"),
-    ("Only voters in elections", "e16- m"),
-    ("Session answers identical", "c1- s11- wrong-caller"),
-    ("Short turns", "turn-"),
-    ("Silence kept", "l8- l9-"),
-    ("Snapshots hold the past", "s"),
-    ("Synced data survives", "log-"),
-    ("Votes for complete logs", "e5- e6- e16- d3-"),
-];
+fn run_cluster(profile: &str, seed: u64) -> Option<String> {
+    match profile {
+        "ranges" => crate::range_storm(seed).err(),
+        "migrations" => crate::hand_over_storm(seed).err(),
+        "joining" => crate::joining::play(seed).err().map(|it| format!("{it:?}")),
+        _ => Some(format!("unknown profile {profile}")),
+    }
+}
+
+/// The message of a caught panic.
+#[must_use]
+pub fn panic_message(cause: Box<dyn Any + Send>) -> String {
+    match cause.downcast::<String>() {
+        Ok(text) => *text,
+        Err(cause) => (*cause.downcast_ref::<&str>().unwrap_or(&"panic")).to_string(),
+    }
+}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Two leases were once attributed to a membership that was not committed; in fact the seed had
-    /// hit a bug of the core (trap L9).
     #[test]
-    fn a_check_of_one_matter_is_no_notice_of_another() {
-        let plans = plans();
-        let plan = |name| plans.iter().find(|plan| plan.name() == name).unwrap();
-        let reads = plan("l13-newest-in-log");
-        assert!(!reads.may_show_in("One lease at a time"));
-        assert!(reads.may_show_in("Read freshness"));
-        assert!(plan("l9-voted").may_show_in("One lease at a time"));
-        for (check, rules) in NARROW {
-            let starts = |rule: &str| plans.iter().any(|plan| plan.name().starts_with(rule));
-            assert!(rules.split(' ').all(starts), "{check}: {rules}");
-        }
-    }
-
-    #[test]
-    fn the_harm_is_reported_by_checks_that_there_are() {
-        for harm in HARM.into_iter().chain(NARROW.map(|(check, _)| check)) {
+    fn every_guarantee_is_a_check() {
+        for guarantee in HARM {
             assert!(
-                raftwerk_sim::statements().any(|(check, _)| check == harm),
-                "{harm}"
+                raftwerk_sim::statements().any(|(check, _)| check == guarantee),
+                "{guarantee}"
             );
         }
     }
 
     #[test]
-    fn one_node_or_all_break_the_rule_they_are_given() {
-        let plans = plans();
-        let plan = plans.iter().find(|plan| plan.name() == "e1-vote").unwrap();
-        let breakers = |who| {
-            let world = plan.world_by(who, 3);
-            let setup = world.setup().clone();
-            let breaks = |node: &u64| setup.config(*node, 0).sabotage.0.is_some();
-            ((1..=setup.nodes).filter(breaks).count() as u64, setup.nodes)
-        };
-        assert_eq!(breakers(Who::One).0, 1);
-        let (all, nodes) = breakers(Who::All);
-        assert_eq!(all, nodes);
-        let off = plans.iter().find(|plan| plan.name() == "pre-vote").unwrap();
-        assert!(!off.world(1).setup().switches.pre_vote);
-        assert!(off.world(1).setup().switches.stickiness);
+    fn a_core_mutant_applies_to_one_node_or_to_all() {
+        for on_all_nodes in [false, true] {
+            let mutant = Mutant {
+                on_all_nodes,
+                ..Mutant::named("e1-vote").unwrap()
+            };
+            let (_, setup) = mutant.setup(3).unwrap();
+            let mutated =
+                (1..=setup.nodes).filter(|node| setup.config(*node, 0).sabotage.0.is_some());
+            assert_eq!(
+                mutated.count() as u64,
+                if on_all_nodes { setup.nodes } else { 1 }
+            );
+        }
+    }
+
+    #[test]
+    fn a_patch_applies_only_to_its_thread_and_while_it_is_active() {
+        let is_stale = || raftwerk_node::backup::Rounds::read_path().is_none();
+        let active = Mutant::named("backup-stale").unwrap().activate();
+        assert!(is_stale());
+        assert!(!std::thread::spawn(is_stale).join().unwrap());
+        drop(active);
+        assert!(!is_stale());
     }
 }

@@ -69,7 +69,7 @@ fn a_rule_that_nobody_misses_is_a_failure_unless_the_explorer_does() {
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(last(&output)["survivors"], 1);
     let text = String::from_utf8(output.stdout).unwrap();
-    assert!(text.contains("r8-too-large: no check noticed that this rule is missing"));
+    assert!(text.contains("r8-too-large: not caught by"));
     let output = sabotage(&[&seeds[..], &["m10-speaks"]].concat());
     assert!(output.status.success());
     let last = last(&output);
@@ -86,28 +86,6 @@ fn a_rule_that_nobody_misses_is_a_failure_unless_the_explorer_does() {
     assert!(row["scope_steps"].as_u64().unwrap() > 0 && row["seed"].is_null());
 }
 
-/// Cases that random runs reach too rarely: a message of an earlier session, and a log that is on
-/// one disk alone.
-#[test]
-fn what_chance_meets_too_seldom_is_played_by_hand() {
-    for (rule, check) in [
-        ("r4-any-lane", "Availability"),
-        ("e13-any-lane", "Availability"),
-        ("e18-any-term", "Availability"),
-        ("r11-forgot", "Availability"),
-        ("c5-uncommitted", "Bounded log"),
-        ("s10-trim-all", "Availability"),
-        ("m5-gone-at-once", "Availability"),
-        ("r7-holes", "No holes"),
-        ("r5-broken-promise", "Committed on a majority of disks"),
-        ("e13-refused", "Availability"),
-        ("m4-age", "Read freshness"),
-    ] {
-        let output = sabotage(&["--only", rule, "--max-seeds", "5", "--json"]);
-        assert_eq!(last(&output)["rules"][0]["caught_by"], check, "{rule}");
-    }
-}
-
 #[test]
 fn with_nothing_broken_nothing_is_found() {
     let output = sabotage(&["--control", "--max-seeds", "2", "--steps", "2000", "--json"]);
@@ -118,16 +96,13 @@ fn with_nothing_broken_nothing_is_found() {
 #[test]
 fn wrong_words_are_named() {
     for (words, text) in [
-        (vec!["--only", "e99"], "there is no such rule"),
+        (vec!["--only", "e99"], "no such mutant"),
         (
             vec!["--max-seeds", "0"],
             "invalid value '0' for '--max-seeds",
         ),
         (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
-        (
-            vec!["--write", "--only", "e1-vote"],
-            "'--write' cannot be used with '--only",
-        ),
+        (vec!["--profile", "none"], "no mutant has this profile"),
         (vec!["--check", "--mend"], "cannot be used with"),
     ] {
         let output = sabotage(&words);

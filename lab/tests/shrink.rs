@@ -118,7 +118,7 @@ fn a_storm_on_lying_disks_becomes_small() {
 #[cfg(feature = "sabotage")]
 mod broken_rules {
     use super::*;
-    use raftwerk_lab::sabotage::plans;
+    use raftwerk_lab::sabotage::Mutant;
 
     #[test]
     fn broken_rules_become_a_handful_of_interventions() {
@@ -128,15 +128,15 @@ mod broken_rules {
             ("d1-ack-early", 3),
             ("r23-boot-commits", 12),
         ] {
-            let plan = plans().into_iter().find(|plan| plan.name() == rule);
-            let plan = plan.expect("it is in the table");
+            let mutant = Mutant::named(rule).expect("it is in the manifest");
+            let setup = |seed| mutant.setup(seed).expect("a single group").1;
             let fails = |seed: &u64| {
-                let mut world = plan.world(*seed);
+                let mut world = raftwerk_sim::World::new(&setup(*seed));
                 let report = raftwerk_lab::storm_in(&mut world, STEPS, &Effort::default());
                 report.violation.is_some()
             };
             let seed = (0..50).find(fails).expect("some seed shows it");
-            let (whole, SmallerRun { run, tries }) = shrunk(plan.world(seed).setup(), 600);
+            let (whole, SmallerRun { run, tries }) = shrunk(&setup(seed), 600);
             let label = format!(
                 "{rule}: {} of {} in {tries}",
                 run.acts.len(),

@@ -23,8 +23,6 @@ pub struct ApplyBudget {
     limit: u64,
     left: u64,
     is_over: bool,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::Fault>,
 }
 
 impl ApplyBudget {
@@ -35,16 +33,7 @@ impl ApplyBudget {
             limit,
             left: limit,
             is_over: false,
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
-    }
-
-    /// The same with a rule that it breaks.
-    #[cfg(feature = "sabotage")]
-    #[must_use]
-    pub fn with_fault(self, fault: Option<crate::Fault>) -> ApplyBudget {
-        ApplyBudget { fault, ..self }
     }
 
     /// Starts the next iteration.
@@ -68,9 +57,7 @@ impl ApplyBudget {
             self.is_over = true;
             return Execution::NextIteration;
         }
-        if !broken!(self.fault, EndlessTurn) {
-            self.left -= keys;
-        }
+        self.left -= keys;
         Execution::Now
     }
 }

@@ -8,7 +8,7 @@
 //! Under load, rounds agree because the leaders hold new writes back. Safety does not depend on that: if
 //! the hold lapses, the rounds differ, and the writes get a pause before the next try.
 
-use raftwerk_core::{Span, Time};
+use raftwerk_core::{ReadPath, Span, Time};
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
 /// The rounds of one backup. Its driver does [`Next::FIRST`], and then what
@@ -22,8 +22,6 @@ pub struct Rounds {
     last: Vec<u64>,
     /// When the last hold began, and whether a round has come after the one that began it.
     hold: Option<(Time, bool)>,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::Fault>,
 }
 
 /// What the driver does next.
@@ -62,16 +60,13 @@ impl Rounds {
             until,
             last: Vec::new(),
             hold: None,
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
     }
 
-    /// The same with a broken rule.
-    #[cfg(feature = "sabotage")]
+    /// How a round reads each group. Two stale reads (`None`) could agree although the group has changed.
     #[must_use]
-    pub fn with_fault(self, fault: Option<crate::Fault>) -> Rounds {
-        Rounds { fault, ..self }
+    pub fn read_path() -> Option<ReadPath> {
+        Some(ReadPath::Leader)
     }
 
     /// Whether the backup takes the keys that the copy of a group has staged. During a hand-over both groups
@@ -79,15 +74,12 @@ impl Rounds {
     #[must_use]
     pub fn keeps_staged(&self, group: u32) -> bool {
         let state = self.map.hand_over.as_ref();
-        let is_owner = state.is_some_and(|state| state.owner_and_other().0 == group);
-        let keeps = is_owner && !broken!(self.fault, BackupOmitsStaged);
-        keeps || broken!(self.fault, BackupKeepsAllStaged)
+        state.is_some_and(|state| state.owner_and_other().0 == group)
     }
 
     /// A round has found these revisions, that of `main` first.
     pub fn after_round(&mut self, now: Time, revisions: Vec<u64>) -> Next {
-        let trusts_hold = broken!(self.fault, BackupTrustsHold) && self.hold.is_some();
-        if revisions == self.last || broken!(self.fault, BackupOfOneRound) || trusts_hold {
+        if revisions == self.last {
             return Next::Confirm;
         }
         self.last = revisions;
@@ -114,8 +106,7 @@ impl Rounds {
     #[must_use]
     pub fn fits(&self, confirmed: &RangeMap) -> bool {
         let [old, new] = [&self.map, confirmed].map(|map| map.ranges.iter().map(bounds));
-        (confirmed.hand_overs == self.map.hand_overs && old.eq(new))
-            || broken!(self.fault, BackupByOldMap)
+        confirmed.hand_overs == self.map.hand_overs && old.eq(new)
     }
 }
 

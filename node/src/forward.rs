@@ -182,8 +182,6 @@ pub(crate) struct Retry<E> {
     /// What the client is told if no further attempt is made.
     end: Option<End<E>>,
     may_be_executed: bool,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::Fault>,
 }
 
 impl<E> Retry<E> {
@@ -200,16 +198,7 @@ impl<E> Retry<E> {
             had_leader: false,
             end: None,
             may_be_executed: false,
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
-    }
-
-    /// The same with a rule that it breaks.
-    #[cfg(feature = "sabotage")]
-    #[must_use]
-    pub fn with_fault(self, fault: Option<crate::Fault>) -> Retry<E> {
-        Retry { fault, ..self }
     }
 
     /// The first step, and the one after a wait.
@@ -270,9 +259,7 @@ impl<E> Retry<E> {
                 self.had_leader = true;
                 self.again(now, known, error)
             }
-            Outcome::Unknown if effect == Effect::Once && !broken!(self.fault, RetriesUnknown) => {
-                Step::End(error)
-            }
+            Outcome::Unknown if effect == Effect::Once => Step::End(error),
             Outcome::Unknown => {
                 self.remember(error);
                 (self.had_leader, self.may_be_executed) = (true, true);
@@ -356,7 +343,7 @@ impl<E> Retry<E> {
 
     /// A rejection proves nothing about an earlier attempt.
     fn remember(&mut self, why: End<E>) {
-        if !self.may_be_executed || broken!(self.fault, ForgetsUnknown) {
+        if !self.may_be_executed {
             self.end = Some(why);
         }
     }

@@ -33,9 +33,6 @@ pub struct Options {
     pub forwarding: bool,
     /// How much history the leader keeps; `None`: it never compacts.
     pub retention: Option<Retention>,
-    /// A rule that this replica breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 impl Options {

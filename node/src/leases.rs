@@ -41,8 +41,6 @@ pub(crate) struct Deadlines {
     renewed: BTreeSet<i64>,
     clock: LeaseClock,
     leader: Leadership,
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 /// A clock that stands still while there is no leader.
@@ -88,9 +86,7 @@ impl Deadlines {
             // This member ends leases only after another term has begun, which sets the end.
             self.ends.insert(lease, 0);
             self.granted.insert(lease, last.index.0);
-            if !broken!(self.fault, SnapshotEndsLeases) {
-                self.renewed.insert(lease);
-            }
+            self.renewed.insert(lease);
         }
         // A member can be elected while it is still loading.
         self.sort_ends();
@@ -104,7 +100,6 @@ impl Deadlines {
         if let Some((before, now)) = self.clock.contact.zip(contact)
             && !has_led
             && now.since(before) > patience
-            && !broken!(self.fault, CountsWithoutLeader)
         {
             self.clock.paused += now.since(before).0;
         }
@@ -122,7 +117,7 @@ impl Deadlines {
     fn sort_ends(&mut self) {
         self.leader.order.clear();
         self.leader.shared = shared::Progress::default();
-        if self.leader.term > 0 && !broken!(self.fault, NewLeaderForgets) {
+        if self.leader.term > 0 {
             for (lease, end) in &self.ends {
                 self.leader.order.insert((*end, *lease));
             }
@@ -143,11 +138,11 @@ impl Deadlines {
             return;
         }
         let renewed = std::mem::take(&mut self.renewed);
-        let all = !self.has_note || broken!(self.fault, AllBeginAgain);
+        let all = !self.has_note;
         (self.term, self.has_note) = (term, false);
         if all {
             store.leases().for_each(|lease| self.start(&lease, now));
-        } else if !broken!(self.fault, RenewalsForgotten) {
+        } else {
             let leases = renewed.iter().filter_map(|id| store.lease(*id));
             leases.for_each(|lease| self.start(&lease, now));
         }
@@ -256,16 +251,16 @@ impl Deadlines {
         self.reschedule(id);
         let end = self.ends.get(&id);
         if !end.is_some_and(|end| self.leader.order.contains(&(*end, id))) {
-            return broken!(self.fault, LateRenewal);
+            return false;
         }
         self.start(lease, now);
         if self.renewed.contains(&id) {
-            return self.leader.times_in_flight == 0 || broken!(self.fault, RenewsAfterTimes);
+            return self.leader.times_in_flight == 0;
         }
         if self.leader.waiting.insert(id) {
             self.leader.unnoted.push(lease.id);
         }
-        broken!(self.fault, RenewsBeforeNote)
+        false
     }
 
     /// The note that the leader has to propose now, if any.
@@ -282,7 +277,7 @@ impl Deadlines {
         let now = self.clock.at(now);
         let times = last.map(|(end, lease)| (*lease, end.saturating_sub(now)));
         let times: Vec<(i64, u64)> = times.collect();
-        let is_due = self.counts_for(self.term) && !broken!(self.fault, HandsOverNoTimes);
+        let is_due = self.counts_for(self.term);
         (is_due && !times.is_empty()).then_some(LeaseNote::TimesLeft { applied, times })
     }
 
@@ -304,7 +299,7 @@ impl Deadlines {
     /// Leases whose time is over. From now on they cannot be kept alive.
     pub fn over(&mut self, now: Time) -> Vec<i64> {
         let mut over = Vec::new();
-        while (self.counts_for(self.term) || broken!(self.fault, ExpiresBeforeCatchingUp))
+        while self.counts_for(self.term)
             && over.len() < AT_ONCE
             && let Some((end, lease)) = self.leader.order.first().copied()
             && end <= self.clock.at(now)

@@ -28,46 +28,45 @@
 //! | `backup`    | the rounds that find one moment for a backup of all groups         |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
-/// Whether a [`Fault`] is planted. Without the feature `sabotage` this is the constant `false`.
-#[cfg(feature = "sabotage")]
-macro_rules! broken {
-    ($planted:expr, $fault:ident) => {
-        $planted == Some(crate::Fault::$fault)
-    };
-}
-#[cfg(not(feature = "sabotage"))]
-macro_rules! broken {
-    ($planted:expr, $fault:ident) => {
-        cfg!(feature = "sabotage")
-    };
-}
-
 pub mod access;
+#[cfg(not(feature = "sabotage"))]
 pub mod admission;
 pub mod alarms;
+#[cfg(not(feature = "sabotage"))]
 pub mod apply_budget;
+#[cfg(not(feature = "sabotage"))]
 pub mod backup;
 mod batching;
+#[cfg(not(feature = "sabotage"))]
 pub mod forward;
 mod host;
+#[cfg(not(feature = "sabotage"))]
 mod leases;
+#[cfg(not(feature = "sabotage"))]
 pub mod locks;
 pub mod members;
+#[cfg(not(feature = "sabotage"))]
 pub mod node;
+#[cfg(not(feature = "sabotage"))]
 pub mod placement;
+#[cfg(not(feature = "sabotage"))]
 mod replica;
 mod request;
 mod retention;
 mod schedule;
 pub mod settings;
+#[cfg(not(feature = "sabotage"))]
 pub mod unapplied;
 mod waiting;
+#[cfg(not(feature = "sabotage"))]
 pub mod watches;
+
+// Mutation tests replace the modules marked above with patched copies.
+#[cfg(feature = "sabotage")]
+include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
 
 pub use host::{Accepted, Host, Options};
 pub use node::Node;
-#[cfg(feature = "sabotage")]
-pub use replica::Fault;
 pub use replica::{Halt, Input, MemoryUsage, Replica};
 pub use request::{
     AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadError, ReadPermit, Reply, Request,

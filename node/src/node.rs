@@ -94,8 +94,6 @@ pub struct Node<C> {
     /// Callers of [`Input::RefreshView`].
     viewers: Vec<C>,
     outputs: VecDeque<Output<C>>,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::Fault>,
 }
 
 impl<C: fmt::Debug> fmt::Debug for Node<C> {
@@ -137,8 +135,6 @@ impl<C: Caller> Node<C> {
             view_has_changed: false,
             viewers: Vec::new(),
             outputs: VecDeque::new(),
-            #[cfg(feature = "sabotage")]
-            fault: options.placement.fault,
             placement: Placement::new(options.placement),
         }
     }

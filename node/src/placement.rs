@@ -80,14 +80,8 @@ impl Placement {
 
     /// Before the first map: the log holds this replica of a range, or the note that it was destroyed.
     pub fn restore(&mut self, group: u32, replica: Replica) {
-        if broken!(self.options.fault, BornAgain) {
-            return;
-        }
         let held = of_group(&mut self.held, group);
         (held.id, held.is_live) = (replica.id, !replica.destroyed);
-        if broken!(self.options.fault, ForgetsDestroyed) && replica.destroyed {
-            held.id = 0;
-        }
     }
 
     /// When [`advance`](Self::advance) is due. A cluster that does not use the map costs nothing.

@@ -7,8 +7,6 @@ mod leases;
 mod memory;
 mod range;
 mod reads;
-#[cfg(feature = "sabotage")]
-pub(crate) mod sabotage;
 mod snapshots;
 mod writes;
 
@@ -26,8 +24,6 @@ use raftwerk_core::{
     WriteSeq,
 };
 use raftwerk_kv::Store;
-#[cfg(feature = "sabotage")]
-pub use sabotage::Fault;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -114,12 +110,6 @@ pub struct Replica<C> {
     /// The store has not caught up yet with what it held before the last restart.
     starting: bool,
     halted: Option<Halt>,
-    /// The last write that was handed out, for [`Fault::NoWaitForSync`].
-    #[cfg(feature = "sabotage")]
-    unsynced: Option<WriteSeq>,
-    /// The leases that it has found over as leader, for [`Fault::OldLeaderRevokes`].
-    #[cfg(feature = "sabotage")]
-    overdue: Vec<i64>,
 }
 
 impl<C> Replica<C> {
@@ -129,8 +119,6 @@ impl<C> Replica<C> {
         let snapshot = raft.view().snapshot();
         let last = snapshot.map_or(LogId::new(0, 0), |meta| meta.last);
         let (applied, mut leases) = (last.index, Deadlines::default());
-        #[cfg(feature = "sabotage")]
-        leases.fault.clone_from(&options.fault);
         leases.load(&store, last);
         Replica {
             options,
@@ -160,10 +148,6 @@ impl<C> Replica<C> {
             },
             starting: options.starting,
             halted: None,
-            #[cfg(feature = "sabotage")]
-            unsynced: None,
-            #[cfg(feature = "sabotage")]
-            overdue: Vec::new(),
         }
     }
 
@@ -223,8 +207,6 @@ impl<C> Replica<C> {
     /// Ends a round of inputs: proposes the writes that have waited long enough, the end of leases
     /// whose time is over, and a compaction that is due.
     pub(crate) fn advance(&mut self, now: Time, host: &mut impl Host) {
-        #[cfg(feature = "sabotage")]
-        self.skip_sync(now);
         if self.options.batch_writes {
             let view = self.raft.view();
             let busy = view.role() == Role::Leader && view.commit() < view.last().index;
@@ -283,18 +265,7 @@ impl<C> Replica<C> {
                 until,
             } => self.confirm(*ticket, *index, *until),
             Output::ReadFailed { ticket, why } => {
-                #[cfg(feature = "sabotage")]
-                self.deny_unknown_lease(*ticket);
                 self.finish(*ticket, Reply::Read(Err(ReadError::Refused(*why))));
-            }
-            #[cfg(feature = "sabotage")]
-            Output::Write(write) if broken!(self.options.fault, NoWaitForSync) => {
-                self.unsynced = Some(write.seq);
-            }
-            #[cfg(feature = "sabotage")]
-            Output::Leader { id: None, .. } if broken!(self.options.fault, HidesLostLeader) => {
-                self.sent.forget();
-                return self.poll();
             }
             Output::Leader { .. } => self.sent.forget(),
             Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),

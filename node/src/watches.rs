@@ -24,8 +24,6 @@ pub struct OpenWatches<R> {
     waiting: Watchers,
     readers: BTreeMap<u64, (R, Keys)>,
     last_id: u64,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::Fault>,
 }
 
 /// Why a watch was not opened.
@@ -59,16 +57,7 @@ impl<R: Clone> OpenWatches<R> {
             waiting: Watchers::default(),
             readers: BTreeMap::new(),
             last_id: 0,
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
-    }
-
-    /// The same with a rule that they break.
-    #[cfg(feature = "sabotage")]
-    #[must_use]
-    pub fn with_fault(self, fault: Option<crate::Fault>) -> OpenWatches<R> {
-        OpenWatches { fault, ..self }
     }
 
     /// What each of them watches, oldest first.
@@ -99,7 +88,7 @@ impl<R: Clone> OpenWatches<R> {
 
     /// This entry is about to be applied.
     pub fn prepare(&mut self, store: &Store, index: u64, entry: &[u8]) {
-        if self.readers.len() > self.waiting.quiet() && !broken!(self.fault, CompactionOvertakes) {
+        if self.readers.len() > self.waiting.quiet() {
             self.uncompacted.keep(store, entry, self.last_id);
         }
         self.uncompacted.count(index, entry);
@@ -108,16 +97,12 @@ impl<R: Clone> OpenWatches<R> {
     /// An entry was applied.
     pub fn note(&mut self, store: &Store) {
         self.uncompacted.applied(store);
-        if !broken!(self.fault, NotesOncePerTurn) {
-            self.waiting.note(store);
-        }
+        self.waiting.note(store);
     }
 
     /// Lets the readers see this store.
     pub fn publish(&mut self, store: &Store) -> Published<R> {
-        if !broken!(self.fault, SnapshotWakesNoWatch) {
-            self.waiting.note(store);
-        }
+        self.waiting.note(store);
         let all_quiet = self.readers.len() == self.waiting.quiet();
         let copy = if all_quiet {
             (self.store.applied() > 0).then(Store::new)
@@ -135,19 +120,8 @@ impl<R: Clone> OpenWatches<R> {
 
     /// The store in which a watch finds its next events, with [`Watch::read`].
     pub fn source(&mut self, id: u64, watch: &mut Watch) -> Arc<Store> {
-        #[cfg(feature = "sabotage")]
-        if broken!(self.fault, WatchStartsEarly) {
-            crate::replica::sabotage::start_at_waking_change(&mut self.waiting, id, watch);
-        }
         self.waiting.resume(id, watch);
-        #[cfg(feature = "sabotage")]
-        crate::replica::sabotage::misplace_watch(self.fault, watch, &self.store);
-        let older = self
-            .uncompacted
-            .find(id, watch, &self.store)
-            .filter(|copy| {
-                !broken!(self.fault, EndsOtherWatches) || copy.can_watch(watch.progress()).is_ok()
-            });
+        let older = self.uncompacted.find(id, watch, &self.store);
         Arc::clone(older.unwrap_or(&self.store))
     }
 

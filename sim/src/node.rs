@@ -237,8 +237,6 @@ impl Node {
             needs_confirmed_map: setup.pauses && setup.group != MAIN,
             last_ticket: self.last_ticket,
             starting: setup.as_server && now > 0,
-            #[cfg(feature = "sabotage")]
-            fault: setup.careless.map_or(setup.planted, |rule| rule.fault()),
             ..options
         }
     }

@@ -41,8 +41,6 @@ impl HostState {
     #[must_use]
     pub fn new(setup: &Setup) -> HostState {
         let watches = OpenWatches::new(MAX_WATCHES);
-        #[cfg(feature = "sabotage")]
-        let watches = watches.with_fault(setup.planted);
         HostState {
             watches,
             woken: Vec::new(),

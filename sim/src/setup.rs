@@ -92,21 +92,13 @@ pub struct Setup {
     #[cfg(feature = "sabotage")]
     #[serde(default)]
     pub careless: Option<HostRule>,
-    /// A fault in all replicas that only a laboratory's clients bring out, so no link holds it.
-    #[cfg(feature = "sabotage")]
-    #[serde(skip)]
-    pub planted: Option<raftwerk_node::Fault>,
-    /// The same for real files beneath the disks, by its number in the crate `raftwerk-disk`.
-    #[cfg(feature = "sabotage")]
-    #[serde(skip)]
-    pub planted_in_files: Option<u8>,
     /// Only checks of harm count ([`HARM`](crate::HARM)), not those of how it is prevented.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
     pub only_harm: bool,
 }
 
-/// A rule of the host around a core, not of the core.
+/// The mutants outside the core that a link can carry, by their stored names.
 #[cfg(feature = "sabotage")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HostRule {
@@ -124,15 +116,18 @@ pub enum HostRule {
 
 #[cfg(feature = "sabotage")]
 impl HostRule {
-    /// The fault of a replica that breaks it, if it is a rule of the replica.
-    pub(crate) fn fault(self) -> Option<raftwerk_node::Fault> {
-        use raftwerk_node::Fault;
-        match self {
-            HostRule::Sessions => Some(Fault::NoSessions),
-            HostRule::StaleSequence => Some(Fault::StaleSequence),
-            HostRule::LeaseAgain => Some(Fault::NoSecondLook),
-            HostRule::SnapshotSessions | HostRule::NewId => None,
-        }
+    /// The rule that the mutant with this name breaks.
+    #[must_use]
+    pub fn named(name: &str) -> Option<HostRule> {
+        use HostRule::{LeaseAgain, NewId, Sessions, SnapshotSessions, StaleSequence};
+        [Sessions, StaleSequence, SnapshotSessions, NewId, LeaseAgain]
+            .into_iter()
+            .find(|rule| rule.name_and_effect().0 == name)
+    }
+
+    /// Activates its mutant for one call into a node. Other worlds may share the thread.
+    pub(crate) fn activate(self) -> raftwerk_kv::sabotage::Guard {
+        raftwerk_kv::sabotage::activate(self.name_and_effect().0)
     }
 
     /// Its name, and what happens without it.
@@ -310,10 +305,6 @@ impl Setup {
             sabotage: None,
             #[cfg(feature = "sabotage")]
             careless: None,
-            #[cfg(feature = "sabotage")]
-            planted: None,
-            #[cfg(feature = "sabotage")]
-            planted_in_files: None,
             #[cfg(feature = "sabotage")]
             only_harm: false,
         }

@@ -40,6 +40,7 @@ mod packed;
 pub mod past;
 pub mod peer_url;
 pub mod problem;
+#[cfg(not(feature = "sabotage"))]
 pub mod ranges;
 pub mod record;
 pub mod snapshot;
@@ -47,3 +48,7 @@ pub mod text;
 pub mod transaction;
 pub mod view;
 pub mod watch;
+
+// Mutation tests replace the modules marked above with patched copies.
+#[cfg(feature = "sabotage")]
+include!(concat!(env!("OUT_DIR"), "/mutated.rs"));

@@ -50,6 +50,18 @@ macro_rules! t {
 }
 pub use t;
 
+/// Builds a [`Reason`](crate::ranges::Reason), with the syntax of [`t!`](crate::t). Values whose name ends
+/// in `node` are node IDs.
+#[macro_export]
+macro_rules! reason {
+    ($key:expr $(, $name:ident $(= $value:expr)?)* $(,)?) => {
+        $crate::ranges::Reason::new(
+            $key,
+            &[$((stringify!($name), &$crate::t!(@value $name $($value)?))),*],
+        )
+    };
+}
+
 /// Messages by key, in the order of [`LANGUAGES`].
 pub struct Catalog(pub BTreeMap<&'static str, [&'static str; LANGUAGES.len()]>);
 

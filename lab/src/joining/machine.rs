@@ -164,7 +164,6 @@ impl Storm {
             search: Search {
                 record,
                 expect: Some(expect),
-                fault: self.fault,
                 ..Search::default()
             },
             survey: Survey::default(),

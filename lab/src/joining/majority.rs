@@ -10,7 +10,7 @@ use raftwerk_core::{Members, NodeId};
 /// # Errors
 /// The first check that failed.
 pub fn play_with_majority(seed: u64) -> Result<usize, Violation> {
-    let mut run = Storm::new(seed, None);
+    let mut run = Storm::new(seed);
     run.run_fault_phase()?;
     run.stormy = false;
     run.cuts.clear();

@@ -216,14 +216,12 @@ impl Storm {
         let identity = disk.identity.clone().expect("it was written");
         let (id, notes) = (identity.id, &disk.notes);
         let mut admission = Admission::new(disk.met.clone(), notes.forgot.clone(), notes.removed);
-        let mut levels = Levels::new(id, *level, notes.levels.clone(), disk.layout);
-        (admission.fault, levels.fault) = (self.fault, self.fault);
+        let levels = Levels::new(id, *level, notes.levels.clone(), disk.layout);
         admission.begin(self.now, &Start::of(id, &identity.founders, &disk.log));
         let config = Config::demo(NodeId(id), identity.cluster, self.luck.bits());
         let raft = Raft::boot(config, disk.log.clone(), self.now).expect("a node wrote this log");
         let options = Options {
             node: id,
-            fault: self.fault,
             ..Options::server()
         };
         let asks_to_join = identity.joins && asks_to_join(&raft, notes.removed).is_some();

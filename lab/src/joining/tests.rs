@@ -1,7 +1,6 @@
 //! The storm reaches what it is for, and notices what is wrong.
 
 use super::*;
-use crate::sabotage::JOINING;
 
 /// `RAFTWERK_SEEDS=3000` plays more seeds.
 fn seeds() -> u64 {
@@ -23,7 +22,7 @@ fn a_bare_majority_commits() {
 fn nodes_found_join_leave_and_lose_disks() {
     let mut totals = [0; 6];
     for seed in 0..seeds() {
-        let counts = play(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why:?}"));
+        let counts = play(seed).unwrap_or_else(|why| panic!("seed {seed}: {why:?}"));
         let counts = [
             counts.crashes_at_records,
             counts.reserved_ids,
@@ -40,27 +39,16 @@ fn nodes_found_join_leave_and_lose_disks() {
 /// In this seed a node restarts while the entry that adds it is not committed, and that entry is lost.
 #[test]
 fn a_learner_whose_addition_was_lost_asks_again() {
-    assert_eq!(play(332, None).err(), None);
+    assert_eq!(play(332).err(), None);
 }
 
 /// In this seed an older node is connected before the log gets newer entries, and is added later.
 #[test]
 fn an_open_connection_carries_no_entry_that_is_too_new() {
-    assert_eq!(play(44, None).err(), None);
+    assert_eq!(play(44).err(), None);
 }
 
 #[test]
 fn a_seed_replays() {
-    assert_eq!(play(1, None), play(1, None));
-}
-
-/// A change of the storm may move the seeds. Then the message names the new ones.
-#[test]
-fn the_storm_of_joining_notices_every_planted_fault() {
-    let first = JOINING.map(|(planted, check, _)| {
-        let notices =
-            |seed: &u64| play(*seed, Some(planted.fault)).is_err_and(|why| why.check == check);
-        (0..100).find(notices)
-    });
-    assert_eq!(first, JOINING.map(|(.., seed)| Some(seed)));
+    assert_eq!(play(1), play(1));
 }

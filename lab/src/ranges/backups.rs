@@ -107,8 +107,6 @@ impl Backups {
         let ((node, _), now) = (cluster.nodes().nth(at)?, cluster.now());
         let map = cluster.view_of(node).map.clone();
         let rounds = Rounds::new(map.clone(), Span(HOLD), Time(now + LIMIT));
-        #[cfg(feature = "sabotage")]
-        let rounds = rounds.with_fault(cluster.world(0).setup().planted);
         let mut running = Running {
             node,
             map,
@@ -205,7 +203,7 @@ impl Read {
         }
         if self.copy.is_none() {
             let leader = cluster.world(self.group).newest_leader().unwrap_or(1);
-            let (mode, replica) = if planted!(cluster, BackupOfStaleReads) {
+            let (mode, replica) = if Rounds::read_path().is_none() {
                 (ReadMode::Stale, node)
             } else {
                 (ReadMode::Leader, leader)

@@ -11,7 +11,7 @@ use raftwerk_disk::backup::revision_after_loss_at;
 use raftwerk_kv::{Answer, Command, ImportStep, KeyValue, Store};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Ending, Purpose, Stream, World};
-use raftwerk_wire::ranges::{KeyRange, RangeMap};
+use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -75,12 +75,9 @@ impl Recoveries {
         if view.map.generation == cluster.map().generation
             && let Some(leader) = view.leader
             && let Some(range) = view.map.ranges.iter().find(is_lost)
-            && let Ok(mut next) = view.recover(range)
+            && let Ok(next) = view.recover(range)
         {
             self.plan(cluster, ledger, range, backups)?;
-            if planted!(cluster, RecoveryReusesIds) {
-                reuse_ids(&mut next, range.group);
-            }
             cluster.propose(leader, next);
         }
         Ok(())
@@ -174,13 +171,9 @@ fn import(cluster: &Cluster, range: &KeyRange, content: &Content) -> Vec<Command
     let now = START + Duration::from_micros(cluster.now());
     steps.push(ImportStep::Finish {
         keys: content.items.len() as u64,
-        revision: match planted!(cluster, RecoveryKeepsRevision) {
-            true => content.revision,
-            false => revision_after_loss_at(content.revision, now),
-        },
+        revision: revision_after_loss_at(content.revision, now),
     });
     let fence = cluster.map().after_recovery(range);
-    let fence = fence.filter(|_| !planted!(cluster, RecoveryWithoutFence));
     let command = |step| Command::Import { id: 1, step };
     steps.into_iter().rev().map(command).chain(fence).collect()
 }
@@ -194,15 +187,5 @@ fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
             "group {group} goes on at revision {new}, but clients have seen {seen}"
         )),
         _ => Ok(()),
-    }
-}
-
-/// Numbers the new replicas of a range from 1.
-fn reuse_ids(map: &mut RangeMap, group: u32) {
-    for range in map.ranges.iter_mut().filter(|it| it.group == group) {
-        let lost = std::mem::take(&mut range.lost);
-        range.replicas.iter_mut().for_each(|it| it.id -= lost);
-        range.founders -= lost;
-        range.last_replica -= lost;
     }
 }

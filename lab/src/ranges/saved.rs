@@ -199,9 +199,7 @@ fn best_of(cluster: &Cluster, range: &KeyRange) -> Result<Option<Store>, String>
             Unapplied::of(raft.view()).unwrap_or_default(),
             store.clone(),
         );
-        if !planted!(cluster, RecoveryWithoutLog) {
-            log.apply(&mut store, false)?;
-        }
+        log.apply(&mut store, false)?;
         let head = Head {
             last_term: log.last().map(|last| last.term.0),
             last_index: log.last().map(|last| last.index.0),
@@ -211,11 +209,7 @@ fn best_of(cluster: &Cluster, range: &KeyRange) -> Result<Option<Store>, String>
             saved.push((head, store));
         }
     }
-    let best = match planted!(cluster, RecoveryFromWorst) {
-        true => saved.iter().min_by_key(|(head, _)| head.last_index),
-        false => best_survivor(&saved),
-    };
-    Ok(best.map(|(_, store)| store.clone()))
+    Ok(best_survivor(&saved).map(|(_, store)| store.clone()))
 }
 
 /// The last committed entry in the log of a replica, whether or not that knows of the commit.

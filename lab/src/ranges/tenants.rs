@@ -305,7 +305,7 @@ impl Tenant {
         search: &CopySearch,
         map: &RangeMap,
     ) {
-        let (lease, mut found) = (std::mem::take(&mut self.lease), search.found());
+        let (lease, found) = (std::mem::take(&mut self.lease), search.found());
         let until = ledger.promised.remove(&lease).unwrap_or(0);
         let is_whole = cluster.now() < until && !found.is_empty();
         if is_whole {
@@ -315,10 +315,6 @@ impl Tenant {
                 copies,
                 hand_overs,
             });
-        }
-        let misses_copy = found.len() > 1 && planted!(cluster, RevocationMissesCopy);
-        if misses_copy {
-            found = &found[..found.len() - 1];
         }
         let release = match search.lease() {
             None => Command::RevokeLeases {
@@ -331,7 +327,7 @@ impl Tenant {
                 .iter()
                 .map(|group| Ask::Revoke(release.clone(), *group)),
         );
-        if search.lease().is_some() && !misses_copy {
+        if search.lease().is_some() {
             self.plan
                 .push(Ask::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
         }

@@ -68,8 +68,6 @@ impl Machine {
     /// The files of a node whose worlds have just begun.
     pub fn new(node: u64, sizes: Sizes, reserve: u64, worlds: &[&mut World]) -> Machine {
         let log = MemFiles::default();
-        #[cfg(feature = "sabotage")]
-        log.plant(crate::sabotage::planted_in_files(worlds[0].setup()));
         let mut machine = Machine {
             node,
             sizes,
@@ -113,10 +111,7 @@ impl Machine {
 
     fn run(&mut self, mut wal: Wal<MemFiles>, applied: &Applied) -> Outcome {
         wal.keep_reserve(self.reserve);
-        #[cfg_attr(not(feature = "sabotage"), expect(unused_mut))]
-        let mut records = Records::new(applied);
-        #[cfg(feature = "sabotage")]
-        records.fault.clone_from(&self.log.fault());
+        let records = Records::new(applied);
         self.process = Some(Process {
             wal,
             records,

@@ -35,17 +35,3 @@ fn a_seed_replays() {
     });
     assert_eq!(first, second);
 }
-
-/// Each with the seed that `SABOTAGE.md` names.
-#[cfg(feature = "sabotage")]
-#[test]
-fn the_storm_notices_every_fault_of_the_files() {
-    use crate::sabotage::{page, plans};
-    for plan in plans().iter().filter(|plan| plan.course.name == "real-log") {
-        let line = page::read(include_str!("../../SABOTAGE.md"), plan);
-        let mut world = plan.world(line.and_then(|line| line.seed).unwrap());
-        play(&mut world, 20_000);
-        let check = world.violation().map(|violation| violation.check);
-        assert_eq!(check, Some("Synced data survives"), "{plan:?}");
-    }
-}

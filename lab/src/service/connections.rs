@@ -31,8 +31,6 @@ impl Connection {
     /// `None` if the other node cannot be reached.
     pub fn open(world: &World, from: u64, to: u64) -> Option<Connection> {
         let pending = Pending::default();
-        #[cfg(feature = "sabotage")]
-        let pending = pending.with_fault(world.setup().planted);
         let is_reached = world.reaches(from, to) && world.reaches(to, from);
         (is_reached && world.raft(to).is_some()).then(|| Connection {
             from,

@@ -249,11 +249,6 @@ impl LockCalls {
             return call.tell(world, LockInput::Read(store.revision(), found.items));
         };
         let command = update.command(found.items.first());
-        #[cfg(feature = "sabotage")]
-        let command = match world.setup().planted {
-            Some(raftwerk_node::Fault::UnlocksAnyTurn) => update.unconditional(),
-            _ => command,
-        };
         self.send_write(world, call, command);
     }
 

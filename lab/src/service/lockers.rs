@@ -127,10 +127,7 @@ impl Lockers {
         let Some(lease) = living.or_else(|| own_leases.max()) else {
             return;
         };
-        #[cfg_attr(not(feature = "sabotage"), expect(unused_mut))]
-        let mut waiter = Waiter::new(&self.name, lease, b"", false);
-        #[cfg(feature = "sabotage")]
-        waiter.fault.clone_from(&setup.planted);
+        let waiter = Waiter::new(&self.name, lease, b"", false);
         if living.is_none() {
             (locker.holds, locker.is_unlocking) = (false, false);
             locker.own = Some((lease, waiter.key().clone()));

@@ -115,20 +115,3 @@ fn a_living_lease_that_is_said_to_be_gone_is_noticed() {
     LeaseJudge::default().told_gone(&mut world, 1, 7);
     assert!(world.violation().unwrap().detail.contains("is gone"));
 }
-
-/// Each with the seed that `SABOTAGE.md` names.
-#[cfg(feature = "sabotage")]
-#[test]
-fn the_storm_notices_every_planted_fault() {
-    use crate::sabotage::{page, plans};
-    for plan in plans().iter().filter(|plan| plan.course.name == "service") {
-        let line = page::read(include_str!("../../SABOTAGE.md"), plan);
-        let mut world = plan.world(line.and_then(|line| line.seed).unwrap());
-        play(&mut world, 20_000);
-        let check = world.violation().map(|violation| violation.check);
-        assert!(
-            check.is_some_and(|check| plan.may_show_in(check)),
-            "{plan:?}"
-        );
-    }
-}

@@ -14,32 +14,23 @@
 //! | `backup`         | the format of backup files                                   |
 //! | `older_versions` | what only the files of older versions need                   |
 
-/// Whether a fault of `sabotage` is planted. Without that feature this is the constant `false`.
-#[cfg(feature = "sabotage")]
-macro_rules! broken {
-    ($planted:expr, $fault:ident) => {
-        $planted == Some(crate::sabotage::Fault::$fault)
-    };
-}
 #[cfg(not(feature = "sabotage"))]
-macro_rules! broken {
-    ($planted:expr, $fault:ident) => {
-        cfg!(feature = "sabotage")
-    };
-}
-
 pub mod backup;
 pub mod boot;
 pub mod flusher;
+#[cfg(not(feature = "sabotage"))]
 pub mod identity;
 pub mod inspect;
 pub mod limits;
 pub mod older_versions;
 mod progress;
 pub mod recover;
-#[cfg(feature = "sabotage")]
-pub mod sabotage;
 pub mod snapshots;
+#[cfg(not(feature = "sabotage"))]
 pub mod wal;
+
+// Mutation tests replace the modules marked above with patched copies.
+#[cfg(feature = "sabotage")]
+include!(concat!(env!("OUT_DIR"), "/mutated.rs"));
 
 pub use progress::Progress;

@@ -340,14 +340,6 @@ impl<F: Files> Wal<F> {
             self.copy_if_due();
             self.flush()?;
         }
-        #[cfg(feature = "sabotage")]
-        if broken!(self.files.fault(), TrimsPastQuietGroup) {
-            self.encoder.content.overlook_quiet_groups();
-        }
-        #[cfg(feature = "sabotage")]
-        if broken!(self.files.fault(), DestroyedKeepsFiles) {
-            self.encoder.content.keep_for_destroyed();
-        }
         // The oldest files go first, so that the rest is a log at any time.
         while let Some(name) = self.encoder.content.useless() {
             let what = format!("removing the log file {name}");
@@ -371,7 +363,7 @@ impl<F: Files> Wal<F> {
         // Half of the space stays for the entries that follow.
         let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
         let fits = self.files.room().is_none_or(|room| room >= needed);
-        if fits || broken!(self.files.fault(), CopiesWithoutRoom) {
+        if fits {
             let entries = entries.to_vec();
             self.encoder.copy(group, &entries);
         }
@@ -395,13 +387,11 @@ impl<F: Files> Wal<F> {
             done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(until)
         })?;
-        if !broken!(self.files.fault(), NoSync) {
-            let synced = self.file.sync();
-            synced.map_err(sync_error(format_args!(
-                "syncing the log file {}",
-                self.name
-            )))?;
-        }
+        let synced = self.file.sync();
+        synced.map_err(sync_error(format_args!(
+            "syncing the log file {}",
+            self.name
+        )))?;
         self.offset = end;
         self.length = self.length.max(written);
         self.encoder.content.set_length(end);
@@ -435,9 +425,7 @@ impl<F: Files> Wal<F> {
                 made => break made?,
             }
         };
-        if !broken!(self.files.fault(), NoDirectorySync) {
-            sync_dir(&self.files)?;
-        }
+        sync_dir(&self.files)?;
         (self.name, self.file) = made;
         (self.offset, self.length, self.roll) = (0, 0, false);
         self.encoder.continue_in(&self.name, self.opening);

@@ -92,9 +92,6 @@ pub struct Search {
     pub expect: Option<u8>,
     /// `--cluster`: the only cluster that it may join.
     pub cluster: Option<ClusterId>,
-    /// A rule that this node breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 impl Search {
@@ -123,13 +120,7 @@ impl Search {
     fn found(&self, survey: &Survey, drawn: ClusterId) -> Decision {
         let mut others = survey.newcomers.clone();
         others.retain(|other| other.token != self.record.token);
-        let ignores_silent = broken!(self.fault, FoundsBesideSilent);
-        let silent = if ignores_silent {
-            &[]
-        } else {
-            &survey.silent[..]
-        };
-        match founding::step(&self.shown(), &others, silent) {
+        match founding::step(&self.shown(), &others, &survey.silent) {
             Step::Wait(why) => Decision::Wait(why),
             Step::Propose(founders) => {
                 let cluster = drawn.to_string();

@@ -49,9 +49,6 @@ pub struct Levels {
     peers: BTreeMap<u64, u8>,
     /// The level that peers need, because the log may contain entries of that level.
     held: u8,
-    /// A rule that this node breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 impl Levels {
@@ -63,8 +60,6 @@ impl Levels {
             own,
             peers,
             held: held.max(FIRST_LEVEL),
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
     }
 
@@ -132,8 +127,7 @@ impl Levels {
     fn all_understand(&mut self, level: u8, members: &Members) -> bool {
         // What the log already holds does not wait for a member that was never met.
         let all = level <= self.held
-            || level <= self.oldest(members).map_or(FIRST_LEVEL, |(level, _)| level)
-            || (broken!(self.fault, AboveLowestLevel) && level <= self.own);
+            || level <= self.oldest(members).map_or(FIRST_LEVEL, |(level, _)| level);
         if all {
             self.hold(level);
         }

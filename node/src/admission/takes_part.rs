@@ -52,9 +52,6 @@ pub struct Admission {
     /// A message has arrived that is only sent once a cluster has begun.
     begun: bool,
     removed: bool,
-    /// A rule that this node breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 impl Admission {
@@ -72,9 +69,7 @@ impl Admission {
 
     /// Begins a life of the node.
     pub fn begin(&mut self, now: Time, start: &Start) {
-        if !broken!(self.fault, WaitsForNobody) {
-            self.missing = start.asks.iter().copied().collect();
-        }
+        self.missing = start.asks.iter().copied().collect();
         self.new = start.is_blank.then_some(now);
     }
 
@@ -141,7 +136,7 @@ impl Admission {
     /// the cluster has begun no node can have lost anything, and a first start that went wrong at
     /// one node can be repeated there.
     fn forgives(&self) -> bool {
-        (!self.begun && !self.missing.is_empty()) || broken!(self.fault, AnyDisk)
+        !self.begun && !self.missing.is_empty()
     }
 
     /// The disks that [`meet`](Self::meet) has returned are on record.

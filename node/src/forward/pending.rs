@@ -7,8 +7,6 @@ use std::collections::BTreeMap;
 pub struct Pending<C> {
     last_id: u64,
     callers: BTreeMap<u64, C>,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::Fault>,
 }
 
 impl<C> Default for Pending<C> {
@@ -16,20 +14,11 @@ impl<C> Default for Pending<C> {
         Pending {
             last_id: 0,
             callers: BTreeMap::new(),
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
     }
 }
 
 impl<C> Pending<C> {
-    /// The same with a rule that it breaks.
-    #[cfg(feature = "sabotage")]
-    #[must_use]
-    pub fn with_fault(self, fault: Option<crate::Fault>) -> Pending<C> {
-        Pending { fault, ..self }
-    }
-
     /// The request of this caller is about to be sent. Returns its id, which is never 0.
     pub fn sent(&mut self, caller: C) -> u64 {
         self.last_id += 1;
@@ -39,9 +28,6 @@ impl<C> Pending<C> {
 
     /// The caller of the reply with this id.
     pub fn replied(&mut self, id: u64) -> Option<C> {
-        if broken!(self.fault, RepliesInOrder) {
-            return self.callers.pop_first().map(|(_, caller)| caller);
-        }
         self.callers.remove(&id)
     }
 

@@ -26,9 +26,6 @@ pub struct Waiter {
     state: State,
     /// `None` while this call has not written the key, as far as it knows.
     entry: Option<Entry>,
-    /// A rule that this call breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 /// What a waiter needs next.
@@ -122,8 +119,6 @@ impl Waiter {
             owns_lease,
             state: State::ReadingOwn,
             entry: None,
-            #[cfg(feature = "sabotage")]
-            fault: None,
         }
     }
 
@@ -230,15 +225,10 @@ impl Waiter {
     #[must_use]
     pub fn cleanup(&self) -> Option<Cleanup> {
         let entry = self.entry?;
-        let may_be_held = entry.may_be_held && !broken!(self.fault, CleansUpFirstKey);
-        if may_be_held || matches!(self.state, State::Granted { .. }) {
+        if entry.may_be_held || matches!(self.state, State::Granted { .. }) {
             return None;
         }
-        let is_untouched = if broken!(self.fault, CleansUpLaterWrite) {
-            created_at(&self.key, entry.created)
-        } else {
-            written_at(&self.key, entry.written)
-        };
+        let is_untouched = written_at(&self.key, entry.written);
         let leases = vec![self.lease];
         Some(Cleanup {
             removal: only_if(vec![is_untouched], delete(&self.key)),
@@ -250,9 +240,6 @@ impl Waiter {
     fn place_in_queue(&mut self, revision: u64, found: &[KeyValue]) -> State {
         let entry = self.entry();
         let Some(own) = found.first().filter(|last| last.key == self.key) else {
-            if found.is_empty() && broken!(self.fault, LocksWithoutKey) {
-                return State::Granted { revision };
-            }
             self.entry = None;
             // The cleanup of another call has taken the key along, so this one enters again. Not if
             // the queue ahead is empty: the client may have had its turn through the other call, and
@@ -277,9 +264,7 @@ impl Waiter {
                     after: revision,
                 }
             }
-            None if is_last_writer || broken!(self.fault, LocksWithoutClaim) => {
-                State::Granted { revision }
-            }
+            None if is_last_writer => State::Granted { revision },
             None => State::Claiming {
                 written: own.mod_revision,
             },

@@ -169,10 +169,6 @@ impl<C: Caller> Node<C> {
             Time(now.0 * call.pace),
         );
         let mut retry = Retry::new(paced, own, call.policy);
-        #[cfg(feature = "sabotage")]
-        {
-            retry = retry.with_fault(self.fault);
-        }
         let step = retry.next(paced, self.known(&call, world));
         let open = Open {
             attempted: now,
@@ -348,8 +344,6 @@ impl<C: Caller> Node<C> {
             (Owner::Cleanup(number), result) => self.cleanup_ended(now, number, result),
             (Owner::Expiry(group), result) => self.expiry_ended(now, group, result.err()),
             (Owner::Rerouted(rerouted), result) => self.map_read(now, rerouted, result.is_ok()),
-            #[cfg(feature = "sabotage")]
-            (Owner::Nobody, _) => {}
             (Owner::Confirmation, result) => self.confirmation_ended(now, result.is_ok()),
         }
     }

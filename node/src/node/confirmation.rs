@@ -68,10 +68,6 @@ impl<C: Caller> Node<C> {
     }
 
     pub(super) fn confirmation_ended(&mut self, now: Time, is_confirmed: bool) {
-        if broken!(self.fault, ConfirmsWithoutAnswer) && !is_confirmed {
-            self.confirmation.state = State::Asked(now);
-            return self.confirmation_ended(now, true);
-        }
         let has_replicas = self.groups[1..].iter().any(|it| it.replica.is_some());
         let last = &mut self.confirmation;
         let renew = RENEW.min(Span(last.lifetime.0 / 4));

@@ -129,10 +129,6 @@ impl<C: Caller> Node<C> {
     }
 
     fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
-        #[cfg(feature = "sabotage")]
-        if let Some(revocation) = self.replica_mut(group).late_revocation(now) {
-            self.write(super::calls::Owner::Nobody, group, revocation);
-        }
         let (own, calls) = (&mut self.groups[group as usize], &self.calls);
         let replica = own.replica.as_mut().expect("it was started");
         replica.drop_abandoned(|recipient| match recipient {

@@ -298,7 +298,7 @@ impl<C: Caller> Node<C> {
         if has_new_group && store.revision() > 1 && self.tasks.is_server {
             return self.end_task(now, task, Ok(Ending::HasHistory));
         }
-        if !next.follows(known) && !broken!(self.fault, MapOverwrites) {
+        if !next.follows(known) {
             return self.end_task(now, task, Ok(Ending::OldMap));
         }
         let is_unreadable = next.hand_overs > 0 && store.request_version() < IMPORT_VERSION;

@@ -93,7 +93,7 @@ impl Placement {
                 (Awaited::Receiving, other, HandOverStep::Receive { parts })
             }
             (Awaited::Receiving, Ending::Answered(Answer::Staged { keys })) => {
-                let whole = state.spare.is_none() && !broken!(self.options.fault, DropsStrayKeys);
+                let whole = state.spare.is_none();
                 let (parts, home) = (state.parts(), self.view.map.key_of(keeper));
                 attempt.state.copied = keys;
                 (
@@ -128,9 +128,7 @@ impl Placement {
                 if !state.is_spare(other) =>
             {
                 // `main` needs no fence: the map is in its own log, and guards it.
-                let fence = state.phase == Phase::Switched
-                    && other != 0
-                    && !broken!(self.options.fault, DropsFence);
+                let fence = state.phase == Phase::Switched && other != 0;
                 (Awaited::Dropping, other, HandOverStep::Drop { fence })
             }
             (Awaited::Keeping | Awaited::Dropping, Ending::Answered(Answer::Imported { .. })) => {
@@ -150,16 +148,8 @@ impl Placement {
             revision,
         } = piece;
         let HandOver { target, copied, .. } = *attempt.state;
-        let is_last = copied + items.len() as u64 == keys;
-        let has_leases = !leases.is_empty() && !broken!(self.options.fault, ForgetsLeaseCopies);
-        if (items.is_empty() && !has_leases)
-            || (broken!(self.options.fault, SwitchesEarly) && is_last)
-        {
-            let forgets = broken!(self.options.fault, KeepsOldRevision);
-            return Next::Record(Progress::Switch {
-                keys,
-                revision: if forgets { 0 } else { revision },
-            });
+        if items.is_empty() && leases.is_empty() {
+            return Next::Record(Progress::Switch { keys, revision });
         }
         if items.is_empty() {
             attempt.last_lease = leases.last().map(|lease| lease.id);

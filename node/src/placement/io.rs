@@ -21,9 +21,6 @@ pub struct Options {
     pub is_server: bool,
     /// How long things take.
     pub timing: Timing,
-    /// A rule that this node breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
 }
 
 /// How long a node waits for what.

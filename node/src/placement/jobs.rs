@@ -212,12 +212,6 @@ impl Placement {
             Purpose::Keys(_) => unreachable!("its tasks end in `after_task`"),
             Purpose::Record(position, _) if !self.is_at(*position) => Ok(None),
             Purpose::Record(_, progress) => Ok(self.view.map.record(progress.clone())),
-            Purpose::Request(RangeChange::Abort {}) if broken!(self.options.fault, AbortsLate) => {
-                Ok(self
-                    .view
-                    .map
-                    .record(Progress::Abort(reason!("placement.requested"))))
-            }
             Purpose::Request(change) => self.plan(change, true),
             // A later round tries again.
             Purpose::AddRange { .. } if self.view.map.hand_over.is_some() => return,

@@ -78,10 +78,7 @@ impl Placement {
     /// Destroys the replica of a range that is gone, of which the map knows only the number.
     fn retire(&mut self) -> Option<(KeyRange, ReplicaStep)> {
         let map = &self.view.map;
-        let is_gone = |group| {
-            map.is_retired(group)
-                || (broken!(self.options.fault, RetiresUnknown) && map.group(group).is_none())
-        };
+        let is_gone = |group| map.is_retired(group);
         let mut all = (1..).zip(&mut self.held);
         let (group, held) = all.find(|(group, held)| held.is_live && is_gone(*group))?;
         let range = KeyRange {
@@ -104,9 +101,7 @@ impl Placement {
 
 fn follow(range: &KeyRange, held: &mut Held, options: &Options) -> Option<ReplicaStep> {
     let own = range.on(options.id);
-    let has_retired = range.has_retired(held.id)
-        || (broken!(options.fault, DestroysLeaving) && own.is_some_and(|own| own.leaving))
-        || (broken!(options.fault, DestroysUnknown) && range.node_of(held.id).is_none());
+    let has_retired = range.has_retired(held.id);
     if held.is_live && has_retired {
         return Some(held.destroy());
     }

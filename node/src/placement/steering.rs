@@ -31,9 +31,6 @@ impl Placement {
                 step,
             });
         }
-        if broken!(self.options.fault, StepsUnconfirmed) {
-            self.outputs.append(&mut steps);
-        }
         if !steps.is_empty() {
             let purpose = Purpose::Steer(self.view.map.generation, steps);
             self.begin(now, purpose, Task::Confirm);

@@ -87,8 +87,7 @@ impl<C> Replica<C> {
     /// The members after a change, if all of them can read the log.
     fn members_after(&self, change: &MemberChange, host: &impl Host) -> Result<Members, Objection> {
         let in_force = self.members_in_force();
-        let is_used = |id| host.is_used(id) && !broken!(self.options.fault, UsedIdAgain);
-        let target = members::target(&in_force, change, is_used)?;
+        let target = members::target(&in_force, change, |id| host.is_used(id))?;
         let all = target.all().into_iter();
         let mut new = all.filter(|id| !in_force.contains(*id));
         match new.find(|id| host.is_too_old(*id)) {

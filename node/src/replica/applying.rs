@@ -3,7 +3,7 @@
 use super::{Halt, Replica};
 use crate::host::Host;
 use crate::request::{AppliedWrite, WriteOutcome};
-use crate::settings::{Conflict, Settings};
+use crate::settings::Settings;
 use crate::waiting::RequestState;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
 use raftwerk_kv::{Answer, Command, DecodedEntry, Store};
@@ -54,23 +54,15 @@ impl<C> Replica<C> {
             };
             let LogId { term, index } = entry.id;
             let outcome = if decoded.command().is_none_or(|it| self.admits(it)) {
-                #[cfg(not(feature = "sabotage"))]
-                let executed = command;
-                #[cfg(feature = "sabotage")]
-                let executed = &self.without_session(command);
-                #[cfg(feature = "sabotage")]
-                let decoded = DecodedEntry::new(executed);
-                if !host.can_execute(&self.store, index.0, executed, &decoded) {
+                if !host.can_execute(&self.store, index.0, command, &decoded) {
                     to = index.prev();
                     break;
                 }
                 let before = Settings::revision_in(&self.store);
-                let answer = execute(&mut self.store, index.0, executed, decoded, host);
+                let answer = execute(&mut self.store, index.0, command, decoded, host);
                 if Settings::revision_in(&self.store) != before {
                     load_settings(&mut self.settings, &self.store);
                 }
-                #[cfg(feature = "sabotage")]
-                Self::spoil_hand_over(&mut self.store, self.options.fault, &answer);
                 host.applied(&self.store, command, &answer);
                 if matches!(answer, Answer::Malformed) {
                     self.halted = Some(Halt::Unreadable(entry.id));
@@ -89,8 +81,6 @@ impl<C> Replica<C> {
             self.snapshots.logged += entry.size();
             // A snapshot may have skipped some.
             while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
-            #[cfg(feature = "sabotage")]
-            super::sabotage::mix_up_callers(self.options.fault, &mut self.committed);
             if let Some((_, ticket)) = self.committed.pop_front_if(|one| one.0 == index)
                 && let Some(state) = self.waiting.state(ticket)
             {
@@ -104,11 +94,7 @@ impl<C> Replica<C> {
     /// [`Settings::admit`], in the replica that keeps the settings.
     fn admits(&self, command: &Command) -> bool {
         let settings = self.settings.as_ref();
-        match settings.and_then(|now| now.conflict(command, &self.store)) {
-            None => true,
-            Some(Conflict::KeysOfRange) => broken!(self.options.fault, WritesByOldMap),
-            Some(Conflict::RangeOverKeys) => broken!(self.options.fault, RangeHidesKeys),
-        }
+        settings.is_none_or(|now| now.conflict(command, &self.store).is_none())
     }
 
     /// Lets the readers of watches see the store, and wakes those that its changes concern.

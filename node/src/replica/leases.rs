@@ -25,8 +25,6 @@ impl<C> Replica<C> {
         if leases.is_empty() {
             return;
         }
-        #[cfg(feature = "sabotage")]
-        self.note_overdue(&leases);
         let revoke = Command::RevokeLeases {
             leases: leases.clone(),
         };

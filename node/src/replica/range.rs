@@ -31,7 +31,7 @@ impl<C> Replica<C> {
     /// Whether it drops the messages of its peers.
     #[must_use]
     pub fn is_paused(&self, now: Time) -> bool {
-        now >= self.confirmed_until && !broken!(self.options.fault, NeverPauses)
+        now >= self.confirmed_until
     }
 
     /// Refuses a request during a pause. A replica that is the only voter would need no message for it.

@@ -28,11 +28,6 @@ impl<C> Replica<C> {
         caller: C,
         host: &mut impl Host,
     ) {
-        #[cfg(feature = "sabotage")]
-        if self.answers_for_the_leader(subject) {
-            let (index, lease, age) = (self.applied, None, None);
-            return self.reply(caller, Reply::Read(Ok(ReadPermit { index, lease, age })));
-        }
         let asked = self.check_not_paused(now);
         match asked.and_then(|()| self.raft.read(now, self.next_ticket(), path)) {
             Ok(()) => {
@@ -67,8 +62,7 @@ impl<C> Replica<C> {
                 index,
                 lease,
             };
-            let is_early = broken!(self.options.fault, ReadsBeforeApply);
-            self.due_at(ticket, if is_early { Index(0) } else { index });
+            self.due_at(ticket, index);
         }
     }
 
@@ -84,7 +78,7 @@ impl<C> Replica<C> {
         host: &mut impl Host,
     ) {
         let expired = permit.lease.is_some_and(|end| now >= end);
-        if !expired || broken!(self.options.fault, NoSecondLook) {
+        if !expired {
             self.permit(now, subject, permit, caller);
         } else if self.options.repeat_expired_reads {
             self.read(now, ReadPath::Lease, subject, caller, host);
@@ -97,9 +91,6 @@ impl<C> Replica<C> {
         // The core serves a confirmed read even after this node has stepped down. The store is
         // good for that, but another leader counts the time of leases.
         if subject != Subject::Store && !self.leases.counts_for(self.raft.view().term().0) {
-            if broken!(self.options.fault, RenewsAfterStepDown) {
-                return self.reply(caller, Reply::Read(Ok(permit)));
-            }
             return self.refuse_read(caller, Refusal::LeaderLost);
         }
         if let Subject::Renewal(id) = subject

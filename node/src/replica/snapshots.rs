@@ -87,9 +87,7 @@ impl<C> Replica<C> {
         (self.snapshots.logged, self.snapshots.evict_at) = (0, None);
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
-        if !broken!(self.options.fault, SnapshotKeepsSettings) {
-            load_settings(&mut self.settings, &store);
-        }
+        load_settings(&mut self.settings, &store);
         let old = std::mem::replace(&mut self.store, store);
         // At once, so that the watches do not hold the last copy of the old store.
         self.publish(host);

@@ -59,6 +59,8 @@ impl Node {
 
     /// The batch is done.
     pub fn apply(&mut self, now: u64, checks: &mut Checks) {
+        #[cfg(feature = "sabotage")]
+        let _mutant = self.careless.map(crate::HostRule::activate);
         self.apply_at = NEVER;
         let (node, now, to) = (self.id, self.time(now), Index(self.applying));
         let loading = self.loading.take();

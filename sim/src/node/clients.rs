@@ -225,6 +225,8 @@ impl Node {
 
     /// The replica's next output, if it runs.
     pub fn poll(&mut self, now: Time, checks: &mut Checks) -> Option<ReplicaOutput<Caller>> {
+        #[cfg(feature = "sabotage")]
+        let _mutant = self.careless.map(crate::HostRule::activate);
         let (process, mut host) = self.hosted(checks)?;
         process.poll_replica(now, host.group, &mut host)
     }

@@ -14,12 +14,9 @@ use crate::disk::Disk;
 use crate::network::{Chunk, ChunkAck};
 use crate::queue::NEVER;
 use crate::rng::Stream;
-#[cfg(feature = "sabotage")]
-use crate::setup::HostRule;
 use crate::setup::{DiskModel, Setup, SnapshotModel};
 use crate::snapshot::Snapshot;
 use raftwerk_core::{Lane, SnapshotMeta};
-use raftwerk_kv::Store;
 use sending::Outgoing;
 pub(crate) use sending::{Sending, StreamStart};
 use std::sync::Arc;
@@ -174,25 +171,12 @@ impl Node {
 
     /// Starts to write the store to disk.
     pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
+        #[cfg(feature = "sabotage")]
+        let _mutant = self.careless.map(crate::HostRule::activate);
         if let Some(store) = self.store() {
-            let snapshot = Arc::new(self.written_down(store, meta));
+            let snapshot = Arc::new(Snapshot::of(store, meta));
             let takes = self.snapshots.pace.within(model.take_min, model.take_max);
             self.snapshots.taking = Some((snapshot, now + takes));
-        }
-    }
-
-    #[cfg(not(feature = "sabotage"))]
-    fn written_down(&self, store: &Store, meta: SnapshotMeta) -> Snapshot {
-        Snapshot::of(store, meta)
-    }
-
-    /// The store as this host writes it, which may break a rule.
-    #[cfg(feature = "sabotage")]
-    fn written_down(&self, store: &Store, meta: SnapshotMeta) -> Snapshot {
-        if self.careless == Some(HostRule::SnapshotSessions) {
-            Snapshot::of(&store.without_sessions(), meta)
-        } else {
-            Snapshot::of(store, meta)
         }
     }
 

@@ -22,8 +22,6 @@ impl Turns {
     /// One seed in sixteen has them, since measuring is slow.
     pub fn of(setup: &crate::Setup) -> Option<Turns> {
         let turn = ApplyBudget::new(KEYS_IN_A_TURN);
-        #[cfg(feature = "sabotage")]
-        let turn = turn.with_fault(setup.planted);
         (setup.seed % 16 == 6).then_some(Turns {
             turn,
             aside: None,

@@ -32,8 +32,6 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
     let mut options = Options::default();
     let placement = &mut options.placement;
     placement.id = id;
-    #[cfg(feature = "sabotage")]
-    placement.fault.clone_from(&setup.planted);
     if let Some(zones) = setup.zones {
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();

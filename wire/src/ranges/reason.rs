@@ -2,22 +2,10 @@
 //!
 //! Logs and the CLI show it in English with "node 3". The web UI uses the reader's language and `S3`.
 
-use crate::text;
+use crate::{reason, text};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-
-/// Builds a [`Reason`](crate::ranges::Reason), with the syntax of [`t!`](crate::t). Values whose name ends
-/// in `node` are node IDs.
-#[macro_export]
-macro_rules! reason {
-    ($key:expr $(, $name:ident $(= $value:expr)?)* $(,)?) => {
-        $crate::ranges::Reason::new(
-            $key,
-            &[$((stringify!($name), &$crate::t!(@value $name $($value)?))),*],
-        )
-    };
-}
 
 /// The stored wording, where it differs from the catalog. Released Ranges links hash these sentences.
 fn stored_template(key: &str) -> Option<&'static str> {

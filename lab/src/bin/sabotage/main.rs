@@ -1,61 +1,45 @@
-//! Breaks the rules of the core one by one and reports which check noticed.
-//!
-//! `sabotage [--max-seeds N] [--only ID] [--json]` plays seeds for every rule until a check fails;
-//! it exits with status 1 if no check notices that a rule is missing.
-//!
-//! - `--write` writes `lab/SABOTAGE.md`, which takes most of an hour.
-//! - `--mend` writes it too, but searches only for what no longer holds.
-//! - `--check` replays only what the page names, and compares (`written`).
-//! - `--control` breaks nothing: then no check may fail.
-//! - `--judges` reports what each judge notices alone (`judges`).
-//!
-//! With `--json` the last line is one object.
+//! The mutation testing command. It exits with status 1 if a mutant is not caught as `lab/mutants.txt` says.
 
+mod checkers;
 mod control;
-mod explored;
-mod judges;
-mod link;
-mod taught;
-mod written;
+mod search;
 
 use clap::{Args, Parser, value_parser};
-use raftwerk_lab::sabotage::page::{self, Detection, ExplorerResult, NO_PANIC, RuleReport};
-use raftwerk_lab::sabotage::{HARM, Plan, Target, Who, lessons, plans};
-use raftwerk_lab::{COURSES, Course};
-use raftwerk_sim::World;
+use raftwerk_lab::COURSES;
+use raftwerk_lab::sabotage::{Lesson, Mutant, lessons, manifest, page, panic_message};
+use raftwerk_sim::IN_ADDRESS;
+use search::Outcome;
 use serde_json::{Value, json};
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
 use std::num::NonZeroUsize;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::catch_unwind;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/SABOTAGE.md");
+/// How many seeds of each profile `--check` runs without a mutant.
+const CONTROL_SEEDS: u64 = 60;
+const SHRINK_ATTEMPTS: u64 = 500;
+const PLAYGROUND: &str = "http://127.0.0.1:7878/?mode=playground";
 
-/// After this many panics, no check will fail before one any more.
-const MOST_PANICS: usize = 50;
-
-/// Most seeds in which to look for the harm of a rule.
-const HARM_SEEDS: u64 = 200;
-
-/// Breaks the rules of the core one by one and reports which check noticed.
+/// Injects the mutants one at a time, and reports the check that catches each.
 #[derive(Clone, Parser)]
 #[command(name = "sabotage", args_override_self = true)]
 struct Options {
-    /// Most seeds for each rule
+    /// Maximum number of seeds per mutant
     #[arg(long, value_name = "N", default_value_t = 500, value_parser = value_parser!(u64).range(1..))]
     max_seeds: u64,
-    /// Break only this rule; also prints the lines of the core that implement it, and a link that
-    /// opens the failing world in the playground
-    #[arg(long, value_name = "ID", value_parser = rule, conflicts_with_all = ["write", "mend"])]
+    /// Run only this mutant, and print its diff and a link to the failure
+    #[arg(long, value_name = "NAME", value_parser = mutant_name)]
     only: Option<String>,
-    /// Events in the random phase of each seed
+    /// Run only the mutants of this profile
+    #[arg(long, value_name = "NAME", value_parser = profile_name, conflicts_with_all = ["only", "control"])]
+    profile: Option<String>,
+    /// Events in the fault phase of a single-group run
     #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = value_parser!(u64).range(1..))]
     steps: u64,
-    /// How many rules to break at once
+    /// Number of mutants to run in parallel
     #[arg(long, value_name = "N", default_value_t = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN))]
     threads: NonZeroUsize,
     /// End with one line of JSON
@@ -65,119 +49,190 @@ struct Options {
     mode: Mode,
 }
 
-/// What to do instead of looking for the first seed that notices each rule; one of them at most.
+/// By default, the command finds the lowest failing seed of each mutant.
 #[derive(Clone, Copy, Args)]
 #[group(multiple = false)]
 struct Mode {
-    /// Also look for the harm done, and write lab/SABOTAGE.md
+    /// Search for all results again, and write lab/mutants.txt and lab/SABOTAGE.md (slow)
     #[arg(long)]
     write: bool,
-    /// Write lab/SABOTAGE.md, but search only for what no longer holds
+    /// Replace stale seeds in lab/mutants.txt, and write lab/SABOTAGE.md
     #[arg(long)]
     mend: bool,
-    /// Repeat the seeds and searches that lab/SABOTAGE.md names, and play every course except the
-    /// storm 60 times with nothing broken
+    /// Verify lab/mutants.txt and lab/SABOTAGE.md, and run the single-group profiles without a mutant
     #[arg(long)]
     check: bool,
-    /// Break nothing: play every course with --max-seeds seeds
+    /// Run --max-seeds seeds of every single-group profile without a mutant
     #[arg(long)]
     control: bool,
-    /// Let each judge look alone, with at most --max-seeds seeds of a rule
-    #[arg(long)]
-    judges: bool,
-    /// For every rule of the core, name the core's own test that notices
+    /// Report what each checker catches alone
+    #[arg(long, alias = "judges")]
+    checkers: bool,
+    /// List the unit test of each core mutant
     #[arg(long)]
     tests: bool,
 }
 
-impl Mode {
-    fn writes_the_page(self) -> bool {
-        self.write || self.mend
+impl Options {
+    fn selects(&self, mutant: &Mutant) -> bool {
+        self.only.as_ref().is_none_or(|name| name == mutant.name)
+            && self
+                .profile
+                .as_ref()
+                .is_none_or(|name| name == mutant.profile)
+    }
+
+    fn selected(&self) -> Vec<Mutant> {
+        manifest::rows()
+            .iter()
+            .filter(|it| self.selects(it))
+            .copied()
+            .collect()
     }
 }
 
-fn rule(name: &str) -> Result<String, &'static str> {
-    if plans().iter().any(|plan| plan.name() == name) {
-        Ok(name.to_string())
-    } else {
-        Err("there is no such rule; lab/SABOTAGE.md lists them")
+fn mutant_name(name: &str) -> Result<String, &'static str> {
+    Mutant::named(name)
+        .map(|_| name.into())
+        .ok_or("no such mutant; see lab/mutants.txt")
+}
+
+fn profile_name(name: &str) -> Result<String, &'static str> {
+    let is_used = manifest::rows().iter().any(|it| it.profile == name);
+    is_used
+        .then(|| name.into())
+        .ok_or("no mutant has this profile; see lab/mutants.txt")
+}
+
+fn main() -> ExitCode {
+    if let Err(why) = manifest::load() {
+        eprintln!("{why}");
+        return ExitCode::from(2);
     }
-}
-
-/// Plays a world. It keeps what it recorded even if the core stops itself; then the message of the
-/// panic is returned.
-fn play(world: &mut Option<World>, how: impl FnOnce(&mut Option<World>)) -> Option<String> {
-    catch_unwind(AssertUnwindSafe(|| how(world)))
-        .err()
-        .map(panic_message)
-}
-
-/// The message of a panic.
-fn panic_message(cause: Box<dyn Any + Send>) -> String {
-    match cause.downcast::<String>() {
-        Ok(text) => *text,
-        Err(cause) => (*cause.downcast_ref::<&str>().unwrap_or(&"panic")).to_string(),
+    let options = Options::parse();
+    if options.mode.tests {
+        for mutant in options.selected().iter().filter(|it| it.is_in_core()) {
+            println!("{} {}", mutant.name, mutant.test);
+        }
+        return ExitCode::SUCCESS;
     }
+    // A panic is reported with its seed; the hook would print it a second time.
+    std::panic::set_hook(Box::new(|_| {}));
+    let (errors, summary) = match options.mode {
+        Mode { checkers: true, .. } => (Vec::new(), checkers::compare(&options)),
+        Mode { control: true, .. } => control::control(&options, options.max_seeds, &COURSES),
+        _ => run(&options),
+    };
+    errors.iter().for_each(|line| println!("{line}"));
+    if options.json {
+        println!("{summary}");
+    }
+    ExitCode::from(u8::from(!errors.is_empty()))
 }
 
-/// One seed of a course, in the given world.
-fn once(course: &Course, seed: u64, steps: u64, new: impl Fn() -> World) -> Option<Detection> {
-    let mut world = None;
-    let panic = play(&mut world, |world| {
-        (course.play)(world.insert(new()), steps);
-    });
-    if let Some(violation) = world.as_ref().and_then(World::violation) {
-        return Some(Detection {
-            by: violation.check.to_string(),
-            detail: violation.detail.clone(),
-            event: violation.event,
-            seed,
+/// Returns the errors and the JSON summary.
+fn run(options: &Options) -> (Vec<String>, Value) {
+    let (rows, mut errors) = (options.selected(), Vec::new());
+    let verify = |row: &Mutant, progress: &dyn Fn(u64)| search::verify(row, options, progress);
+    let outcomes = each(&rows, options.threads, |it| it.name, verify);
+    for (row, Outcome { mutant, result }) in rows.iter().zip(&outcomes) {
+        match result {
+            Err(why) => errors.push(format!("{}: {why}", row.name)),
+            Ok(message) if !options.mode.check => println!("{}: {message}", row.name),
+            Ok(_) if mutant.seed != row.seed => println!(
+                "{}: caught, but its seed is stale; --mend updates it",
+                row.name
+            ),
+            Ok(_) => {}
+        }
+        if options.only.is_some() {
+            print_details(mutant, options.steps);
+        }
+    }
+    let survivors = errors.len();
+    let mut lessons = lessons();
+    lessons.retain(|it| options.selects(&it.mutant));
+    errors.extend(lessons.iter().filter_map(Lesson::mismatch));
+    if options.mode.write || options.mode.mend {
+        errors.extend(save(options, &outcomes).err());
+    }
+    if options.mode.check && rows.len() == manifest::rows().len() {
+        let page = std::fs::read_to_string(page::PATH).unwrap_or_default();
+        if page.lines().ne(page::render(&rows).lines()) {
+            errors.push("lab/SABOTAGE.md is out of date; --mend writes it".into());
+        }
+        // The default profile has its own test step.
+        errors.extend(control::control(options, CONTROL_SEEDS, &COURSES[1..]).0);
+    }
+    let mut summary = json!({ "rows": rows.len(), "wrong": errors.len() });
+    if !options.mode.check {
+        summary = json!({
+            "switches": rows.len(),
+            "killed": rows.len() - survivors,
+            "survivors": survivors,
+            "max_seeds": options.max_seeds,
+            "steps": options.steps,
+            "rules": Vec::from_iter(outcomes.iter().map(outcome_json)),
+            "lessons": Vec::from_iter(lessons.iter().map(lesson_json)),
         });
     }
-    panic.map(|detail| Detection {
-        by: "panic".to_string(),
-        detail,
-        event: world.as_ref().map_or(0, World::events),
-        seed,
+    (errors, summary)
+}
+
+fn save(options: &Options, outcomes: &[Outcome]) -> Result<(), String> {
+    let mut rows = manifest::rows().to_vec();
+    for (row, outcome) in rows
+        .iter_mut()
+        .filter(|it| options.selects(it))
+        .zip(outcomes)
+    {
+        *row = outcome.mutant;
+    }
+    let write = |path, text| std::fs::write(path, text).map_err(|why| format!("{path}: {why}"));
+    write(manifest::PATH, manifest::render(&rows))?;
+    write(page::PATH, page::render(&rows))
+}
+
+fn print_details(mutant: &Mutant, steps: u64) {
+    mutant.diff().lines().for_each(|line| println!("  {line}"));
+    match catch_unwind(|| mutant.shrunk_run(mutant.seed?, steps, SHRINK_ATTEMPTS)) {
+        Ok(Some(run)) => println!("  see it: {PLAYGROUND}{IN_ADDRESS}{}", run.to_word()),
+        _ => println!("  no link: the playground cannot replay this run"),
+    }
+}
+
+fn outcome_json(Outcome { mutant, result }: &Outcome) -> Value {
+    let (seed, explored) = (mutant.seed.filter(|_| result.is_ok()), mutant.explored);
+    let caught_by = match explored.filter(|_| mutant.check.is_empty()) {
+        Some(it) => format!("explore, {}: {}", it.scope, it.check),
+        None => mutant.check.to_string(),
+    };
+    json!({
+        "rule": mutant.name,
+        "section": mutant.section(),
+        "course": mutant.profile,
+        "everywhere": mutant.on_all_nodes,
+        "caught_by": result.is_ok().then_some(caught_by),
+        "seed": seed,
+        "seeds": seed.map(|seed| seed + 1),
+        "harm": mutant.consequence.map(|(check, _)| check),
+        "scope": explored.map(|it| it.scope),
+        "scope_check": explored.map(|it| it.check),
+        "scope_steps": explored.map(|it| it.steps),
+        "core_test": mutant.test,
     })
 }
 
-/// Plays seeds until a check fails; a panic of the core counts only if no check ever fails.
-fn hunt(plan: &Plan, options: &Options, progress: &dyn Fn(u64)) -> Option<Detection> {
-    let mut panics = Vec::new();
-    for seed in 0..options.max_seeds {
-        progress(seed);
-        let caught = once(plan.course, seed, options.steps, || plan.world(seed));
-        match caught {
-            Some(caught) if caught.by == "panic" => panics.push(caught),
-            Some(caught) => return Some(caught),
-            None => {}
-        }
-        if panics.len() >= MOST_PANICS {
-            break;
-        }
-    }
-    panics.into_iter().next()
-}
-
-/// Plays a seed on after the first check failed, until something fails that Raft guarantees.
-fn harm_in(plan: &Plan, seed: u64, steps: u64) -> Option<(&'static str, u64)> {
-    let mut world = None;
-    play(&mut world, |world| {
-        let world = world.insert(plan.world_by(Who::All, seed));
-        while world.events() < steps && world.step() {}
-        world.check_everything();
-    });
-    let broken = world.map_or(Vec::new(), |world| world.broken_checks());
-    let harm = broken.into_iter().find(|check| HARM.contains(check));
-    harm.map(|check| (check, seed))
-}
-
-/// The same, seed after seed.
-fn harm(plan: &Plan, options: &Options, progress: &dyn Fn(u64)) -> Option<(&'static str, u64)> {
-    (0..HARM_SEEDS.min(options.max_seeds)).find_map(|seed| {
-        progress(seed);
-        harm_in(plan, seed, options.steps)
+fn lesson_json(lesson: &Lesson) -> Value {
+    let fails = lesson
+        .fails
+        .iter()
+        .map(|(check, event)| json!({ "check": check, "event": event }));
+    json!({
+        "number": lesson.number,
+        "rule": lesson.mutant.name,
+        "about": lesson.about,
+        "fails": Vec::from_iter(fails),
     })
 }
 
@@ -218,167 +273,4 @@ fn each<T: Sync, R: Send>(
         .into_inner()
         .unwrap_or_else(|held| held.into_inner());
     results.into_values().collect()
-}
-
-fn main() -> ExitCode {
-    let options = Options::parse();
-    if options.mode.tests {
-        let of_core = plans().into_iter().filter(Plan::is_of_core);
-        of_core.for_each(|plan| println!("{} {}", plan.name(), plan.test));
-        return ExitCode::SUCCESS;
-    }
-    // A panic is reported with its seed; the hook would print it a second time.
-    std::panic::set_hook(Box::new(|_| {}));
-    let (wrong, object) = match options.mode {
-        Mode { check: true, .. } => written::check(&options),
-        Mode { judges: true, .. } => judges::compare(&options),
-        Mode { control: true, .. } => control::control(&options, options.max_seeds, &COURSES),
-        _ => find(&options),
-    };
-    wrong.iter().for_each(|line| println!("{line}"));
-    if options.json {
-        println!("{object}");
-    }
-    if wrong.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::from(1)
-    }
-}
-
-fn chosen(options: &Options) -> Vec<Plan> {
-    let wanted = |plan: &Plan| {
-        let only = options.only.as_deref();
-        only.is_none_or(|only| only == plan.name())
-    };
-    plans().into_iter().filter(wanted).collect()
-}
-
-/// Everything that the page says about a rule.
-fn examine(plan: &Plan, options: &Options, progress: &dyn Fn(u64)) -> RuleReport {
-    let caught = hunt(plan, options, progress);
-    let writes = options.mode.writes_the_page();
-    let looks = writes || caught.is_none();
-    RuleReport {
-        plan: *plan,
-        explored: looks
-            .then(|| explored::find(plan, caught.is_some()))
-            .flatten(),
-        harm: match (writes, plan.broken) {
-            (true, Target::Rule(_) | Target::Host(_)) => harm(plan, options, progress),
-            _ => None,
-        },
-        caught,
-    }
-}
-
-/// Prints how the core's source differs without the rule.
-fn difference(found: &RuleReport) {
-    if let Target::Rule(rule) = found.plan.broken {
-        for edit in rule.edits() {
-            println!("  --- core/src/{}", edit.file);
-            edit.lines.iter().for_each(|line| println!("  {line}"));
-        }
-    }
-}
-
-fn find(options: &Options) -> (Vec<String>, Value) {
-    let plans = chosen(options);
-    let page = std::fs::read_to_string(PAGE).unwrap_or_default();
-    let found = each(&plans, options.threads, Plan::name, |plan, progress| {
-        if options.mode.mend {
-            written::mended(plan, options, &page, progress)
-        } else {
-            examine(plan, options, progress)
-        }
-    });
-    for found in &found {
-        println!("{}", line(found));
-        if options.only.is_some() {
-            difference(found);
-            link::lines(found, options.steps).for_each(|line| println!("{line}"));
-        }
-    }
-    let mut wrong: Vec<String> = found.iter().filter_map(surprise).collect();
-    wrong.extend(taught::wrong(options));
-    if options.mode.writes_the_page()
-        && let Err(why) = std::fs::write(PAGE, page::write(&found, &lessons()))
-    {
-        wrong.push(format!("{PAGE}: {why}"));
-    }
-    let killed = found.iter().filter(|found| found.is_noticed()).count();
-    let object = json!({
-        "switches": found.len(),
-        "killed": killed,
-        "survivors": found.len() - killed,
-        "max_seeds": options.max_seeds,
-        "steps": options.steps,
-        "rules": found.iter().map(row).collect::<Vec<_>>(),
-        "lessons": taught::chosen(options).iter().map(taught::row).collect::<Vec<_>>(),
-    });
-    (wrong, object)
-}
-
-fn line(found: &RuleReport) -> String {
-    let (name, test) = (found.plan.name(), found.plan.test);
-    match &found.caught {
-        Some(Detection {
-            by,
-            detail,
-            event,
-            seed,
-        }) => format!("{name}: {by}, seed {seed}, event {event}: {detail}"),
-        None => match found.explored {
-            Some(ExplorerResult {
-                scope,
-                check: NO_PANIC,
-                steps,
-            }) => {
-                format!(
-                    "{name}: no check; the core stops itself: explore, scope {scope}, {steps} steps"
-                )
-            }
-            Some(ExplorerResult {
-                scope,
-                check,
-                steps,
-            }) => format!("{name}: {check}: explore, scope {scope}, {steps} steps"),
-            None => format!("{name}: no course noticed; the core's own test is {test}"),
-        },
-    }
-}
-
-/// Unexpected results: a rule that nothing misses, or a check that fails for another reason.
-fn surprise(found: &RuleReport) -> Option<String> {
-    let name = found.plan.name();
-    match &found.caught {
-        Some(Detection { by, seed, .. }) if !found.plan.may_show_in(by) => Some(format!(
-            "{name}, seed {seed}: {by} fails, which this rule cannot cause: look for a bug"
-        )),
-        None if found.explored.is_none() => Some(format!(
-            "{name}: no check noticed that this rule is missing"
-        )),
-        _ => None,
-    }
-}
-
-fn row(found: &RuleReport) -> Value {
-    let (caught, explored) = (found.caught.as_ref(), found.explored);
-    let by = caught.map(|caught| caught.by.clone());
-    let alone =
-        explored.map(|ExplorerResult { scope, check, .. }| format!("explore, {scope}: {check}"));
-    json!({
-        "rule": found.plan.name(),
-        "section": found.plan.section(),
-        "course": found.plan.course.name,
-        "everywhere": found.plan.who == Who::All,
-        "caught_by": by.or(alone),
-        "seed": caught.map(|caught| caught.seed),
-        "seeds": caught.map(|caught| caught.seed + 1),
-        "harm": found.harm.map(|(check, _)| check),
-        "scope": explored.map(|explored| explored.scope),
-        "scope_check": explored.map(|explored| explored.check),
-        "scope_steps": explored.map(|explored| explored.steps),
-        "core_test": found.plan.test,
-    })
 }

@@ -12,12 +12,12 @@ use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeHandle, NodeInput};
-use raftwerk_core::ReadPath;
 use raftwerk_core::{Span, Time};
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::Store;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::backup::Rounds;
 use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -184,7 +184,7 @@ pub async fn pin(
     }
     let operation = Operation::Backup(id, Step::Pin { hold });
     match group
-        .locate(origin, Some(ReadPath::Leader), &operation)
+        .locate(origin, Rounds::read_path(), &operation)
         .await?
     {
         Located::Remote(pinned) => Ok(pinned),

@@ -77,9 +77,6 @@ pub(crate) fn add<F: Files>(data: &F, more: &Applied) -> io::Result<()> {
 #[derive(Debug)]
 pub struct Records {
     lines: BTreeMap<u32, String>,
-    /// A rule that they break.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::sabotage::Fault>,
 }
 
 impl Records {
@@ -88,8 +85,6 @@ impl Records {
     pub fn new(found: &Applied) -> Records {
         let mut records = Records {
             lines: BTreeMap::new(),
-            #[cfg(feature = "sabotage")]
-            fault: None,
         };
         records.update(found);
         records
@@ -98,9 +93,7 @@ impl Records {
     /// Replaces those of some groups, and returns the content of the file.
     pub fn update(&mut self, newer: &Applied) -> String {
         for (group, applied) in newer {
-            if *group == MAIN || !broken!(self.fault, RangesUnrecorded) {
-                self.lines.insert(*group, encode(*group, *applied));
-            }
+            self.lines.insert(*group, encode(*group, *applied));
         }
         self.lines.values().map(String::as_str).collect()
     }

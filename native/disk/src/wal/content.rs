@@ -288,46 +288,6 @@ impl Content {
     }
 }
 
-/// What the faults of `sabotage` do.
-#[cfg(feature = "sabotage")]
-impl Content {
-    /// Groups that have not grown since the oldest file no longer keep it.
-    pub fn overlook_quiet_groups(&mut self) {
-        if let Some(next) = self.files.get_mut(1) {
-            let groups = &self.groups;
-            next.bases
-                .retain(|group, base| *base != groups[group].state.end());
-        }
-    }
-
-    /// The oldest file is needed for every destroyed replica.
-    pub fn keep_for_destroyed(&mut self) {
-        let destroyed = self
-            .groups
-            .iter()
-            .filter(|(_, it)| it.state.replica.destroyed);
-        for (group, _) in destroyed {
-            for file in &mut self.files {
-                file.bases.insert(*group, Index(1));
-            }
-        }
-    }
-
-    /// Destroyed replicas whose last record is older than this one are back.
-    pub fn forget_marks_before(&mut self, first: u64) {
-        for group in self.groups.values_mut().filter(|one| one.record < first) {
-            group.state.replica.destroyed = false;
-        }
-    }
-
-    /// Groups whose last record is older than this one lose their votes.
-    pub fn forget_votes_before(&mut self, first: u64) {
-        for group in self.groups.values_mut().filter(|one| one.record < first) {
-            group.state.hard_state.vote = None;
-        }
-    }
-}
-
 /// The size of entries.
 pub(super) fn size(entries: &[Entry]) -> u64 {
     entries.iter().map(Entry::size).sum()

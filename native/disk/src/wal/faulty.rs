@@ -34,8 +34,6 @@ struct Disk {
     space: Option<u64>,
     /// How many more attempts to create a file fail, as if the process had too many open files.
     no_file: u32,
-    #[cfg(feature = "sabotage")]
-    fault: Option<crate::sabotage::Fault>,
 }
 
 /// The directory; clones are the same one.
@@ -91,12 +89,6 @@ impl MemFiles {
         self.lock().no_file = tries;
     }
 
-    /// Lets the log in this directory break a rule, also after crashes.
-    #[cfg(feature = "sabotage")]
-    pub fn plant(&self, fault: Option<crate::sabotage::Fault>) {
-        self.lock().fault = fault;
-    }
-
     /// Bytes of all files together.
     pub fn used(&self) -> u64 {
         let contents: Vec<_> = self.lock().visible.values().cloned().collect();
@@ -148,8 +140,6 @@ impl MemFiles {
                 .insert(name.clone(), Arc::new(Mutex::new(content)));
         }
         after.space = disk.space;
-        #[cfg(feature = "sabotage")]
-        after.fault.clone_from(&disk.fault);
         after.durable.clone_from(&after.visible);
         MemFiles(Arc::new(Mutex::new(after)))
     }
@@ -303,11 +293,6 @@ impl Files for MemFiles {
     fn room(&self) -> Option<u64> {
         let space = self.lock().space?;
         Some(space.saturating_sub(self.used()))
-    }
-
-    #[cfg(feature = "sabotage")]
-    fn fault(&self) -> Option<crate::sabotage::Fault> {
-        self.lock().fault
     }
 }
 

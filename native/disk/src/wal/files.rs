@@ -60,12 +60,6 @@ pub trait Files: Send + 'static {
 
     /// Free bytes on this file system; `None` if that is unknown.
     fn room(&self) -> Option<u64>;
-
-    /// A rule that the log in this directory breaks.
-    #[cfg(feature = "sabotage")]
-    fn fault(&self) -> Option<crate::sabotage::Fault> {
-        None
-    }
 }
 
 /// One open file.

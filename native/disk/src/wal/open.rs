@@ -67,18 +67,6 @@ impl<F: Files> Wal<F> {
         }
         let watermark = watermark::open(&files)?;
         let mut encoder = Encoder::new(scan.content, scan.format, scan.next);
-        #[cfg(feature = "sabotage")]
-        if let Some(oldest) = segments.first()
-            && broken!(files.fault(), TrimLosesVote)
-        {
-            encoder.content.forget_votes_before(oldest.first);
-        }
-        #[cfg(feature = "sabotage")]
-        if let Some(oldest) = segments.first()
-            && broken!(files.fault(), TrimLosesMark)
-        {
-            encoder.content.forget_marks_before(oldest.first);
-        }
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
                 let length = settle(&mut last, &end)?;

@@ -26,8 +26,6 @@ pub(in crate::node) enum Owner<C> {
     Cleanup(u64),
     /// The expiry of this group's shared leases.
     Expiry(u32),
-    #[cfg(feature = "sabotage")]
-    Nobody,
 }
 
 /// The calls in progress. The driver limits how many of its callers wait.

@@ -57,11 +57,9 @@ async fn a_failing_run_is_opened_where_it_failed() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn a_run_without_a_rule_is_opened_without_it() -> Result<()> {
-    let plans = raftwerk_lab::sabotage::plans();
-    let plan = plans.iter().find(|plan| plan.name() == "e4-pre-vote");
-    let plan = plan.context("there is such a rule")?;
-    let check = "Elected by a majority";
-    let run = (0..20).find_map(|seed| plan.run(seed, 20_000, check, 100));
+    let mutant = raftwerk_lab::sabotage::Mutant::named("e4-pre-vote").context("no such mutant")?;
+    let check = mutant.check;
+    let run = (0..20).find_map(|seed| mutant.shrunk_run(seed, 20_000, 100));
     let run = run.context("it is noticed")?;
     let claim = run.claim.as_ref().context("it says where it failed")?;
     let (mut browser, _server) = opened(&run.to_word()).await?;

@@ -13,7 +13,7 @@
 
 mod rows;
 
-use super::{HARM, Plan, plans};
+use super::{HARM, Mutant};
 use crate::linear::{self, Limit, Recorder, Verdict};
 use raftwerk_sim::World;
 use raftwerk_sim::scenario::{Directive, File, Player};
@@ -28,8 +28,8 @@ const LINEAR: &str = "Linearizable history";
 pub struct Lesson {
     /// Its number in the list of the playground.
     pub number: u32,
-    /// What is broken. Which nodes the plan names, and its course, do not matter here.
-    pub plan: Plan,
+    /// The mutant, which a lesson applies to every node.
+    pub mutant: Mutant,
     /// The checks that it is about, in the order in which they fail.
     pub about: &'static [&'static str],
     /// Every check that fails, with its event, in order.
@@ -54,13 +54,9 @@ pub struct Run {
 /// If a row names an unknown rule; a test checks every row.
 #[must_use]
 pub fn lessons() -> Vec<Lesson> {
-    let plans = plans();
     let lesson = |row: &Row| Lesson {
         number: row.number,
-        plan: *plans
-            .iter()
-            .find(|plan| plan.name() == row.rule)
-            .expect("rows name rules that there are"),
+        mutant: Mutant::named(row.rule).expect("the mutant exists"),
         about: row.about,
         fails: row.fails,
         why: row.why,
@@ -72,23 +68,23 @@ pub fn lessons() -> Vec<Lesson> {
 impl Lesson {
     /// The checks that it is about, with their events.
     #[must_use]
-    pub fn comes_to(&self) -> Vec<(&'static str, u64)> {
-        self.those(|check| self.about.contains(&check))
+    pub fn main_checks(&self) -> Vec<(&'static str, u64)> {
+        self.failures(|check| self.about.contains(&check))
     }
 
     /// The checks of how the promise is kept.
     #[must_use]
-    pub fn on_the_way(&self) -> Vec<(&'static str, u64)> {
-        self.those(|check| !self.about.contains(&check) && !is_harm(check))
+    pub fn earlier_checks(&self) -> Vec<(&'static str, u64)> {
+        self.failures(|check| !self.about.contains(&check) && !is_guarantee(check))
     }
 
     /// The checks that see the same harm in another form.
     #[must_use]
-    pub fn the_same_harm(&self) -> Vec<(&'static str, u64)> {
-        self.those(|check| !self.about.contains(&check) && is_harm(check))
+    pub fn related_checks(&self) -> Vec<(&'static str, u64)> {
+        self.failures(|check| !self.about.contains(&check) && is_guarantee(check))
     }
 
-    fn those(&self, wanted: impl Fn(&'static str) -> bool) -> Vec<(&'static str, u64)> {
+    fn failures(&self, wanted: impl Fn(&'static str) -> bool) -> Vec<(&'static str, u64)> {
         let fails = self.fails.iter().copied();
         fails.filter(|(check, _)| wanted(check)).collect()
     }
@@ -99,7 +95,7 @@ impl Lesson {
     /// If the scenario is invalid; a test plays every one.
     #[must_use]
     pub fn play(&self, broken: bool) -> Run {
-        let name = format!("{}.json", self.plan.name());
+        let name = format!("{}.json", self.mutant.name);
         let mut file = File::read(&name, self.scenario).expect("it is a scenario");
         file.broken = file.broken.filter(|_| broken);
         let mut setup = file.setup().expect("a world can have it");
@@ -124,8 +120,8 @@ impl Lesson {
 
     /// How the lesson differs from its description when it is played both ways.
     #[must_use]
-    pub fn wrong(&self) -> Option<String> {
-        let name = self.plan.name();
+    pub fn mismatch(&self) -> Option<String> {
+        let name = self.mutant.name;
         let (with, without) = (self.play(false), self.play(true));
         if without.failed != self.fails || without.stopped.is_some() {
             return Some(format!(
@@ -138,7 +134,7 @@ impl Lesson {
 }
 
 /// Whether the check is about a guarantee of Raft, or about something that a client sees.
-fn is_harm(check: &str) -> bool {
+fn is_guarantee(check: &str) -> bool {
     check == LINEAR || HARM.contains(&check)
 }
 
@@ -181,7 +177,7 @@ mod tests {
 
     #[test]
     fn every_lesson_fails_the_checks_it_says_at_the_events_it_says_and_none_with_the_rule_kept() {
-        let wrong: Vec<String> = lessons().iter().filter_map(Lesson::wrong).collect();
+        let wrong: Vec<String> = lessons().iter().filter_map(Lesson::mismatch).collect();
         assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
     }
 
@@ -191,12 +187,12 @@ mod tests {
     #[test]
     fn a_lesson_is_about_harm_and_what_is_stricter_fails_before() {
         for lesson in lessons() {
-            let name = lesson.plan.name();
-            let Some((harm, event)) = lesson.comes_to().pop() else {
+            let name = lesson.mutant.name;
+            let Some((harm, event)) = lesson.main_checks().pop() else {
                 panic!("{name} is about nothing");
             };
-            assert!(is_harm(harm), "{name}: {harm}");
-            for (check, earlier) in lesson.on_the_way() {
+            assert!(is_guarantee(harm), "{name}: {harm}");
+            for (check, earlier) in lesson.earlier_checks() {
                 assert!(earlier <= event, "{name}: {check}");
             }
         }
@@ -209,9 +205,9 @@ mod tests {
         for lesson in lessons() {
             let fails = lesson.fails.iter().map(|(check, _)| *check);
             let about: Vec<&str> = fails.filter(|check| lesson.about.contains(check)).collect();
-            assert_eq!(about, lesson.about, "{}", lesson.plan.name());
+            assert_eq!(about, lesson.about, "{}", lesson.mutant.name);
             let others = lesson.fails.len() - about.len();
-            assert_eq!(others == 0, lesson.why.is_empty(), "{}", lesson.plan.name());
+            assert_eq!(others == 0, lesson.why.is_empty(), "{}", lesson.mutant.name);
         }
     }
 }

@@ -1,0 +1,162 @@
+//! Searches for the seed, consequence and counterexample of one mutant.
+
+use crate::Options;
+use raftwerk_lab::explore::{Scope, explore, scopes};
+use raftwerk_lab::sabotage::{Counterexample, Mutant, Target};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// How many seeds are searched for a consequence.
+const CONSEQUENCE_SEEDS: u64 = 200;
+
+/// The model checker's state limits in the scope that the manifest names, and in other scopes.
+const NAMED_SCOPE_STATES: usize = 2_000_000;
+const OTHER_SCOPE_STATES: usize = 60_000;
+
+/// The result for one row of the manifest.
+pub struct Outcome {
+    /// The row, with current seeds.
+    pub mutant: Mutant,
+    /// The expected violation, or why the row does not hold.
+    pub result: Result<String, String>,
+}
+
+/// Verifies a row. `--check` and `--mend` try its seeds first; otherwise the lowest seeds are found.
+pub fn verify(row: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Outcome {
+    let mut mutant = *row;
+    let result = update(&mut mutant, options, progress);
+    Outcome { mutant, result }
+}
+
+fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result<String, String> {
+    let Options {
+        mode,
+        steps,
+        max_seeds,
+        ..
+    } = *options;
+    let uses_hints = mode.check || mode.mend;
+    let seeds = |hint: Option<u64>, count| {
+        hint.filter(|_| uses_hints)
+            .into_iter()
+            .chain(0..count)
+            .inspect(|seed| progress(*seed))
+    };
+    let mut message = String::new();
+    if let Some(expected) = row.explored
+        && (uses_hints || mode.write || row.check.is_empty())
+    {
+        let Counterexample { scope, check, .. } = expected;
+        let found = scopes()
+            .into_iter()
+            .find(|it| it.name == scope)
+            .and_then(|scope| counterexample(row, scope, NAMED_SCOPE_STATES))
+            .filter(|found| found.check == check)
+            .ok_or(format!("{check} does not fail in scope {scope}"))?;
+        message = format!("{check}: explore, scope {scope}, {} steps", found.steps);
+        row.explored = Some(found);
+    } else if mode.write {
+        row.explored = scopes()
+            .into_iter()
+            .filter_map(|scope| counterexample(row, scope, OTHER_SCOPE_STATES))
+            .find(|found| found.check != "NoPanic");
+    }
+    if !row.check.is_empty() {
+        let (seed, failure) = failing_seed(row, seeds(row.seed, max_seeds), steps)?;
+        (row.seed, message) = (Some(seed), format!("seed {seed}: {failure}"));
+    }
+    if let Some((check, hint)) = row.consequence.filter(|_| uses_hints) {
+        let seed = seeds(Some(hint), CONSEQUENCE_SEEDS)
+            .find(|seed| row.consequence_of(*seed, steps) == Some(check))
+            .ok_or(format!("no seed has the consequence {check:?}"))?;
+        row.consequence = Some((check, seed));
+    } else if mode.write && row.is_in_setup() {
+        row.consequence = seeds(None, CONSEQUENCE_SEEDS)
+            .find_map(|seed| Some((row.consequence_of(seed, steps)?, seed)));
+    }
+    Ok(message)
+}
+
+/// Only the expected check counts, since another failure could be an unrelated bug.
+fn failing_seed(
+    row: &Mutant,
+    seeds: impl Iterator<Item = u64>,
+    steps: u64,
+) -> Result<(u64, String), String> {
+    let mut other = String::new();
+    for seed in seeds {
+        match row.failure(seed, steps) {
+            Some(failure) if failure.contains(row.check) => return Ok((seed, failure)),
+            Some(failure) if other.is_empty() => {
+                other = format!("; seed {seed} fails with: {failure}")
+            }
+            _ => {}
+        }
+    }
+    Err(format!(
+        "not caught by {:?} in profile {}{other}",
+        row.check, row.profile
+    ))
+}
+
+/// A scope that already fails during its setup has searched nothing, and does not count.
+fn counterexample(row: &Mutant, scope: Scope, states: usize) -> Option<Counterexample> {
+    let Target::Core(rule) = row.target else {
+        return None;
+    };
+    let name = scope.name;
+    let search = AssertUnwindSafe(|| explore(&scope.without(rule), states, &mut |_| true));
+    let violation = catch_unwind(search).ok()?.violation?;
+    (!violation.path.is_empty()).then_some(Counterexample {
+        scope: name,
+        check: violation.finding.check,
+        steps: violation.path.len(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    fn check(name: &str, change: impl Fn(&mut Mutant)) -> Outcome {
+        let mut row = Mutant::named(name).unwrap();
+        change(&mut row);
+        verify(
+            &row,
+            &Options::parse_from(["sabotage", "--check", "--max-seeds", "4"]),
+            &|_| {},
+        )
+    }
+
+    #[test]
+    fn a_stale_hint_is_replaced() {
+        let outcome = check("e2-twice", |row| row.seed = Some(0));
+        assert!(outcome.result.is_ok());
+        assert_eq!(outcome.mutant.seed, Some(3));
+    }
+
+    #[test]
+    fn another_check_does_not_count() {
+        let error = check("e2-twice", |row| row.check = "Commit rule")
+            .result
+            .unwrap_err();
+        assert!(
+            error.contains("seed 3 fails with: One vote per term"),
+            "{error}"
+        );
+        let outcome = check("e1-vote", |row| {
+            row.explored.as_mut().unwrap().check = "OneLease"
+        });
+        assert_eq!(
+            outcome.result.unwrap_err(),
+            "OneLease does not fail in scope election"
+        );
+    }
+
+    #[test]
+    fn a_scope_that_fails_during_setup_does_not_count() {
+        let scope = scopes().into_iter().find(|it| it.name == "sticky").unwrap();
+        let row = Mutant::named("r1-cut-all").unwrap();
+        assert_eq!(counterexample(&row, scope, OTHER_SCOPE_STATES), None);
+    }
+}
