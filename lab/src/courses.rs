@@ -9,7 +9,7 @@ mod commit_notice;
 mod hard;
 mod late;
 
-use crate::storm::{Effort, Judges, Report, rage, report, settle};
+use crate::storm::{Effort, Judges, Report, rage, report, settle, storm_in};
 use crate::{real_log, service};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
 use std::any::Any;
@@ -30,32 +30,23 @@ pub struct Course {
 /// All of them.
 pub static COURSES: [Course; 20] = [
     Course {
-        name: "storm",
+        name: "classic",
         about: "A random cluster under random faults, followed by healing and a liveness check.",
         setup: Setup::storm,
-        play: |world, steps| {
-            rage(world, steps, &mut ());
-            settle(world, &mut ());
-        },
+        play: random,
     },
     Course {
         name: "reads",
         about: "Clients read and write while leaders are paused, partitioned and asked to change \
                 the membership.",
         setup: reads,
-        play: |world, steps| {
-            rage(world, steps, &mut ());
-            settle(world, &mut ());
-        },
+        play: random,
     },
     Course {
         name: "leases",
         about: "Like `reads`, with lease reads and restarts.",
         setup: leases,
-        play: |world, steps| {
-            rage(world, steps, &mut ());
-            settle(world, &mut ());
-        },
+        play: random,
     },
     Course {
         name: "return",
@@ -174,6 +165,11 @@ pub static COURSES: [Course; 20] = [
     },
 ];
 
+fn random(world: &mut World, steps: u64) {
+    rage(world, steps, &mut ());
+    settle(world, &mut ());
+}
+
 fn reads(seed: u64) -> Setup {
     let mut draw = Stream::new(seed, Purpose::Course, 1);
     let mut setup = Setup::storm(seed);
@@ -268,6 +264,10 @@ impl Course {
     /// judged. If a course heals its world by itself, the counts before and after are not
     /// separated.
     pub fn judged_in(&self, world: &mut World, steps: u64, effort: &Effort) -> Report {
+        // Checkers inside the world would be cloned with it for the majority phase, which is slower.
+        if self.name == "classic" {
+            return storm_in(world, steps, effort);
+        }
         let mut judges = Judges::new(world, effort);
         judges.look(world);
         world.watched_by(Some(Box::new(judges)));
@@ -278,9 +278,10 @@ impl Course {
         report(world, world.counts(), &judges)
     }
 
-    /// The course of this name.
+    /// Looks up a profile. `storm` is an alias for `classic`.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Course> {
+        let name = if name == "storm" { "classic" } else { name };
         COURSES.iter().find(|course| course.name == name)
     }
 }

@@ -6,6 +6,7 @@
 
 mod judges;
 
+use crate::runner::Counters;
 pub(crate) use judges::Judges;
 pub use judges::{Effort, Judgement};
 use raftwerk_sim::{Counts, FaultCounts, Run, Setup, Violation, Watch, World, heal_watched};
@@ -27,6 +28,8 @@ pub struct Report {
     pub hash: u64,
     /// What the judges covered.
     pub judged: Judgement,
+    /// Coverage counters. Only cluster profiles have any.
+    pub counters: Counters,
     /// The violation, if there was one.
     pub violation: Option<Violation>,
 }
@@ -76,6 +79,7 @@ pub(crate) fn report(world: &mut World, stormy: Counts, judges: &Judges) -> Repo
         time: world.now(),
         hash: world.hash(),
         judged,
+        counters: Counters::default(),
         violation: world.violation().cloned(),
     }
 }

@@ -1,6 +1,6 @@
-//! Reads of a partitioned store by old maps, and its storms.
+//! Reads through nodes with stale range maps.
 
-use raftwerk_lab::{Played, Readers, hand_over_storm, range_storm};
+use raftwerk_lab::Readers;
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::client::ReadMode;
@@ -73,78 +73,4 @@ fn a_misrouted_read_and_a_stale_one_are_noticed() {
     assert!(verdict.contains("is misrouted"), "{verdict}");
     let verdict = read_at_a_retired_replica(&ReadMode::Stale).unwrap_err();
     assert!(verdict.contains("is stale"), "{verdict}");
-}
-
-#[test]
-fn every_storm_has_a_move_a_change_of_members_writes_and_reads() {
-    for seed in 0..12 {
-        let Played {
-            cluster, readers, ..
-        } = range_storm(seed).unwrap();
-        let totals = cluster.totals();
-        let counts = [
-            totals.moves,
-            totals.scalings,
-            totals.written,
-            readers.answered,
-        ];
-        assert!(!counts.contains(&0), "seed {seed}: {counts:?}");
-    }
-}
-
-#[test]
-fn storms_of_hand_overs_have_backups_recoveries_revocations_and_watches_in_main() {
-    let mut totals = [0; 7];
-    let has_all = (0..200).any(|seed| {
-        let played = hand_over_storm(seed).unwrap();
-        let rescues = played.rescues;
-        totals[0] += rescues.backups_in_hand_overs;
-        totals[1] += rescues.recoveries - rescues.recoveries_from_backups;
-        totals[2] += rescues.recoveries_from_backups;
-        totals[3] += rescues.recoveries_in_hand_overs;
-        totals[4] += played.revocations;
-        totals[5] += played.watched_in_main.0;
-        totals[6] += played.watched_in_main.1;
-        !totals.contains(&0)
-    });
-    assert!(has_all, "{totals:?}");
-}
-
-/// More nodes stop than may leave, and those that have stopped take the majority with them.
-#[test]
-fn a_cluster_that_is_stopped_as_a_whole_heals() {
-    for seed in [507, 607] {
-        assert_eq!(range_storm(seed).err(), None);
-    }
-}
-
-/// The node that an operator has asked gives up leaving and stops, and is started again at once.
-#[test]
-fn a_request_outlives_the_node_that_was_asked() {
-    assert_eq!(range_storm(1177).err(), None);
-}
-
-/// A range that still waits for its keys refuses a write, and executes the next attempt. It is merged away
-/// before that answer arrives.
-#[test]
-fn an_old_refusal_does_not_send_a_write_to_another_group() {
-    for seed in [70_176, 75_326] {
-        assert_eq!(hand_over_storm(seed).err(), None);
-    }
-}
-
-/// A node applies the map of a new range between two ticks of the worlds, and creates its replica at once.
-#[test]
-fn a_range_has_its_world_before_a_node_acts_on_it() {
-    for seed in [17, 28] {
-        assert_eq!(hand_over_storm(seed).err(), None);
-    }
-}
-
-#[test]
-fn most_runs_prove_progress_while_nodes_stay_down() {
-    for run in [range_storm, hand_over_storm] {
-        let proofs = (0..8).filter(|seed| run(*seed).unwrap().left_down > 0);
-        assert!(proofs.count() >= 4);
-    }
 }

@@ -82,10 +82,61 @@ fn wrong_words_are_named() {
         (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
         (vec!["--seeds"], "a value is required for '--seeds"),
         (vec!["--seeds", "many"], "invalid value 'many' for '--seeds"),
-        (vec!["--course", "calm"], "possible values: storm, reads"),
+        (vec!["--course", "calm"], "possible values: mixed, ranges"),
+        (vec!["--duration", "soon"], "such as 90s"),
+        (vec!["--script", "missing.sim"], "cannot read missing.sim"),
     ] {
         let output = storm(&words);
         assert_eq!(output.status.code(), Some(2));
         assert!(String::from_utf8(output.stderr).unwrap().contains(message));
     }
+}
+
+#[test]
+fn a_timed_search_uses_fresh_seeds() {
+    let [first, second] = [(); 2].map(|()| {
+        let output = storm(&["--profile", "deaf", "--duration", "1s", "--seeds", "1"]);
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(text.starts_with("deaf: 1 seeds from "), "{text}");
+        text.split(',').next().unwrap().to_string()
+    });
+    assert_ne!(first, second);
+}
+
+#[test]
+fn older_flags_select_profiles() {
+    for (flags, profiles) in [
+        ("--order 0", vec!["ranges", "classic"]),
+        ("--ranges 0 --hand-overs 1", vec!["migrations", "classic"]),
+        ("--course storm", vec!["classic"]),
+    ] {
+        let line = format!("--seed 7 --steps 2000 {flags}");
+        let output = storm(&Vec::from_iter(line.split(' ')));
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{text}");
+        let ran = text
+            .lines()
+            .filter_map(|it| it.split_once(": 1 seeds from 7"));
+        assert_eq!(Vec::from_iter(ran.map(|(name, _)| name)), profiles);
+    }
+}
+
+#[test]
+fn a_failing_script_is_shrunk_and_saved() {
+    let out = env!("CARGO_TARGET_TMPDIR");
+    let file = format!("{out}/failing.sim");
+    std::fs::write(&file, "profile ranges\nat 50ms Crash 1\nexpect nothing").unwrap();
+    let output = storm(&["--script", &file, "--shrink", "--out", out]);
+    assert_eq!(output.status.code(), Some(1));
+    let text = String::from_utf8(output.stdout).unwrap();
+    let saved = text
+        .lines()
+        .find_map(|it| it.split_once("--script "))
+        .unwrap()
+        .1;
+    assert!(!std::fs::read_to_string(saved).unwrap().contains("Crash"));
+    assert_eq!(
+        storm(&["--script", saved, "--out", out]).status.code(),
+        Some(1)
+    );
 }

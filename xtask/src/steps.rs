@@ -21,7 +21,7 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{bundle, compose, image, installed, sabotage, tidy, tools};
+use crate::{bundle, compose, image, installed, sabotage, sim, tidy, tools};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,7 +119,10 @@ pub const STEPS: &[Step] = &[
     step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[])).needing(&[etcd::NEEDS]),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs", |workspace| rust::except(workspace, "checker", &[]))
         .needing(&[&[setup::UNIX, setup::PYTHON3]]),
-    step("storm-small", When::Default, "20 simulation runs", |workspace| storm(workspace, "--seeds 20")).needing(&[&[setup::UNIX]]).low_priority(),
+    step("storm-small", When::Default, "a few simulation runs of the main profiles", |workspace| {
+        storm(workspace, "--seeds 20")?;
+        storm(workspace, "--profile mixed --seeds 5")
+    }).needing(&[&[setup::UNIX]]).low_priority(),
     step("chaos", When::All, "real nodes under random faults and load", rust::chaos).needing(&[&[setup::LINUX]]),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
         |workspace| passed(must(rust::tests(workspace, "checker").arg("--ignored")))).needing(&[&[setup::UNIX, setup::PYTHON3, setup::NODEJS]]),
@@ -138,11 +141,10 @@ pub const STEPS: &[Step] = &[
         lint(workspace, SABOTAGE)?;
         lint(workspace, "-p raftwerk-pack -p raftwerk-proto")
     }).needing(&[&[setup::UNIX, setup::CLIPPY]]).low_priority(),
-    step("storm", When::All, "300 simulation runs with ranges, leases, locks, watches and the real WAL",
+    step("storm", When::All, "simulation runs of every profile",
         |workspace| {
-            storm(workspace, "--seeds 200 --order 10 --hand-overs 4")?;
-            storm(workspace, "--course service --seeds 30 --order 10")?;
-            storm(workspace, "--course real-log --seeds 20 --order 10")
+            storm(workspace, "--seeds 200 --linearizability 10 --migrations 10")?;
+            storm(workspace, "--profile all --first 200 --seeds 30 --linearizability 10")
         },
     ).needing(&[&[setup::UNIX]]).low_priority(),
     step("axe", When::All, "accessibility of the web UI", browser::axe).needing(&[browser::NEEDS, &[Need::Python("axe")]]),
@@ -168,16 +170,8 @@ pub const STEPS: &[Step] = &[
     step(
         "storm-long",
         When::Soak,
-        "4,300 more simulation runs",
-        |workspace| {
-            let storm = format!("{OPTIMISED_LAB} storm -- --json --first 3000");
-            cargo(workspace, &format!("{storm} --seeds 3000"))?;
-            cargo(workspace, &format!("{storm} --seeds 300 --course service"))?;
-            cargo(
-                workspace,
-                &format!("{storm} --seeds 1000 --course real-log"),
-            )
-        },
+        "an hour of simulation with fresh seeds on every profile",
+        |workspace| passed(sim::soak(workspace)),
     )
     .low_priority(),
     step(

@@ -1,4 +1,4 @@
-//! What `cargo xtask test` does on a system where it cannot install a tool.
+//! What xtask does on a system that lacks a tool.
 
 #![cfg(unix)]
 
@@ -31,4 +31,21 @@ fn in_ci_the_step_fails() {
     let (succeeded, output) = without_a_browser("true");
     assert!(!succeeded, "{output}");
     assert!(output.ends_with("1 failed, 0 skipped\n"), "{output}");
+}
+
+#[test]
+fn help_does_not_start_cargo() {
+    let without_cargo = |line: &str| {
+        let mut xtask = Command::new(env!("CARGO_BIN_EXE_raftwerk-xtask"));
+        xtask.envs([("PATH", ""), ("CARGO", "/nonexistent")]);
+        xtask.args(line.split(' ')).output().unwrap()
+    };
+    assert!(!without_cargo("test --list").status.success());
+    for line in ["play --help", "play -- -h", "help", "test --help"] {
+        let output = without_cargo(line);
+        assert!(
+            output.status.success() && !output.stdout.is_empty(),
+            "{line}"
+        );
+    }
 }

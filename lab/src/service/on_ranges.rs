@@ -5,6 +5,7 @@
 //! from inside.
 
 use super::Clients;
+use crate::runner::{Context, Phase, Plugin};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Onlooker, World};
 use std::any::Any;
@@ -15,8 +16,44 @@ impl Onlooker for Clients {
     }
 }
 
+/// Runs the clients of the `service` profile on each range.
+pub(crate) struct RangeClients;
+
+impl Plugin for RangeClients {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if cx.phase == Phase::Faults {
+            begin(&mut cx.cluster);
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cx: &mut Context) {
+        rest(&mut cx.cluster);
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        await_expiry(&mut cx.cluster)?;
+        for group in groups(&cx.cluster) {
+            let counts = cx.cluster.in_world(group, |world| {
+                let clients = clients(world.onlooker()?);
+                Some([
+                    ("leases.renewed", clients.leases.counts.promises),
+                    ("leases.ended", clients.leases.counts.expired),
+                    ("locks.granted", clients.lockers.granted),
+                    ("watches.events", clients.watchers.counts.events),
+                    ("watches.resumed", clients.watchers.counts.resumed),
+                ])
+            });
+            for (name, count) in counts.into_iter().flatten() {
+                cx.count(name, count);
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Gives each new range its clients, if its replicas run as servers.
-pub(crate) fn begin(cluster: &mut Cluster) {
+fn begin(cluster: &mut Cluster) {
     for group in groups(cluster) {
         if cluster.world(group).setup().as_server {
             cluster.in_world(group, |world| {
@@ -33,7 +70,7 @@ pub(crate) fn begin(cluster: &mut Cluster) {
 }
 
 /// The clients abandon their leases and calls. Only the watchers go on.
-pub(crate) fn rest(cluster: &mut Cluster) {
+fn rest(cluster: &mut Cluster) {
     for group in groups(cluster) {
         cluster.in_world(group, |world| {
             if let Some(mut onlooker) = world.watched_by(None) {
@@ -45,7 +82,7 @@ pub(crate) fn rest(cluster: &mut Cluster) {
 }
 
 /// In a healed cluster: plays until the abandoned leases have ended.
-pub(crate) fn finish(cluster: &mut Cluster) -> Result<(), String> {
+pub(crate) fn await_expiry(cluster: &mut Cluster) -> Result<(), String> {
     let has_leases = |world: &World| {
         let stores = world.leaders().filter_map(|leader| world.store(leader.0));
         stores.flat_map(|store| store.leases()).next().is_some()
@@ -57,14 +94,14 @@ pub(crate) fn finish(cluster: &mut Cluster) -> Result<(), String> {
     cluster.wait("an abandoned lease does not end", &have_ended)
 }
 
-pub(super) fn clients(onlooker: &mut dyn Onlooker) -> &mut Clients {
+fn clients(onlooker: &mut dyn Onlooker) -> &mut Clients {
     let onlooker: &mut dyn Any = onlooker;
     onlooker
         .downcast_mut()
         .expect("ranges have no other onlooker")
 }
 
-pub(super) fn groups(cluster: &Cluster) -> impl Iterator<Item = u32> + use<> {
+fn groups(cluster: &Cluster) -> impl Iterator<Item = u32> + use<> {
     let groups: Vec<u32> = cluster.map().ranges.iter().map(|it| it.group).collect();
     groups.into_iter()
 }

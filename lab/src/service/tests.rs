@@ -46,48 +46,6 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
 }
 
-#[test]
-fn leases_locks_and_watches_go_on_while_a_range_moves() {
-    let mut totals = [0; 6];
-    for seed in [2, 9, 16] {
-        let cluster = crate::range_storm(seed).unwrap().cluster;
-        for group in on_ranges::groups(&cluster) {
-            let mut world = cluster.world(group).clone();
-            let installs = world.counts().installs;
-            // A range that was made during the healing has no clients.
-            let Some(clients) = world.onlooker().map(on_ranges::clients) else {
-                continue;
-            };
-            let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
-            let counts = [
-                installs,
-                leases.promises,
-                leases.expired,
-                clients.lockers.granted,
-                watches.events,
-                watches.resumed,
-            ];
-            (0..counts.len()).for_each(|at| totals[at] += counts[at]);
-        }
-    }
-    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
-}
-
-#[test]
-fn watches_go_on_or_begin_again_while_keys_are_handed_over() {
-    let mut totals = [0; 3];
-    for seed in [1, 3, 5, 7, 9] {
-        let mut cluster = crate::hand_over_storm(seed).unwrap().cluster;
-        totals[0] += cluster.totals().switches;
-        for group in cluster.groups().skip(1) {
-            let counts = cluster.in_world(group, |it| witness::witness_of(it).watchers.counts);
-            totals[1] += counts.events;
-            totals[2] += counts.compacted;
-        }
-    }
-    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
-}
-
 /// Every batch of the store takes longer than clients wait at first.
 #[test]
 fn a_slow_store_grants_the_last_leases() {

@@ -4,6 +4,7 @@
 use super::model::Model;
 use super::users::Users;
 use super::watchers::Watchers;
+use crate::runner::{Context, Plugin};
 use raftwerk_kv::Store;
 use raftwerk_node::Reply;
 use raftwerk_sim::{NodeEvent, Onlooker, Watch, World};
@@ -19,10 +20,40 @@ pub(crate) struct Witness {
     model: Model,
 }
 
-impl Witness {
-    /// How many events were right, and how many watches had to begin again.
-    pub fn watched(&self) -> (u64, u64) {
-        (self.watchers.counts.events, self.watchers.counts.compacted)
+/// Runs watchers on every group, and passes replies on to the context.
+pub(crate) struct Watches;
+
+impl Plugin for Watches {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if !cx.cluster.world(0).setup().as_server {
+            return Ok(());
+        }
+        for group in cx.cluster.groups() {
+            let take = |world: &mut World| std::mem::take(&mut witness_of(world).replies);
+            for (call, reply, store) in cx.cluster.in_world(group, take) {
+                cx.replies.insert(call, (reply, store));
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        if !cx.cluster.world(0).setup().as_server {
+            return Ok(());
+        }
+        for group in cx.cluster.groups() {
+            let counts = cx
+                .cluster
+                .in_world(group, |it| witness_of(it).watchers.counts);
+            let (events, compacted) = match group {
+                0 => ("watches.events_in_main", "watches.compacted_in_main"),
+                _ => ("watches.events", "watches.compacted"),
+            };
+            cx.count(events, counts.events);
+            cx.count(compacted, counts.compacted);
+            cx.count("watches.resumed", counts.resumed);
+        }
+        Ok(())
     }
 }
 

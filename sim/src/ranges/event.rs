@@ -9,7 +9,7 @@ use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 
 /// One thing that is done to a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Event {
     /// An operator asks the leader of `main`, and waits until there is one.
     Change(RangeChange),

@@ -1,58 +1,75 @@
-//! The command line, and what it selects.
+//! The command line.
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, value_parser};
-use raftwerk_lab::{COURSES, Course, Effort, Report, storm, storm_in};
-use raftwerk_sim::{Setup, World};
+use raftwerk_lab::Effort;
+use raftwerk_lab::profiles::{DEFAULT_STEPS, Profile};
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
 
-/// Runs many seeds of the simulator and reports what broke.
+/// Starts this binary.
+pub const COMMAND: &str = "cargo xtask sim";
+
+/// Runs the deterministic simulator, and shrinks the failures that it finds.
 #[derive(Clone, Parser)]
 #[command(name = "storm", args_override_self = true)]
 pub struct Options {
-    /// How many seeds to run
-    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(1..))]
-    pub seeds: u64,
-    /// Events in the random phase of each seed
-    #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = value_parser!(u64).range(1..))]
-    pub steps: u64,
-    /// The first seed
-    #[arg(long, value_name = "SEED", default_value_t = 0)]
-    pub first: u64,
-    /// Run only this seed
+    /// The profile to run, or `all` [default: classic and ranges]
+    #[arg(long, alias = "course", value_name = "NAME", value_parser = profiles(), hide_possible_values = true)]
+    pub profile: Option<String>,
+    /// Describe the profiles and their plug-ins
+    #[arg(long)]
+    pub list: bool,
+    /// Run only this seed; with --duration, start at this seed
     #[arg(long, conflicts_with_all = ["first", "seeds"])]
     pub seed: Option<u64>,
-    /// Judge the trace of one seed in N; 0: of none
+    /// How many seeds to run [default: 100, or unlimited with --duration]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    pub seeds: Option<u64>,
+    /// The first seed [default: 0, or a fresh one with --duration]
+    #[arg(long, value_name = "SEED")]
+    pub first: Option<u64>,
+    /// Start new seeds for this long, such as 90s, 10m or 1h; profiles share the time equally
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub duration: Option<Duration>,
+    /// Replay a script
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["run", "profile", "seed", "seeds", "first", "duration"])]
+    pub script: Option<PathBuf>,
+    /// The directory for the scripts of failing runs
+    #[arg(long, value_name = "DIR", default_value = "target/sim")]
+    pub out: PathBuf,
+    /// Events in the fault phase of a single-group profile
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_STEPS, value_parser = value_parser!(u64).range(1..))]
+    pub steps: u64,
+    /// Validate the trace of one single-group seed in N; 0 disables this
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub refine: u64,
-    /// Check the answers of one seed in N for linearizability; 0: of none
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    pub order: u64,
-    /// One seed in N also plays a cluster with ranges; 0: none does
+    /// Check one single-group seed in N for linearizability; 0 disables this
+    #[arg(long, alias = "order", value_name = "N", default_value_t = 1)]
+    pub linearizability: u64,
+    /// Without --profile, run `ranges` for one seed in N; 0 disables this
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub ranges: u64,
-    /// One seed in N also plays a cluster whose ranges are split, merged, backed up and recovered; 0: none does
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub hand_overs: u64,
+    /// Without --profile, run `migrations` for one seed in N; 0 disables this
+    #[arg(long, alias = "hand-overs", value_name = "N", default_value_t = 0)]
+    pub migrations: u64,
     /// How many seeds to run at once
     #[arg(long, value_name = "N", default_value_t = cores(), value_parser = value_parser!(u64).range(1..))]
     pub threads: u64,
     /// Shrink every failing run, not only the first
     #[arg(long, overrides_with = "no_shrink")]
     pub shrink: bool,
-    /// Shrink no failing run
+    /// Do not shrink failing runs
     #[arg(long)]
     pub no_shrink: bool,
-    /// Play this course instead of the storm; lab/SABOTAGE.md describes them
-    #[arg(long, value_name = "NAME", value_parser = courses())]
-    pub course: Option<&'static Course>,
-    /// The address of the playground, for the links to failing runs
+    /// The playground URL for links to failing runs
     #[arg(
         long,
         value_name = "ADDRESS",
         default_value = "http://127.0.0.1:7878/?mode=playground"
     )]
     pub page: String,
-    /// Replay a run: its word, an address with its word in it, or a file
+    /// Replay a playground link or a saved run
     #[arg(long, allow_hyphen_values = true)]
     pub run: Option<String>,
     /// End with one line of JSON
@@ -64,57 +81,82 @@ fn cores() -> u64 {
     std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64)
 }
 
-fn courses() -> impl TypedValueParser<Value = &'static Course> {
-    PossibleValuesParser::new(COURSES.iter().map(|course| course.name))
-        .map(|name| Course::named(&name).expect("it is one of the possible values"))
+fn profiles() -> PossibleValuesParser {
+    let names = Profile::all().map(Profile::name).chain(["all"]);
+    let alias = PossibleValue::new("storm").hide(true);
+    PossibleValuesParser::new(names.map(PossibleValue::new).chain([alias]))
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    let seconds = |(unit, seconds): (&str, u64)| {
+        let count: u64 = text.strip_suffix(unit)?.parse().ok()?;
+        count.checked_mul(seconds).filter(|seconds| *seconds > 0)
+    };
+    let seconds = [("s", 1), ("m", 60), ("h", 3_600)]
+        .into_iter()
+        .find_map(seconds);
+    seconds
+        .map(Duration::from_secs)
+        .ok_or("use a time such as 90s, 10m or 1h")
+}
+
+/// The seeds to run with one profile.
+pub struct Batch {
+    pub profile: Profile,
+    pub first: u64,
+    pub seeds: u64,
+    /// Only multiples of this number are run.
+    pub one_in: u64,
+    pub duration: Option<Duration>,
 }
 
 impl Options {
-    /// Reads the command line. Exits if it is wrong or asks for help.
-    pub fn read() -> Options {
-        let mut options = Options::parse();
-        if let Some(seed) = options.seed {
-            (options.first, options.seeds) = (seed, 1);
-        }
-        options
+    pub fn batches(&self) -> Vec<Batch> {
+        let mut names = match self.profile.as_deref() {
+            Some("all") => Profile::all().map(|it| (it.name(), 1)).collect(),
+            Some(name) => vec![(name, 1)],
+            None => vec![
+                ("ranges", self.ranges),
+                ("migrations", self.migrations),
+                ("classic", 1),
+            ],
+        };
+        names.retain(|(_, one_in)| *one_in > 0);
+        let (first, seeds) = match (self.duration, self.seed) {
+            (Some(_), _) => (
+                UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
+                u64::MAX,
+            ),
+            (None, Some(_)) => (0, 1),
+            (None, None) => (0, 100),
+        };
+        let batch = |&(name, one_in): &(&str, u64)| Batch {
+            profile: Profile::named(name).expect("the parser accepts only known profiles"),
+            first: self.seed.or(self.first).unwrap_or(first),
+            seeds: self.seeds.unwrap_or(seeds),
+            one_in,
+            duration: self.duration.map(|all| all / names.len() as u32),
+        };
+        names.iter().map(batch).collect()
     }
 
-    /// The arguments that play this seed again.
-    pub fn words(&self, seed: u64) -> String {
-        let course = self
-            .course
-            .map(|course| format!("--course {} ", course.name));
-        let (course, steps) = (course.unwrap_or_default(), self.steps);
-        format!("{course}--seed {seed} --steps {steps}")
+    /// The command that runs a seed again.
+    pub fn replay_command(&self, profile: Profile, seed: u64) -> String {
+        let steps = match self.steps {
+            DEFAULT_STEPS => String::new(),
+            steps => format!(" --steps {steps}"),
+        };
+        format!(
+            "{COMMAND} --profile {} --seed {seed}{steps}",
+            profile.name()
+        )
     }
 
-    /// The setup of a seed.
-    pub fn setup(&self, seed: u64) -> Setup {
-        self.course
-            .map_or(Setup::storm(seed), |course| (course.setup)(seed))
-    }
-
-    /// Plays a seed.
-    pub fn report(&self, seed: u64, effort: &Effort) -> Report {
-        match self.course {
-            Some(course) => course.judged(seed, self.steps, effort),
-            None => storm(seed, self.steps, effort),
-        }
-    }
-
-    /// The same in a world that has just begun.
-    pub fn play(&self, world: &mut World, effort: &Effort) -> Report {
-        match self.course {
-            Some(course) => course.judged_in(world, self.steps, effort),
-            None => storm_in(world, self.steps, effort),
-        }
-    }
-
-    /// Which judges watch this seed.
+    /// The checkers for a single-group seed.
     pub fn effort(&self, seed: u64) -> Effort {
         let one_in = |number: u64| number > 0 && seed.is_multiple_of(number);
         Effort {
-            order: one_in(self.order),
+            order: one_in(self.linearizability),
             refine: one_in(self.refine),
             ..Effort::default()
         }

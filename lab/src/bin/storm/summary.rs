@@ -1,9 +1,12 @@
 //! The combined results of many seeds, and how they are printed.
 
-use crate::options::Options;
-use crate::smaller::{command, reproduction};
+use crate::options::{Batch, Options};
+use crate::{links, scripts};
 use raftwerk_lab::Report;
+use raftwerk_lab::profiles::Profile;
+use raftwerk_lab::runner::Counters;
 use raftwerk_sim::{Counts, FaultCounts, PANIC};
+use std::collections::BTreeMap;
 
 /// Most violations described in full; more are only counted.
 pub const REPORTED: usize = 10;
@@ -16,38 +19,32 @@ pub struct Failure {
     pub event: u64,
 }
 
-impl Failure {
-    pub fn without_event(seed: u64, check: &str, detail: String) -> Failure {
-        Failure {
-            seed,
-            check: check.to_string(),
-            detail,
-            event: 0,
-        }
-    }
-}
-
 /// The results of all seeds.
 #[derive(Default)]
 pub struct Total {
+    pub seeds: u64,
+    pub threads: u64,
+    pub seconds: f64,
+    pub counters: Counters,
     pub counts: Counts,
-    /// Commits before healing: without any, a storm proves nothing.
+    /// Commits before healing. Without any, the runs prove nothing.
     pub stormy: u64,
     pub time: u64,
-    /// How often each class of faults struck.
+    /// Injected faults by class.
     pub struck: FaultCounts,
     /// Operations checked for linearizability, and seeds whose check was cut off.
     pub operations: u64,
     pub gave_up: Vec<(u64, String)>,
-    /// Seeds whose traces were judged, and the events in these traces.
+    /// Seeds whose traces were validated, and the events in those traces.
     pub refined: u64,
     pub judged: u64,
     pub failures: Vec<Failure>,
 }
 
 impl Total {
-    /// Adds the result of a seed: a report, or the message of a panic.
-    pub fn add(&mut self, seed: u64, result: Result<Report, String>) {
+    /// Adds a seed's report or panic message. Returns whether the seed failed.
+    pub fn add(&mut self, seed: u64, result: Result<Report, String>) -> bool {
+        self.seeds += 1;
         let failure = match result {
             Ok(report) => {
                 self.count(seed, &report);
@@ -58,21 +55,22 @@ impl Total {
                     event: violation.event,
                 })
             }
-            Err(detail) => Some(Failure::without_event(seed, PANIC, detail)),
+            Err(detail) => Some(Failure {
+                seed,
+                check: PANIC.into(),
+                detail,
+                event: 0,
+            }),
         };
+        let has_failed = failure.is_some();
         self.failures.extend(failure);
+        has_failed
     }
 
     fn count(&mut self, seed: u64, report: &Report) {
-        let (sum, one) = (&mut self.counts, report.counts);
-        sum.events += one.events;
-        sum.elections += one.elections;
-        sum.commits += one.commits;
-        sum.answered += one.answered;
-        sum.unknown += one.unknown;
-        sum.snapshots += one.snapshots;
-        sum.installs += one.installs;
+        add_counts(&mut self.counts, report.counts);
         self.stormy += report.stormy.commits;
+        self.counters.merge(&report.counters);
         self.time += report.time;
         self.struck.add(&report.struck);
         self.operations += report.judged.operations;
@@ -82,15 +80,15 @@ impl Total {
         self.gave_up.extend(gave_up.map(|why| (seed, why)));
     }
 
-    /// One line for each problem and each undecided seed; none if all is well.
-    pub fn report(&mut self, options: &Options) -> Vec<String> {
-        let mut lines = self.findings(options);
-        lines.extend(self.open());
+    /// Describes violations and inconclusive seeds. Empty if every seed passed.
+    pub fn report(&mut self, options: &Options, profile: Profile) -> Vec<String> {
+        let mut lines = self.findings(options, profile);
+        lines.extend(self.inconclusive());
         lines
     }
 
     /// The violations, each with its details and how to reproduce it.
-    fn findings(&mut self, options: &Options) -> Vec<String> {
+    fn findings(&mut self, options: &Options, profile: Profile) -> Vec<String> {
         self.failures.sort_by_key(|failure| failure.seed);
         let mut lines = Vec::new();
         for (number, failure) in self.failures.iter().take(REPORTED).enumerate() {
@@ -101,16 +99,22 @@ impl Total {
                 event,
             } = failure;
             lines.push(format!("seed {seed}, event {event}: {check}: {detail}"));
-            lines.push(format!("  reproduce: {}", command(&options.words(*seed))));
+            lines.push(format!(
+                "  reproduce: {}",
+                options.replay_command(profile, *seed)
+            ));
             let shrinks = options.shrink || (number == 0 && !options.no_shrink);
-            lines.extend(reproduction(options, *seed, check, shrinks));
+            lines.extend(match profile {
+                Profile::Group(it) => links::reproduction(options, it, *seed, check, shrinks),
+                Profile::Cluster(it) => scripts::report_failure(options, it.run(*seed), shrinks),
+            });
         }
         if self.failures.len() > REPORTED {
             lines.push(format!("and {} more", self.failures.len() - REPORTED));
         }
-        // One step is the way to play little but the storms of hand-overs.
-        let is_left_out = options.steps == 1 && options.hand_overs > 0;
-        if self.failures.is_empty() && self.stormy == 0 && !is_left_out {
+        // `--steps 1 --migrations 1` is a way to skip the classic profile.
+        let is_skipped = self.seeds == 0 || (options.steps == 1 && options.migrations > 0);
+        if self.failures.is_empty() && self.stormy == 0 && !is_skipped {
             let message = "no run committed anything before healing; use more steps";
             lines.push(message.to_string());
         }
@@ -119,56 +123,74 @@ impl Total {
 
     /// The undecided seeds. They are neither violations nor proof of the opposite, so they count as
     /// failures.
-    fn open(&mut self) -> Vec<String> {
+    fn inconclusive(&mut self) -> Vec<String> {
         self.gave_up.sort();
         let line = |(seed, why): &(u64, String)| {
-            format!("seed {seed} was not judged: the search for an order was cut off at {why}")
+            format!("seed {seed} is inconclusive: the linearizability check stopped at {why}")
         };
         let mut lines: Vec<String> = self.gave_up.iter().take(REPORTED).map(line).collect();
         if self.gave_up.len() > REPORTED {
             let more = self.gave_up.len() - REPORTED;
-            lines.push(format!("and {more} more were not judged"));
+            lines.push(format!("and {more} more are inconclusive"));
         }
         lines
     }
 
-    /// The numbers, as one line of JSON or of text.
-    pub fn sum(&self, options: &Options, seconds: f64) -> String {
-        let rate = (self.counts.events as f64 / seconds.max(1e-9)) as u64;
-        let threads = options.threads.min(options.seeds);
-        if options.json {
-            return self.json(options.seeds, threads, rate, seconds).to_string();
+    pub fn progress(&self, batch: &Batch) -> String {
+        let (name, seeds, failed) = (batch.profile.name(), self.seeds, self.failures.len());
+        let by_seeds = seeds as f64 * batch.one_in as f64 / batch.seeds as f64;
+        let by_time = batch
+            .duration
+            .map_or(0.0, |it| self.seconds / it.as_secs_f64());
+        let (percent, seconds) = (100.0 * by_seeds.max(by_time).min(1.0), self.seconds);
+        format!("{name}: {percent:.0}%, {seeds} seeds in {seconds:.0} s, {failed} failed")
+    }
+
+    pub fn summary(&self, batch: &Batch) -> String {
+        let Counts {
+            events,
+            elections,
+            commits,
+            answered,
+            unknown,
+            ..
+        } = self.counts;
+        let mut lines = vec![
+            format!(
+                "{}: {} seeds from {}, {} violations; {} simulated seconds in {:.1} s on {} threads",
+                batch.profile.name(),
+                self.seeds,
+                batch.first,
+                self.failures.len(),
+                self.time / 1_000_000,
+                self.seconds,
+                self.threads,
+            ),
+            format!(
+                "  {events} events ({} per second), {elections} elections, {commits} commits, \
+                 {answered} responses, {unknown} unknown outcomes",
+                self.rate()
+            ),
+        ];
+        if let Profile::Group(_) = batch.profile {
+            lines.push(format!(
+                "  checked: {} operations for linearizability ({} inconclusive), {} trace events of {} seeds",
+                self.operations, self.gave_up.len(), self.judged, self.refined,
+            ));
+            let faults = self.struck.each().map(|(name, n)| format!("{name} {n}"));
+            lines.push(format!("  faults: {}", Vec::from_iter(faults).join(", ")));
         }
-        let counts = self.counts;
-        format!(
-            "{} seeds, {} events, {} violations; {} elections, {} commits, {} answers, {} unknown; \
-             an order of {} operations ({} searches cut off), {} trace events of {} seeds judged; \
-             {} simulated seconds in {seconds:.1} s: {rate} events per second on {threads} threads\n\
-             faults: {}",
-            options.seeds,
-            counts.events,
-            self.failures.len(),
-            counts.elections,
-            counts.commits,
-            counts.answered,
-            counts.unknown,
-            self.operations,
-            self.gave_up.len(),
-            self.judged,
-            self.refined,
-            self.time / 1_000_000,
-            self.faults(),
-        )
+        lines.extend(coverage(&self.counters));
+        lines.join("\n")
     }
 
-    /// How often each class of faults struck.
-    fn faults(&self) -> String {
-        let line = |(name, count): (&str, u64)| format!("{name} {count}");
-        let each: Vec<String> = self.struck.each().map(line).collect();
-        each.join(", ")
+    fn rate(&self) -> u64 {
+        (self.counts.events as f64 / self.seconds.max(1e-9)) as u64
     }
 
-    fn json(&self, seeds: u64, threads: u64, rate: u64, seconds: f64) -> serde_json::Value {
+    pub fn json(&self) -> serde_json::Value {
+        let (seeds, threads, rate, seconds) =
+            (self.seeds, self.threads.max(1), self.rate(), self.seconds);
         let failure = |failure: &Failure| {
             serde_json::json!({
                 "seed": failure.seed,
@@ -190,18 +212,44 @@ impl Total {
             "commits": counts.commits,
             "acknowledged": counts.answered,
             "unknown": counts.unknown,
-        "snapshots": counts.snapshots,
-        "installs": counts.installs,
+            "snapshots": counts.snapshots,
+            "installs": counts.installs,
             "operations_ordered": self.operations,
             "searches_cut_off": self.gave_up.len(),
             "seeds_refined": self.refined,
             "trace_events_judged": self.judged,
-            "faults": self.struck.each().collect::<std::collections::BTreeMap<_, _>>(),
+            "faults": self.struck.each().collect::<BTreeMap<_, _>>(),
+            "counters": self.counters.iter().collect::<BTreeMap<_, _>>(),
             "simulated_seconds": self.time / 1_000_000,
             "seconds": seconds,
             "failures": failures,
         })
     }
+}
+
+pub fn add_counts(sum: &mut Counts, one: Counts) {
+    sum.events += one.events;
+    sum.elections += one.elections;
+    sum.commits += one.commits;
+    sum.answered += one.answered;
+    sum.unknown += one.unknown;
+    sum.snapshots += one.snapshots;
+    sum.installs += one.installs;
+}
+
+/// Formats the counters, with one line per prefix.
+pub fn coverage(counters: &Counters) -> impl Iterator<Item = String> {
+    let mut areas: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (name, count) in counters.iter() {
+        let (area, name) = name.split_once('.').unwrap_or(("other", name));
+        areas
+            .entry(area)
+            .or_default()
+            .push(format!("{name} {count}"));
+    }
+    areas
+        .into_iter()
+        .map(|(area, counts)| format!("  {area}: {}", counts.join(", ")))
 }
 
 #[cfg(test)]
@@ -213,6 +261,10 @@ pub mod tests {
     /// Options that shrink nothing.
     pub fn options() -> Options {
         clap::Parser::parse_from(["storm", "--steps", "1", "--no-shrink"])
+    }
+
+    pub fn classic() -> Profile {
+        Profile::named("classic").unwrap()
     }
 
     fn failing() -> Report {
@@ -232,7 +284,7 @@ pub mod tests {
         for seed in 0..13 {
             total.add(seed, Ok(failing()));
         }
-        let lines = total.report(&options());
+        let lines = total.report(&options(), classic());
         // The details, how to reproduce it, and a link.
         assert_eq!(lines.len(), 3 * REPORTED + 1);
         assert_eq!(lines.last().map(String::as_str), Some("and 3 more"));
@@ -252,17 +304,20 @@ pub mod tests {
         };
         report.stormy.commits = 1;
         total.add(4, Ok(report.clone()));
-        assert_eq!(total.findings(&options()), Vec::<String>::new());
+        assert_eq!(total.findings(&options(), classic()), Vec::<String>::new());
         let message =
-            "was not judged: the search for an order was cut off at key k1, after 7 states";
-        assert_eq!(total.report(&options()), [format!("seed 4 {message}")]);
-        let object = total.json(1, 1, 1, 1.0);
+            "is inconclusive: the linearizability check stopped at key k1, after 7 states";
+        assert_eq!(
+            total.report(&options(), classic()),
+            [format!("seed 4 {message}")]
+        );
+        let object = total.json();
         assert_eq!(
             (&object["searches_cut_off"], &object["violations"]),
             (&1.into(), &0.into())
         );
-        (5..16).for_each(|seed| total.add(seed, Ok(report.clone())));
-        let lines = total.report(&options());
-        assert_eq!(lines.last().unwrap(), "and 2 more were not judged");
+        (5..16).for_each(|seed| _ = total.add(seed, Ok(report.clone())));
+        let lines = total.report(&options(), classic());
+        assert_eq!(lines.last().unwrap(), "and 2 more are inconclusive");
     }
 }

@@ -1,13 +1,15 @@
 //! What is printed about failing seeds, and whether the links open.
 
 use super::*;
+use crate::summary::tests::classic;
 use raftwerk_lab::Course;
-use raftwerk_sim::{Claim, History, IN_ADDRESS, PANIC, Setup, Violation, World};
+use raftwerk_sim::{Claim, History, IN_ADDRESS, PANIC, Run, Setup, Violation, World};
 
 fn options(first: u64, seeds: u64) -> Options {
     Options {
-        first,
-        seeds,
+        profile: Some("classic".into()),
+        first: Some(first),
+        seeds: Some(seeds),
         steps: 100,
         threads: 2,
         ..crate::summary::tests::options()
@@ -32,9 +34,9 @@ fn play(seed: u64) -> Report {
 
 fn over(first: u64, seeds: u64) -> Vec<String> {
     let options = options(first, seeds);
-    let mut total = run_all(&options, &|seed, _| play(seed));
+    let mut total = run_batch(&options, &options.batches()[0], &play);
     assert!(total.counts.events >= 100);
-    total.report(&options)
+    total.report(&options, classic())
 }
 
 /// The run that a line links to.
@@ -47,7 +49,7 @@ fn linked(line: &str) -> Run {
 #[test]
 fn a_violation_and_a_panic_are_reported_with_one_line_to_see_them_again() {
     assert_eq!(over(0, 3), Vec::<String>::new());
-    let again = format!("  reproduce: {}", smaller::command("--seed"));
+    let again = "  reproduce: cargo xtask sim --profile classic --seed";
     let expected = [
         "seed 3, event 77: Log matching: seen".to_string(),
         format!("{again} 3 --steps 100"),
@@ -66,13 +68,13 @@ fn a_violation_and_a_panic_are_reported_with_one_line_to_see_them_again() {
     assert_eq!(lines[4], format!("{again} 5 --steps 100"));
 }
 
-/// Both failures are made up, so neither reproduces; the interventions of their worlds are recorded
+/// Both failures are made up, so neither reproduces; the actions of their worlds are recorded
 /// all the same.
 #[test]
 fn what_does_not_fail_again_by_hand_is_linked_all_the_same() {
     let lines = over(3, 4);
     for (line, seed) in [(&lines[2], 3), (&lines[5], 5)] {
-        let by_hand = "  it does not fail when its faults are replayed as interventions: ";
+        let by_hand = "  it does not fail when its faults are replayed as actions: ";
         assert!(line.starts_with(by_hand), "{line}");
         let run = linked(line);
         assert_eq!((run.setup.seed, run.claim.as_ref()), (seed, None));
@@ -99,18 +101,19 @@ static LYING: Course = Course {
 #[test]
 fn every_failure_that_is_reported_has_a_link_and_the_first_is_made_smaller() {
     let options = Options {
-        course: Some(&LYING),
         steps: 6_000,
         no_shrink: false,
         ..options(0, 8)
     };
-    let mut total = run_all(&options, &|seed, effort| options.report(seed, effort));
-    let printed = total.report(&options);
+    let mut total = run_batch(&options, &options.batches()[0], &|seed| {
+        LYING.judged(seed, options.steps, &options.effort(seed))
+    });
+    let printed = total.report(&options, Profile::Group(&LYING));
     let failed = total.failures.len();
     assert!(failed > 1, "{failed}");
     let again = |failure: &summary::Failure| {
-        let words = format!("--course lying --seed {} --steps 6000", failure.seed);
-        format!("  reproduce: {}", smaller::command(&words))
+        let words = format!("--profile lying --seed {} --steps 6000", failure.seed);
+        format!("  reproduce: cargo xtask sim {words}")
     };
     for failure in &total.failures {
         assert!(printed.contains(&again(failure)), "{printed:?}");
@@ -149,7 +152,7 @@ fn a_panic_is_linked_up_to_the_event_before() {
     let mut history = History::of_run(&run);
     assert_eq!((history.position(), history.end()), (300, 300));
     assert!(whole.end() > 300);
-    let claim = smaller::with_state(run).claim.expect("it has one");
+    let claim = links::with_state(run).claim.expect("it has one");
     assert_eq!((claim.event, claim.hash), (300, history.hash()));
     history.forward();
     assert_ne!(claim.hash, history.hash());

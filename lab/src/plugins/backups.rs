@@ -1,9 +1,9 @@
-//! Backups of the whole cluster, by the rounds of the server, and their judge.
+//! Takes whole-cluster backups with the server's algorithm.
 //!
-//! A backup must have each key once, and all of them as the ledger had them at one moment between its begin
-//! and its end.
+//! A backup must contain each key once, and must equal the ledger at some instant between its start and end.
 
-use super::ledger::{Ledger, all_items};
+use super::{BACKUP_CLIENT, ledger::all_items};
+use crate::runner::{Context, Phase, Plugin};
 use raftwerk_core::{Span, Time};
 use raftwerk_kv::{KeyValue, Payload, Store};
 use raftwerk_node::backup::{Next, Rounds};
@@ -13,16 +13,16 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::RangeMap;
 use std::collections::BTreeMap;
 
-/// A backup begins in one of so many ticks.
+/// The average number of ticks between backups.
 const RARITY: u64 = 60;
-/// The longest hold of writes, and the time for all rounds; microseconds.
+/// The longest write pause, and the timeout for all rounds, in microseconds.
 const HOLD: u64 = 200_000;
 const LIMIT: u64 = 1_500_000;
-/// So many backups are kept for recoveries.
+/// The number of backups kept for recoveries.
 const KEPT: usize = 4;
 
 /// A backup that is complete.
-pub(super) struct Backup {
+pub struct Backup {
     /// The map by which it was taken.
     pub map: RangeMap,
     /// By group, `main` first.
@@ -30,17 +30,9 @@ pub(super) struct Backup {
 }
 
 /// The client that takes one backup after the other.
-pub(super) struct Backups {
-    /// How many were complete, and how many of those were taken during a hand-over.
-    pub taken: u64,
-    pub during_hand_overs: u64,
-    /// The newest ones, oldest first.
-    pub kept: Vec<Backup>,
-    client: u64,
-    /// The load of the cluster while no writes are held back.
-    load: u32,
+pub struct Backups {
     running: Option<Running>,
-    draw: Stream,
+    rng: Stream,
 }
 
 struct Running {
@@ -56,7 +48,7 @@ struct Running {
     /// The reads of this round. A confirmation is a round that reads only `main`.
     reads: Vec<Read>,
     copies: Vec<(u32, Store)>,
-    /// The keys of the ledger at each tick that has changed them, and its version at the last.
+    /// Every state of the ledger during the backup, and the version of the last state.
     moments: Vec<BTreeMap<Payload, KeyValue>>,
     version: Option<u64>,
 }
@@ -67,43 +59,43 @@ struct Read {
     copy: Option<Store>,
 }
 
-impl Backups {
-    pub fn new(seed: u64, client: u64, load: u32) -> Backups {
-        Backups {
-            taken: 0,
-            during_hand_overs: 0,
-            kept: Vec::new(),
-            client,
-            load,
-            running: None,
-            draw: Stream::new(seed, Purpose::Ranges, 6),
+impl Plugin for Backups {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if cx.phase != Phase::Faults {
+            return Ok(());
         }
-    }
-
-    /// To be called after each tick, once the ledger has followed it.
-    pub fn tick(&mut self, cluster: &mut Cluster, ledger: &Ledger) -> Result<(), String> {
-        let Some(mut running) = self.running.take().or_else(|| self.begin(cluster)) else {
+        let Some(mut running) = self.running.take().or_else(|| self.begin(&cx.cluster)) else {
             return Ok(());
         };
-        if running.version.replace(ledger.version) != Some(ledger.version) {
-            running.moments.push(ledger.items());
+        if running.version.replace(cx.ledger.version) != Some(cx.ledger.version) {
+            running.moments.push(cx.ledger.items());
         }
-        let fits = running.advance(cluster, self.client);
-        let is_holding = fits.is_none() && cluster.now() < running.held_until;
-        cluster.act(Event::Load(if is_holding { 0 } else { self.load }))?;
+        let fits = running.advance(&mut cx.cluster, BACKUP_CLIENT);
+        let is_holding = fits.is_none() && cx.cluster.now() < running.held_until;
+        cx.cluster
+            .act(Event::Load(if is_holding { 0 } else { cx.load }))?;
         match fits {
             None => self.running = Some(running),
-            Some(false) => {}
-            Some(true) => self.complete(running)?,
+            Some(false) => cx.count("backups.abandoned", 1),
+            Some(true) => Backups::complete(cx, running)?,
         }
         Ok(())
     }
+}
+
+impl Backups {
+    pub fn new(seed: u64) -> Backups {
+        Backups {
+            running: None,
+            rng: Stream::new(seed, Purpose::Ranges, 6),
+        }
+    }
 
     fn begin(&mut self, cluster: &Cluster) -> Option<Running> {
-        if self.draw.below(RARITY) > 0 {
+        if self.rng.below(RARITY) > 0 {
             return None;
         }
-        let at = self.draw.below(cluster.nodes().count() as u64) as usize;
+        let at = self.rng.below(cluster.nodes().count() as u64) as usize;
         let ((node, _), now) = (cluster.nodes().nth(at)?, cluster.now());
         let map = cluster.view_of(node).map.clone();
         let rounds = Rounds::new(map.clone(), Span(HOLD), Time(now + LIMIT));
@@ -124,18 +116,18 @@ impl Backups {
         Some(running)
     }
 
-    fn complete(&mut self, running: Running) -> Result<(), String> {
+    fn complete(cx: &mut Context, running: Running) -> Result<(), String> {
         let (map, mut stores) = (running.map, running.copies);
         for (group, store) in &mut stores {
             store.forget_hand_overs(|_| running.rounds.keeps_staged(*group));
         }
-        judge(&stores, &running.moments)?;
-        self.taken += 1;
-        self.during_hand_overs += u64::from(map.hand_over.is_some());
-        if self.kept.len() == KEPT {
-            self.kept.remove(0);
+        check(&stores, &running.moments)?;
+        cx.count("backups.completed", 1);
+        cx.count("backups.during_migration", map.hand_over.is_some().into());
+        if cx.backups.len() == KEPT {
+            cx.backups.remove(0);
         }
-        self.kept.push(Backup { map, stores });
+        cx.backups.push(Backup { map, stores });
         Ok(())
     }
 }
@@ -227,7 +219,7 @@ impl Read {
     }
 }
 
-fn judge(stores: &[(u32, Store)], moments: &[BTreeMap<Payload, KeyValue>]) -> Result<(), String> {
+fn check(stores: &[(u32, Store)], moments: &[BTreeMap<Payload, KeyValue>]) -> Result<(), String> {
     let mut saved = BTreeMap::new();
     for item in stores.iter().flat_map(|(_, store)| all_items(store)) {
         if let Some(other) = saved.insert(item.key.clone(), item) {

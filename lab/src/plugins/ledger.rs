@@ -1,10 +1,10 @@
-//! The one history of each key, in whichever groups it is made.
+//! Checks the history of each key across groups.
 //!
-//! Each world checks its writes against its own past, and believes what a hand-over brings or takes. So
-//! this checks that a key arrives as it has left, that one group has it at a time, that its revisions rise,
-//! that no write is executed in two groups, and that no key ends before its lease. A recovery
-//! sets the keys of its range back to those that the operator has chosen, and must change no others.
+//! A group's own checks trust the keys that a migration adds or removes. The ledger checks that a key
+//! arrives unchanged, has one owner at a time, has increasing revisions and does not expire early, and that
+//! no write executes in two groups. A recovery may reset only the keys of its own range.
 
+use crate::runner::{Context, Plugin};
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
 use raftwerk_sim::ModelChange;
 use raftwerk_sim::ranges::Cluster;
@@ -14,20 +14,20 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Keys with this prefix are put into a range by its name. No bounds contain them.
 pub(super) const STRAY: &str = "~";
 
-/// The end of a key's history.
+/// The latest state of a key.
 #[derive(Default)]
 struct History {
     item: Option<KeyValue>,
-    /// The group that has the item in force; none while it travels.
+    /// The group that serves the key; `None` while the key is in transit.
     holder: Option<u32>,
-    /// That of the last change, even if it was a deletion or a departure.
+    /// The revision of the last change, including deletions and migrations.
     revision: u64,
     values: BTreeSet<Payload>,
 }
 
-/// See the module.
+/// The expected state of all keys and leases.
 #[derive(Default)]
-pub(super) struct Ledger {
+pub struct Ledger {
     keys: BTreeMap<Payload, History>,
     /// How many changes of each group were followed.
     followed: Vec<usize>,
@@ -35,14 +35,27 @@ pub(super) struct Ledger {
     pub promised: BTreeMap<i64, u64>,
     /// When each lease was first seen to have ended.
     pub ended: BTreeMap<i64, u64>,
-    /// That of the map against which all keys were checked last.
+    /// The map generation at the last ownership check.
     generation: u64,
     /// Counts the changes of the keys.
     pub version: u64,
 }
 
+/// Keeps the context's ledger up to date.
+pub struct LedgerChecker;
+
+impl Plugin for LedgerChecker {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        cx.ledger.follow(&cx.cluster)
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        self.tick(cx)
+    }
+}
+
 impl Ledger {
-    /// Judges what is new. No key may have changed in two groups since the last call.
+    /// Checks new changes. No key may have changed in two groups since the last call.
     pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
         self.followed.resize(cluster.groups().len(), 0);
         for group in cluster.groups() {
@@ -64,13 +77,13 @@ impl Ledger {
         Ok(())
     }
 
-    /// All keys, also those that travel.
+    /// All keys, including keys in transit.
     pub fn items(&self) -> BTreeMap<Payload, KeyValue> {
         let items = self.keys.values().filter_map(|it| it.item.clone());
         items.map(|item| (item.key.clone(), item)).collect()
     }
 
-    /// A key that has this lease, also if it travels.
+    /// Any key attached to this lease, including keys in transit.
     pub fn key_of_lease(&self, lease: i64) -> Option<&KeyValue> {
         let mut items = self.keys.values().filter_map(|it| it.item.as_ref());
         items.find(|item| item.lease == lease)
@@ -152,7 +165,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Between two hand-overs, each key is where its clients look for it.
+    /// Between migrations, each key must be in the group that the map routes it to.
     fn check_holders(&self, cluster: &Cluster) -> Result<(), String> {
         for (key, history) in self.keys.iter().filter(|(_, it)| it.item.is_some()) {
             let is_found = history.holder.is_some_and(|holder| match is_stray(key) {
@@ -180,7 +193,7 @@ pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
     store.range(b"", None, usize::MAX).items
 }
 
-/// Whether a store answers for the revision before keys have left or arrived, whose state it does not have.
+/// Whether a store wrongly serves reads at the revision before a migration.
 fn has_past(cluster: &Cluster, group: u32, change: &ModelChange) -> bool {
     let past = Range {
         revision: change.revision - 1,

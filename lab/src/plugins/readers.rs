@@ -1,9 +1,10 @@
-//! Clients that read a partitioned store through any node, however old its map is, and their judge.
+//! Reads through any node, however stale its range map is.
 //!
-//! Each world checks its own reads, but does not know whether it was the right one to ask. So an answer
-//! must also come from the group that had the key when the read began, unless a hand-over has come between.
-//! And it must be no older than any write or read of that key that had ended by then, in whichever group.
+//! A group checks its own reads, but cannot tell whether it was the right group to ask. A response must come
+//! from the group that owned the key when the read started, unless the key migrated in between. It must
+//! also be at least as new as every write or read of that key that had completed by then.
 
+use crate::runner::{Context, Phase, Plugin};
 use raftwerk_kv::{Keys, Store};
 use raftwerk_sim::ranges::{Cluster, OWN_CLIENTS};
 use raftwerk_sim::{Ending, Op, Purpose, Stream};
@@ -12,10 +13,10 @@ use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
-/// Reads at once.
+/// The number of concurrent reads.
 const READERS: usize = 3;
 
-/// A read that waits for its answer.
+/// A pending read.
 struct Read {
     key: String,
     mode: ReadMode,
@@ -23,7 +24,7 @@ struct Read {
     group: u32,
     /// The range that had the key at the start.
     owner: Option<u32>,
-    /// How many hand-overs had changed the map by then.
+    /// The number of completed migrations at the start.
     switches: u64,
     /// The newest revision of the key that had been written or read by then.
     floor: u64,
@@ -33,10 +34,10 @@ struct Read {
 pub struct Readers {
     /// Reads that were answered.
     pub answered: u64,
-    /// Reads that a group has refused, since it did not have the key in force.
+    /// Reads that a group rejected because it did not own the key.
     pub refused: u64,
-    modes: &'static [ReadMode],
-    draw: Stream,
+    modes: Vec<ReadMode>,
+    rng: Stream,
     waiting: [Option<Read>; READERS],
     /// The revision of the newest answer for each key.
     seen: BTreeMap<String, u64>,
@@ -46,43 +47,46 @@ impl Readers {
     /// The clients of every group: those of the cluster, then the readers.
     pub const CLIENTS: u64 = OWN_CLIENTS + READERS as u64;
 
-    /// Each read takes one of these modes, and is judged as linearizable.
+    /// Each read uses one of these modes, and must be linearizable.
     #[must_use]
-    pub fn new(seed: u64, modes: &'static [ReadMode]) -> Readers {
+    pub fn new(seed: u64, modes: &[ReadMode]) -> Readers {
         Readers {
             answered: 0,
             refused: 0,
-            modes,
-            draw: Stream::new(seed, Purpose::Ranges, 2),
+            modes: modes.to_vec(),
+            rng: Stream::new(seed, Purpose::Ranges, 2),
             waiting: Default::default(),
             seen: BTreeMap::new(),
         }
     }
 
-    /// Plays one tick of the cluster, and perhaps begins a random read.
-    pub(super) fn tick(&mut self, cluster: &mut Cluster) -> Result<(), String> {
-        self.listen(cluster)?;
+    /// Uses every linearizable mode that the cluster has enabled.
+    pub(crate) fn linearizable(seed: u64) -> Readers {
+        use ReadMode::{Follower, Leader, Lease, Quorum};
+        Readers::new(seed, &[Lease, Leader, Follower, Quorum])
+    }
+
+    fn maybe_begin(&mut self, cluster: &mut Cluster) {
         let up = cluster.nodes().filter(|(_, is)| *is == NodeCondition::Up);
         let up: Vec<u64> = up.map(|(id, _)| id).collect();
-        if up.is_empty() || self.draw.below(2) == 0 {
-            return Ok(());
+        if up.is_empty() || self.rng.below(2) == 0 {
+            return;
         }
-        let node = up[self.draw.below(up.len() as u64) as usize];
+        let node = up[self.rng.below(up.len() as u64) as usize];
         let key = self.random_key(cluster);
         self.begin(cluster, node, key);
-        Ok(())
     }
 
     fn random_key(&mut self, cluster: &Cluster) -> String {
         if let keys @ [_, ..] = cluster.storm_keys() {
-            return keys[self.draw.below(keys.len() as u64) as usize].to_string();
+            return keys[self.rng.below(keys.len() as u64) as usize].to_string();
         }
         // The newest range twice as often: it is the one that old maps lack.
         let newest = cluster.map().ranges.len() as u64;
-        let group = self.draw.below(newest + 2).min(newest) as u32;
+        let group = self.rng.below(newest + 2).min(newest) as u32;
         let range = cluster.map().group(group);
         let first = range.map_or(DNS_PREFIX, |range| &range.from);
-        format!("{first}{}", self.draw.below(8))
+        format!("{first}{}", self.rng.below(8))
     }
 
     /// Begins a read through a node, unless all readers are busy.
@@ -95,7 +99,7 @@ impl Readers {
         let owner = cluster.map().range_of(key.as_bytes());
         let written = cluster.receipt(&key).map_or(0, |it| it.revision);
         let read = Read {
-            mode: self.modes[self.draw.below(self.modes.len() as u64) as usize],
+            mode: self.modes[self.rng.below(self.modes.len() as u64) as usize],
             group,
             owner: owner.map(|range| range.group),
             switches: cluster.totals().switches,
@@ -106,7 +110,7 @@ impl Readers {
     }
 
     /// A range was recovered, so its keys may have gone back.
-    pub(super) fn forget(&mut self, cluster: &Cluster, group: u32) {
+    fn forget(&mut self, cluster: &Cluster, group: u32) {
         let is_own = |key: &str| cluster.map().group_of(key.as_bytes()) == group;
         self.seen.retain(|key, _| !is_own(key));
         for read in &mut self.waiting {
@@ -114,30 +118,29 @@ impl Readers {
         }
     }
 
-    /// Plays until every read has ended.
+    /// Runs the cluster until every read has completed.
     ///
     /// # Errors
     /// The violation.
     pub fn wait(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         // A client gives up by itself, so this ends.
         while self.waiting.iter().any(Option::is_some) {
-            self.listen(cluster)?;
+            cluster.tick();
+            if let Some(violation) = cluster.violation() {
+                return Err(violation.to_string());
+            }
+            self.check_responses(cluster)?;
         }
         Ok(())
     }
 
-    /// Heals and checks the cluster; then every range must answer a read.
-    ///
-    /// # Errors
-    /// The violation.
-    pub fn finish(&mut self, cluster: &mut Cluster) -> Result<(), String> {
-        cluster.finish()?;
+    fn read_every_range(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         self.wait(cluster)?;
         let nodes: Vec<u64> = cluster.nodes().map(|(id, _)| id).collect();
         for ranges in cluster.map().ranges.clone().chunks(READERS) {
             let wanted = self.answered + ranges.len() as u64;
             for range in ranges {
-                let node = nodes[self.draw.below(nodes.len() as u64) as usize];
+                let node = nodes[self.rng.below(nodes.len() as u64) as usize];
                 self.begin(cluster, node, format!("{}0", range.from));
             }
             self.wait(cluster)?;
@@ -155,12 +158,7 @@ impl Readers {
         self.waiting[at] = asked.then_some(read);
     }
 
-    /// Plays one tick, and judges the answers that have come.
-    pub(super) fn listen(&mut self, cluster: &mut Cluster) -> Result<(), String> {
-        cluster.tick();
-        if let Some(violation) = cluster.violation() {
-            return Err(violation.to_string());
-        }
+    fn check_responses(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         (0..READERS).try_for_each(|at| self.end(cluster, at))
     }
 
@@ -189,7 +187,7 @@ impl Readers {
             return Ok(());
         }
         let revision = item.as_ref().map_or(0, |item| item.mod_revision);
-        read.judge(cluster, revision)?;
+        read.check(cluster, revision)?;
         self.answered += 1;
         let seen = self.seen.entry(read.key).or_default();
         *seen = revision.max(*seen);
@@ -197,8 +195,33 @@ impl Readers {
     }
 }
 
+impl Plugin for Readers {
+    fn install(&mut self, cx: &mut Context) {
+        if !cx.cluster.world(0).setup().switches.lease_reads {
+            self.modes.retain(|mode| *mode != ReadMode::Lease);
+        }
+    }
+
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        for group in &cx.recovered {
+            self.forget(&cx.cluster, *group);
+        }
+        self.check_responses(&mut cx.cluster)?;
+        if cx.phase == Phase::Faults {
+            self.maybe_begin(&mut cx.cluster);
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        cx.count("reads.completed", self.answered);
+        cx.count("reads.redirected", self.refused);
+        self.read_every_range(&mut cx.cluster)
+    }
+}
+
 impl Read {
-    fn judge(&self, cluster: &Cluster, revision: u64) -> Result<(), String> {
+    fn check(&self, cluster: &Cluster, revision: u64) -> Result<(), String> {
         let Read {
             key, group, floor, ..
         } = self;

@@ -1,42 +1,41 @@
-//! The operator who recovers a range that has lost its majority, as `raftwerk range recover` does: from the
-//! best survivor, from an earlier backup, or without keys. It does not know whether the lost nodes return.
+//! Recovers ranges that have lost their quorum, as `raftwerk range recover` does: from the best survivor,
+//! from a backup, or empty. The lost nodes may return at any time.
 //!
-//! The range must go on above every revision of its lost groups. The ledger checks that its keys arrive.
+//! The range must continue above every revision of its lost groups. The ledger checks that its keys arrive.
 
-use super::Rescues;
+use super::RECOVERY_CLIENT;
 use super::backups::Backup;
 use super::ledger::{Ledger, awaits_keys};
 use super::saved::{Content, survivors};
+use crate::runner::{Context, Phase, Plugin};
 use raftwerk_disk::backup::revision_after_loss_at;
-use raftwerk_kv::{Answer, Command, ImportStep, KeyValue, Store};
+use raftwerk_kv::{Answer, Command, ImportStep, Store};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Ending, Purpose, Stream, World};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The operator looks at the cluster in one of so many ticks.
+/// The average number of ticks between checks for lost ranges.
 const RARITY: u64 = 16;
 /// A range that has had more replicas is not recovered, since its world would run out of ids.
 const MOST_REPLICAS: u64 = 9;
-/// The wall clock at the start of a storm, since 1970.
+/// The Unix time at the start of a run.
 const START: Duration = Duration::from_secs(1_800_000_000);
 /// Keys in one step of an import.
 const PIECE: usize = 4;
 
-pub(super) struct Recoveries {
-    pub counts: Rescues,
+pub struct Recoveries {
     /// By group. A proposal may be committed long after it was made, so its plan stays.
     plans: BTreeMap<u32, Plan>,
-    client: u64,
-    draw: Stream,
+    rng: Stream,
 }
 
 #[derive(Default)]
 struct Plan {
     content: Content,
     is_from_backup: bool,
-    is_in_hand_over: bool,
+    is_in_migration: bool,
     /// How many recoveries of the range the operator has seen.
     recoveries: u64,
     /// What the new group has yet to execute, last first; and whether the next step was sent.
@@ -44,29 +43,38 @@ struct Plan {
     is_sent: bool,
 }
 
+impl Plugin for Recoveries {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        self.start_imports(cx);
+        cx.ledger.follow(&cx.cluster)?;
+        self.restore(&mut cx.cluster)?;
+        if cx.phase == Phase::Faults {
+            self.maybe_recover(&mut cx.cluster, &cx.ledger, &cx.backups)?;
+        }
+        Ok(())
+    }
+
+    fn is_idle(&self, _: &Context) -> bool {
+        self.plans.values().all(|plan| plan.steps.is_empty())
+    }
+}
+
 impl Recoveries {
-    pub fn new(seed: u64, client: u64) -> Recoveries {
+    pub fn new(seed: u64) -> Recoveries {
         Recoveries {
-            counts: Rescues::default(),
             plans: BTreeMap::new(),
-            client,
-            draw: Stream::new(seed, Purpose::Ranges, 8),
+            rng: Stream::new(seed, Purpose::Ranges, 8),
         }
     }
 
-    /// Whether no range waits for its keys.
-    pub fn is_idle(&self) -> bool {
-        self.plans.values().all(|plan| plan.steps.is_empty())
-    }
-
     /// Now and then, asks the leader of `main` to replace a group that has lost its majority.
-    pub fn look(
+    fn maybe_recover(
         &mut self,
         cluster: &mut Cluster,
         ledger: &Ledger,
         backups: &[Backup],
     ) -> Result<(), String> {
-        if self.draw.below(RARITY) > 0 {
+        if self.rng.below(RARITY) > 0 {
             return Ok(());
         }
         let view = cluster.view();
@@ -92,15 +100,15 @@ impl Recoveries {
     ) -> Result<(), String> {
         let (view, plan) = (cluster.view(), self.plans.entry(range.group).or_default());
         let state = view.map.hand_over.as_ref();
-        plan.is_in_hand_over =
+        plan.is_in_migration =
             state.is_some_and(|it| [it.source, it.target].contains(&range.group));
         // An interrupted recovery is run again with its file.
         if !plan.steps.is_empty() {
             return Ok(());
         }
-        let backup = backups.get(self.draw.below(backups.len().max(1) as u64) as usize);
+        let backup = backups.get(self.rng.below(backups.len().max(1) as u64) as usize);
         let has_survived = survivors(cluster, range).next().is_some();
-        let backup = backup.filter(|_| !has_survived || self.draw.below(3) == 0);
+        let backup = backup.filter(|_| !has_survived || self.rng.below(3) == 0);
         plan.is_from_backup = backup.is_some();
         plan.content = match backup {
             Some(backup) => Content::of_backup(cluster, backup, range)?,
@@ -109,30 +117,31 @@ impl Recoveries {
         Ok(())
     }
 
-    /// The ranges that the last tick has given a new group, each with the keys that it will get.
-    pub fn take_replaced(&mut self, cluster: &Cluster) -> Vec<(u32, Vec<KeyValue>)> {
-        let mut replaced = Vec::new();
+    /// Starts an import for each range that got a new group in the last tick.
+    fn start_imports(&mut self, cx: &mut Context) {
         for (group, plan) in &mut self.plans {
+            let cluster = &cx.cluster;
             let range = cluster.map().group(*group);
             let Some(range) = range.filter(|it| it.recoveries > plan.recoveries) else {
                 continue;
             };
             (plan.recoveries, plan.is_sent) = (range.recoveries, false);
             plan.steps = import(cluster, range, &plan.content);
-            self.counts.recoveries += 1;
-            self.counts.recoveries_from_backups += u64::from(plan.is_from_backup);
-            self.counts.recoveries_in_hand_overs += u64::from(plan.is_in_hand_over);
-            replaced.push((*group, plan.content.items.clone()));
+            cx.ledger
+                .recover(cluster, *group, plan.content.items.clone());
+            cx.recovered.push(*group);
+            cx.count("recoveries.from_backup", plan.is_from_backup.into());
+            cx.count("recoveries.from_survivors", (!plan.is_from_backup).into());
+            cx.count("recoveries.during_migration", plan.is_in_migration.into());
         }
-        replaced
     }
 
     /// Sends the next step of each import.
-    pub fn restore(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+    fn restore(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         for (group, plan) in self.plans.iter_mut().filter(|(_, it)| !it.steps.is_empty()) {
             let range = cluster.map().group(*group);
             if range.is_some_and(|range| awaits_keys(cluster, range)) {
-                cluster.in_world(*group, |world| plan.send(world, self.client))?;
+                cluster.in_world(*group, |world| plan.send(world, RECOVERY_CLIENT))?;
             } else {
                 plan.steps.clear();
                 check_revision(cluster, *group)?;

@@ -1,12 +1,12 @@
-//! Clients whose leases have keys all over a range, and so on both sides of a later border.
+//! Leases whose keys are spread over a range, so that a split leaves copies in several groups.
 //!
-//! A tenant knows one group of its lease, and renews and revokes it as the server's API does. A renewal of a
-//! shared lease is acknowledged once `main` has logged it, even if other groups are unavailable. The ledger
-//! holds the groups to that promise, and until it ends no copy may be missing. After a lease has lost a key,
-//! no renewal may succeed. A revocation must leave no key of the lease behind.
+//! A client renews and revokes its lease as the server's API does. A renewal of a shared lease is
+//! acknowledged once `main` has logged it, even if other groups are unavailable. No copy may then be missing
+//! until the TTL has passed. No renewal may succeed after expiry, and a revocation must delete every key.
 
 use super::ledger::Ledger;
-use crate::service::witness::witness_of;
+use crate::runner::{Context, Phase, Plugin};
+use crate::service::on_ranges::await_expiry;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, Transaction};
 use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
@@ -14,15 +14,15 @@ use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Purpose, Stream};
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
-const TENANTS: usize = 2;
+const CLIENTS: usize = 2;
 const SECONDS: u64 = 1;
 /// A call begins at the time of its world's last event, which may be this long before the cluster's time.
 const EARLIER: u64 = 100_000;
-/// How long a tenant waits for a reply.
-const PATIENCE: u64 = 300_000;
+/// How long a client waits for a reply.
+const TIMEOUT: u64 = 300_000;
 
 #[derive(Clone)]
-enum Ask {
+enum Step {
     Grant,
     Attach(String),
     /// By the map from the beginning of the renewal.
@@ -33,7 +33,7 @@ enum Ask {
     LogRenewal(CopySearch, Box<RangeMap>),
     /// A step of a revocation, in this group.
     Revoke(Command, u32),
-    /// No request: the revocation of so many copies has ended. It began when there had been so many hand-overs.
+    /// Checks a completed revocation. `hand_overs` is the migration count at its start.
     Revoked {
         lease: i64,
         copies: usize,
@@ -42,95 +42,91 @@ enum Ask {
 }
 
 #[derive(Default)]
-struct Tenant {
+struct Client {
     /// 0 if it has none.
     lease: i64,
     home: u32,
     keys: Vec<String>,
     /// The last renewal has found several copies.
     is_spread: bool,
-    /// What it asks for, last first; and when it began with that.
-    plan: Vec<Ask>,
+    /// The remaining steps in reverse order, and when the first step started.
+    plan: Vec<Step>,
     sent: u64,
-    /// The number of the call that it waits for.
+    /// The pending call.
     call: Option<u64>,
-    /// When it gives that up, or else goes on.
+    /// When the call times out, or the next step is due.
     wake: u64,
 }
 
-/// All of them. They do nothing unless the replicas run as servers.
-pub(super) struct Tenants {
-    /// Revocations that have ended several copies, and were judged.
-    pub revocations: u64,
-    tenants: [Tenant; TENANTS],
-    /// Numbers calls and leases.
+/// The workload. It needs replicas with the server's options.
+pub struct Leases {
+    clients: [Client; CLIENTS],
+    /// The source of unique lease IDs and values.
     number: u64,
-    draw: Stream,
+    rng: Stream,
 }
 
-impl Tenants {
-    pub fn new(seed: u64) -> Tenants {
-        Tenants {
-            revocations: 0,
-            tenants: Default::default(),
+impl Leases {
+    pub fn new(seed: u64) -> Leases {
+        Leases {
+            clients: Default::default(),
             number: 0,
-            draw: Stream::new(seed, Purpose::Ranges, 5),
+            rng: Stream::new(seed, Purpose::Ranges, 5),
         }
     }
+}
 
-    /// A recovery may have lost a lease, or one of its copies. So all begin with new ones.
-    pub fn give_up(&mut self) {
-        self.tenants = Default::default();
-    }
-
-    /// Takes the replies that have come, and asks for what is due.
-    pub fn tick(&mut self, cluster: &mut Cluster, ledger: &mut Ledger) -> Result<(), String> {
-        if !cluster.world(0).setup().as_server {
+impl Plugin for Leases {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if cx.phase != Phase::Faults || !cx.cluster.world(0).setup().as_server {
             return Ok(());
         }
-        for group in cluster.groups() {
-            let replies = cluster.in_world(group, |it| std::mem::take(&mut witness_of(it).replies));
-            for (call, reply, store) in replies {
-                let mut tenants = self.tenants.iter_mut();
-                if let Some(tenant) = tenants.find(|it| it.call == Some(call)) {
-                    tenant.hear(cluster, ledger, &reply, &store)?;
-                }
-            }
+        // A recovery may lose a lease or one of its copies.
+        if !cx.recovered.is_empty() {
+            self.clients = Default::default();
         }
-        for (at, tenant) in self.tenants.iter_mut().enumerate() {
-            if cluster.now() < tenant.wake {
+        for (at, client) in self.clients.iter_mut().enumerate() {
+            if let Some((reply, store)) = client.call.and_then(|call| cx.reply(call)) {
+                client.on_reply(&cx.cluster, &mut cx.ledger, &reply, &store)?;
+            }
+            if cx.cluster.now() < client.wake {
                 continue;
             }
-            if let Some(&Ask::Revoked {
+            if let Some(&Step::Revoked {
                 lease,
                 copies,
                 hand_overs,
-            }) = tenant.plan.last()
+            }) = client.plan.last()
             {
-                tenant.plan.clear();
+                client.plan.clear();
                 // A migration that has begun meanwhile deletes its sealed keys when it ends.
-                if cluster.map().hand_overs == hand_overs {
-                    if let Some(item) = ledger.key_of_lease(lease) {
+                if cx.cluster.map().hand_overs == hand_overs {
+                    if let Some(item) = cx.ledger.key_of_lease(lease) {
                         return Err(format!(
                             "a key outlives the revocation of its lease: {item:?}"
                         ));
                     }
-                    self.revocations += u64::from(copies > 1);
+                    cx.count("leases.revoked_across_ranges", (copies > 1).into());
                 }
             }
             self.number += 1;
-            if tenant.call.take().is_some() || tenant.plan.is_empty() {
-                tenant.choose(cluster, self.number, at == 0, &mut self.draw);
+            if client.call.take().is_some() || client.plan.is_empty() {
+                client.choose(&cx.cluster, self.number, at == 0, &mut self.rng);
             }
-            tenant.ask(cluster, self.number);
+            client.send(cx, self.number);
         }
         Ok(())
     }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        cx.count("leases.ended", cx.ledger.ended.len() as u64);
+        await_expiry(&mut cx.cluster)
+    }
 }
 
-impl Tenant {
-    /// A steady tenant keeps its lease through many hand-overs. The others revoke theirs soon after the first.
-    fn choose(&mut self, cluster: &Cluster, number: u64, is_steady: bool, draw: &mut Stream) {
+impl Client {
+    /// A steady client keeps its lease through many migrations. The others revoke theirs after the first.
+    fn choose(&mut self, cluster: &Cluster, number: u64, is_steady: bool, rng: &mut Stream) {
         self.sent = cluster.now().saturating_sub(EARLIER);
         if !self.is_at_home(cluster) {
             self.home = self
@@ -141,28 +137,29 @@ impl Tenant {
         let map = Box::new(cluster.map().clone());
         let search = CopySearch::new(self.home);
         let (abandons, revokes) = if is_steady { (256, 64) } else { (32, 3) };
-        if self.lease != 0 && draw.below(abandons) > 0 {
-            self.plan = vec![match self.is_spread && draw.below(revokes) == 0 {
-                true => Ask::Find(search, map),
-                false => Ask::Renew(search, map),
+        if self.lease != 0 && rng.below(abandons) > 0 {
+            self.plan = vec![match self.is_spread && rng.below(revokes) == 0 {
+                true => Step::Find(search, map),
+                false => Step::Renew(search, map),
             }];
             return;
         }
         self.is_spread = false;
         let all = cluster.storm_keys();
-        let key = |_| format!("{}/{number}", all[draw.below(all.len() as u64) as usize]);
+        let key = |_| format!("{}/{number}", all[rng.below(all.len() as u64) as usize]);
         (self.lease, self.keys) = (number.cast_signed(), (0..5).map(key).collect());
         self.home = cluster.map().group_of(self.keys[0].as_bytes());
-        self.plan = self.keys.iter().cloned().map(Ask::Attach).collect();
-        self.plan.push(Ask::Grant);
+        self.plan = self.keys.iter().cloned().map(Step::Attach).collect();
+        self.plan.push(Step::Grant);
     }
 
     fn is_at_home(&self, cluster: &Cluster) -> bool {
         self.home == 0 || cluster.map().ranges.iter().any(|it| it.group == self.home)
     }
 
-    fn ask(&mut self, cluster: &mut Cluster, number: u64) {
-        let is_elsewhere = |ask: &mut Ask| matches!(ask, Ask::Attach(key) if cluster.map().group_of(key.as_bytes()) != self.home);
+    fn send(&mut self, cx: &mut Context, number: u64) {
+        let cluster = &cx.cluster;
+        let is_elsewhere = |ask: &mut Step| matches!(ask, Step::Attach(key) if cluster.map().group_of(key.as_bytes()) != self.home);
         while self.plan.pop_if(is_elsewhere).is_some() {}
         let (lease, seconds) = (self.lease, SECONDS);
         let path = Some(ReadPath::Leader);
@@ -170,36 +167,35 @@ impl Tenant {
             (search.due().unwrap_or(0), Request::Read { path, subject })
         };
         let (group, request) = match self.plan.last() {
-            Some(Ask::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
-            Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
-            Some(Ask::Renew(search, _)) if search.found().is_empty() => {
+            Some(Step::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
+            Some(Step::Attach(key)) => (self.home, write(attach(key, number, lease))),
+            Some(Step::Renew(search, _)) if search.found().is_empty() => {
                 read(search, Subject::Renewal(lease))
             }
-            Some(Ask::LogRenewal(search, _)) => {
+            Some(Step::LogRenewal(search, _)) => {
                 (0, write(shared(LeaseStep::Renew, search.lease())))
             }
-            Some(Ask::Renew(search, _) | Ask::Find(search, _)) => read(search, Subject::Store),
-            Some(Ask::Revoke(command, group)) => (*group, write(command.clone())),
-            Some(Ask::Revoked { .. }) | None => return,
+            Some(Step::Renew(search, _) | Step::Find(search, _)) => read(search, Subject::Store),
+            Some(Step::Revoke(command, group)) => (*group, write(command.clone())),
+            Some(Step::Revoked { .. }) | None => return,
         };
         let leader = cluster.world(group).newest_leader();
-        let call = |leader| cluster.in_world(group, |world| world.call(leader, number, request));
-        if leader.is_some_and(call) {
-            (self.call, self.wake) = (Some(number), cluster.now() + PATIENCE);
-        } else if let Some(Ask::Renew(mut search, map)) = self.plan.pop()
+        if let Some(call) = leader.and_then(|leader| cx.call(group, leader, request)) {
+            (self.call, self.wake) = (Some(call), cx.cluster.now() + TIMEOUT);
+        } else if let Some(Step::Renew(mut search, map)) = self.plan.pop()
             && search.lease().is_some()
         {
             search.skip(&map);
             self.plan.push(match search.due() {
-                Some(_) => Ask::Renew(search, map),
-                None => Ask::LogRenewal(search, map),
+                Some(_) => Step::Renew(search, map),
+                None => Step::LogRenewal(search, map),
             });
         } else {
             self.plan.clear();
         }
     }
 
-    fn hear(
+    fn on_reply(
         &mut self,
         cluster: &Cluster,
         ledger: &mut Ledger,
@@ -208,23 +204,23 @@ impl Tenant {
     ) -> Result<(), String> {
         (self.call, self.wake) = (None, 0);
         match (self.plan.pop(), reply) {
-            (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write)))
+            (Some(Step::Grant), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(write.answer, Answer::LeaseGranted { .. }) =>
             {
                 return self.promise(ledger);
             }
-            (Some(Ask::Attach(_)), _) => {}
-            (Some(Ask::Renew(mut search, map)), Reply::Read(Ok(_))) => {
+            (Some(Step::Attach(_)), _) => {}
+            (Some(Step::Renew(mut search, map)), Reply::Read(Ok(_))) => {
                 search.hear(&map, store.lease(self.lease).as_ref());
                 if search.due().is_some() {
-                    self.plan.push(Ask::Renew(search, map));
+                    self.plan.push(Step::Renew(search, map));
                 } else if search.lease().is_some() {
-                    self.plan.push(Ask::LogRenewal(search, map));
+                    self.plan.push(Step::LogRenewal(search, map));
                 } else {
-                    return self.judge(cluster, ledger, &search, &map);
+                    return self.check_renewal(cluster, ledger, &search, &map);
                 }
             }
-            (Some(Ask::LogRenewal(search, map)), Reply::Write(WriteOutcome::Applied(write))) => {
+            (Some(Step::LogRenewal(search, map)), Reply::Write(WriteOutcome::Applied(write))) => {
                 if matches!(
                     write.answer,
                     Answer::Compared {
@@ -232,22 +228,22 @@ impl Tenant {
                         ..
                     }
                 ) {
-                    return self.judge(cluster, ledger, &search, &map);
+                    return self.check_renewal(cluster, ledger, &search, &map);
                 }
                 let lease = std::mem::take(&mut self.lease);
                 if ledger.promised.get(&lease) > Some(&cluster.now()) {
                     return Err(format!("lease {lease} ends before its TTL"));
                 }
             }
-            (Some(Ask::Find(mut search, map)), Reply::Read(Ok(_))) => {
+            (Some(Step::Find(mut search, map)), Reply::Read(Ok(_))) => {
                 search.hear(&map, store.lease(self.lease).as_ref());
                 if search.due().is_some() {
-                    self.plan.push(Ask::Find(search, map));
+                    self.plan.push(Step::Find(search, map));
                 } else if !search.meets_hand_over(&map) {
                     self.revoke(cluster, ledger, &search, &map);
                 }
             }
-            (Some(Ask::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))
+            (Some(Step::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(
                     write.answer,
                     Answer::LeasesRevoked { .. } | Answer::Compared { .. }
@@ -258,14 +254,14 @@ impl Tenant {
     }
 
     /// No copy may be missing while the lease has time left.
-    fn judge(
+    fn check_renewal(
         &mut self,
         cluster: &Cluster,
         ledger: &mut Ledger,
         search: &CopySearch,
         map: &RangeMap,
     ) -> Result<(), String> {
-        self.wake = cluster.now() + PATIENCE / 2;
+        self.wake = cluster.now() + TIMEOUT / 2;
         self.is_spread = search.found().len() > 1;
         if !search.has_gap() {
             return self.promise(ledger);
@@ -275,7 +271,7 @@ impl Tenant {
         }
         let lease = std::mem::take(&mut self.lease);
         match ledger.promised.get(&lease) {
-            // After a merge the tenant only guesses its new group, so it may find no lease at all.
+            // After a merge the client only guesses its new group, so it may find no lease at all.
             Some(until) if cluster.now() < *until && !search.found().is_empty() => {
                 Err(format!("lease {lease} has lost a copy: {search:?}"))
             }
@@ -310,7 +306,7 @@ impl Tenant {
         let is_whole = cluster.now() < until && !found.is_empty();
         if is_whole {
             let (copies, hand_overs) = (found.len(), map.hand_overs);
-            self.plan.push(Ask::Revoked {
+            self.plan.push(Step::Revoked {
                 lease,
                 copies,
                 hand_overs,
@@ -325,11 +321,11 @@ impl Tenant {
         self.plan.extend(
             found
                 .iter()
-                .map(|group| Ask::Revoke(release.clone(), *group)),
+                .map(|group| Step::Revoke(release.clone(), *group)),
         );
         if search.lease().is_some() {
             self.plan
-                .push(Ask::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
+                .push(Step::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
         }
     }
 }

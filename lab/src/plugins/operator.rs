@@ -1,0 +1,107 @@
+//! Random operator requests. Some are invalid, and the cluster must reject them.
+
+use super::schedule::{Choice, Picker, Schedule};
+use raftwerk_sim::ranges::Event;
+use raftwerk_wire::ranges::{MAIN, RangeChange};
+
+/// Range boundaries for migrations. A range that starts at the first one spans the DNS keys.
+const BORDERS: [&str; 9] = ["/", "i", "j", "k", "k2", "l", "m", "n", "o"];
+/// Few names, so that the names of retired ranges are reused.
+const NAMES: [&str; 7] = ["p", "q", "r", "s", "t", "u", "v"];
+
+/// Moves replicas, drains nodes, and adds and removes nodes.
+pub fn placement(seed: u64) -> Schedule {
+    let choices: [Choice; 5] = [
+        (9, |pick| {
+            Vec::from_iter(pick.replica_move().map(Event::Change))
+        }),
+        (3, |pick| {
+            vec![Event::Change(RangeChange::Drain { node: pick.node() })]
+        }),
+        (6, |pick| {
+            vec![Event::Change(RangeChange::Undrain { node: pick.node() })]
+        }),
+        (6, |_| vec![Event::Join]),
+        (6, |pick| vec![Event::Stop(pick.node())]),
+    ];
+    Schedule::new(seed, 1, &[], &choices)
+}
+
+/// Creates empty ranges. Sometimes a write races with the request.
+pub fn new_ranges(seed: u64) -> Schedule {
+    let create: Choice = (16, |pick| {
+        let name = ["a", "b", "c", "d", "e", "f"][pick.rng.below(6) as usize];
+        let mut actions = vec![Event::add(name, name, &format!("{name}~"))];
+        if pick.rng.below(3) == 0 {
+            let (node, key) = (pick.node(), name.into());
+            actions.push(Event::Write { node, key });
+        }
+        actions
+    });
+    Schedule::new(seed, 2, &[], &[create])
+}
+
+/// Splits, merges and removes ranges, and aborts some of these migrations.
+pub fn migrations(seed: u64) -> Schedule {
+    let migrate: Choice = (50, |pick| {
+        Vec::from_iter(pick.migration().map(Event::Change))
+    });
+    Schedule::new(seed, 3, &[migrate], &[])
+}
+
+impl Picker<'_> {
+    fn replica_move(&mut self) -> Option<RangeChange> {
+        let range = self.one_of(&self.cluster.map().ranges)?;
+        Some(RangeChange::Move {
+            name: range.name.clone(),
+            from: self.one_of(&range.replicas)?.node,
+            to: self.node(),
+        })
+    }
+
+    /// During a migration, this mostly returns an abort or nothing.
+    fn migration(&mut self) -> Option<RangeChange> {
+        let map = self.cluster.map();
+        if map.hand_over.is_some() && self.rng.below(4) > 0 {
+            return (self.rng.below(3) == 0).then_some(RangeChange::Abort {});
+        }
+        let at = self.rng.below(map.ranges.len().max(1) as u64) as usize;
+        match (self.rng.below(8), map.ranges.get(at)) {
+            (0, Some(range)) => Some(RangeChange::Remove {
+                name: range.name.clone(),
+            }),
+            (1..=3, Some(range)) if map.ranges.len() > 1 => {
+                let others = [at.wrapping_sub(1), at + 1].map(|at| map.ranges.get(at));
+                let others: Vec<_> = others.into_iter().flatten().collect();
+                let (name, into) = (range.name.clone(), self.one_of(&others)?.name.clone());
+                Some(RangeChange::Merge { name, into })
+            }
+            _ => self.split(),
+        }
+    }
+
+    /// Splits a new range off the group that owns a random boundary.
+    fn split(&mut self) -> Option<RangeChange> {
+        let map = self.cluster.map();
+        let free = NAMES.iter().find(|name| map.named(name).is_none());
+        let at = self.rng.below(BORDERS.len() as u64 - 1) as usize;
+        let (new, from) = (free?.to_string(), BORDERS[at].to_string());
+        let mut ends = BORDERS[at + 1..].iter();
+        let next = ends.position(|end| map.ranges.iter().any(|it| it.from == *end));
+        let ends = &BORDERS[at + 1..next.map_or(BORDERS.len(), |next| at + next + 2)];
+        let to = self.one_of(ends)?.to_string();
+        let (name, to) = match map.range_of(from.as_bytes()) {
+            Some(range) => (range.name.clone(), None),
+            None if self.rng.below(2) == 0 => (MAIN.to_string(), Some(to)),
+            None => {
+                return Some(RangeChange::Add {
+                    name: new,
+                    from,
+                    to,
+                });
+            }
+        };
+        let at = Some(from);
+        Some(RangeChange::Split { name, at, to, new })
+    }
+}

@@ -1,0 +1,64 @@
+//! Takes down the majority of a range while `main` keeps its quorum, for some seconds or the rest of the
+//! fault phase. Other faults rarely last long enough to call for a recovery.
+
+use crate::runner::{Context, Plugin};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Purpose, Stream};
+
+/// The average number of ticks between outages.
+const RARITY: u64 = 100;
+
+pub struct QuorumLoss {
+    /// Repeated until the outage ends, to undo the repairs of other plug-ins.
+    events: Vec<Event>,
+    until: u64,
+    rng: Stream,
+}
+
+impl QuorumLoss {
+    pub fn new(seed: u64) -> QuorumLoss {
+        QuorumLoss {
+            events: Vec::new(),
+            until: 0,
+            rng: Stream::new(seed, Purpose::Ranges, 7),
+        }
+    }
+
+    fn begin(&mut self, cluster: &Cluster) -> Option<()> {
+        let (rng, ranges) = (&mut self.rng, &cluster.map().ranges);
+        let range = ranges.get(rng.below(ranges.len().max(1) as u64) as usize)?;
+        let mut lost: Vec<u64> = range.replicas.iter().map(|it| it.node).collect();
+        // The smallest loss that costs the majority, and sometimes one node more.
+        let least = range.target().len() - range.target().len() / 2 + rng.below(4) as usize / 3;
+        while lost.len() > least {
+            lost.remove(rng.below(lost.len() as u64) as usize);
+        }
+        let voters = cluster.world(0).members().voters;
+        let left = voters.iter().filter(|id| !lost.contains(&id.0)).count();
+        if left <= voters.len() / 2 {
+            return None;
+        }
+        self.events = match rng.below(4) {
+            0 => lost.into_iter().map(Event::Crash).collect(),
+            1 => lost.into_iter().map(Event::Freeze).collect(),
+            _ => vec![Event::CutOff(lost)],
+        };
+        self.until = match rng.below(4) {
+            0 => u64::MAX,
+            _ => cluster.now() + rng.within(500_000, 4_000_000),
+        };
+        Some(())
+    }
+}
+
+impl Plugin for QuorumLoss {
+    fn actions(&mut self, cx: &Context) -> Vec<Event> {
+        if cx.cluster.now() < self.until {
+            return self.events.clone();
+        }
+        if self.rng.below(RARITY) == 0 {
+            self.begin(&cx.cluster);
+        }
+        Vec::new()
+    }
+}

@@ -1,0 +1,74 @@
+//! A plug-in that draws actions from a weighted list.
+//!
+//! All schedules of a run fire at the same ticks. Operator requests and faults therefore come in common
+//! bursts, with quiet periods in which the cluster makes progress.
+
+use crate::runner::{Context, Plugin};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Purpose, Stream};
+
+/// The average chance in percent each time the schedule fires, and a function that chooses the actions.
+pub type Choice = (u64, fn(&mut Picker) -> Vec<Event>);
+
+pub struct Schedule {
+    choices: Vec<Choice>,
+    ticks_left: u64,
+    timer: Stream,
+    rng: Stream,
+}
+
+impl Schedule {
+    /// `stream` distinguishes the schedules of a run. Each seed disables some `varied` choices and doubles
+    /// others, because a run with few kinds of actions explores each more deeply.
+    pub fn new(seed: u64, stream: u64, fixed: &[Choice], varied: &[Choice]) -> Schedule {
+        let mut rng = Stream::new(seed, Purpose::Ranges, 100 + stream);
+        let varied = varied
+            .iter()
+            .map(|(percent, choose)| (percent * rng.below(3), *choose));
+        Schedule {
+            choices: fixed.iter().copied().chain(varied).collect(),
+            ticks_left: 2,
+            timer: Stream::new(seed, Purpose::Ranges, 3),
+            rng,
+        }
+    }
+}
+
+impl Plugin for Schedule {
+    fn actions(&mut self, cx: &Context) -> Vec<Event> {
+        if self.ticks_left > 0 {
+            self.ticks_left -= 1;
+            return Vec::new();
+        }
+        let longest = [4, 20, 20, 120][self.timer.below(4) as usize];
+        self.ticks_left = self.timer.below(longest);
+        let (rng, cluster) = (&mut self.rng, &cx.cluster);
+        let (mut picker, mut actions) = (Picker { rng, cluster }, Vec::new());
+        for (percent, choose) in &self.choices {
+            if picker.rng.below(100) < *percent {
+                actions.extend(choose(&mut picker));
+            }
+        }
+        actions
+    }
+}
+
+/// Makes random choices that fit the cluster's current state.
+pub struct Picker<'a> {
+    pub rng: &'a mut Stream,
+    pub cluster: &'a Cluster,
+}
+
+impl Picker<'_> {
+    pub fn one_of<'a, T>(&mut self, all: &'a [T]) -> Option<&'a T> {
+        all.get(self.rng.below(all.len().max(1) as u64) as usize)
+    }
+
+    /// A random node, biased towards the nodes involved in a replica move.
+    pub fn node(&mut self) -> u64 {
+        let moving = self.cluster.map().ranges.iter().filter(|it| it.moving > 0);
+        let busy = moving.flat_map(|it| &it.replicas).map(|it| it.node);
+        let nodes: Vec<u64> = self.cluster.nodes().map(|(id, _)| id).chain(busy).collect();
+        self.one_of(&nodes).copied().unwrap_or(1)
+    }
+}

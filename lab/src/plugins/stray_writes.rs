@@ -1,0 +1,33 @@
+//! Writes and deletes keys outside a range's bounds, as a client that addresses the range by name can.
+
+use super::{STRAY_CLIENT, ledger::STRAY};
+use crate::runner::{Context, Phase, Plugin};
+use raftwerk_sim::{Op, Purpose, Stream};
+
+pub struct StrayWrites(Stream);
+
+impl StrayWrites {
+    pub fn new(seed: u64) -> StrayWrites {
+        StrayWrites(Stream::new(seed, Purpose::Ranges, 4))
+    }
+}
+
+impl Plugin for StrayWrites {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        let (rng, ranges) = (&mut self.0, &cx.cluster.map().ranges);
+        if cx.phase != Phase::Faults || ranges.is_empty() {
+            return Ok(());
+        }
+        let range = &ranges[rng.below(ranges.len() as u64) as usize];
+        let (group, replica) = (range.group, range.replicas[0].id);
+        let (key, value) = (format!("{STRAY}{group}"), cx.cluster.now().to_string());
+        let op = match rng.below(64) {
+            0 => Op::Put { key, value },
+            1 | 2 => Op::Delete { key },
+            _ => return Ok(()),
+        };
+        let is_sent = cx.cluster.ask(group, STRAY_CLIENT, replica, op);
+        cx.count("writes.out_of_bounds", is_sent.into());
+        Ok(())
+    }
+}

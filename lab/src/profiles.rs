@@ -1,0 +1,210 @@
+//! Profiles: what a simulation run contains.
+//!
+//! A cluster profile is a configuration and a list of plug-ins. To add a workload, fault or checker,
+//! implement [`Plugin`] and add a line to a list below. Plug-ins run in list order.
+
+pub(crate) mod clusters;
+
+use crate::plugins::backups::Backups;
+use crate::plugins::leases::Leases;
+use crate::plugins::ledger::LedgerChecker;
+use crate::plugins::quorum_loss::QuorumLoss;
+use crate::plugins::readers::Readers;
+use crate::plugins::recoveries::Recoveries;
+use crate::plugins::stray_writes::StrayWrites;
+use crate::plugins::{faults, operator};
+use crate::runner::{Counters, Plugin};
+use crate::service::{on_ranges::RangeClients, witness::Watches};
+use crate::{COURSES, Course, Effort};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Purpose, Stream};
+
+/// The default length of a single-group fault phase, in events.
+pub const DEFAULT_STEPS: u64 = 20_000;
+
+/// The profiles that run whole nodes.
+pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
+    ClusterProfile {
+        name: "mixed",
+        about: "Each seed selects its own combination of workloads and faults.",
+        cluster: clusters::mixed,
+        opening: clusters::FIRST_MIGRATION,
+        plugins: &[
+            RECOVERIES.in_percent(75),
+            LEDGER,
+            WATCHES,
+            READS.in_percent(75),
+            LEASES.in_percent(75),
+            STRAY_WRITES.in_percent(25),
+            BACKUPS.in_percent(75),
+            MIGRATIONS.in_percent(90),
+            PLACEMENT.in_percent(60),
+            OUTAGES.in_percent(90),
+            QUORUM_LOSS.in_percent(60),
+        ],
+    },
+    ClusterProfile {
+        name: "ranges",
+        about: "Ranges are created and their replicas move while nodes join, leave and fail.",
+        cluster: clusters::ranges,
+        opening: clusters::FIRST_MOVE,
+        plugins: &[
+            READS,
+            plugin("range-clients", |_| Box::new(RangeClients)),
+            plugin("new-ranges", |seed| Box::new(operator::new_ranges(seed))),
+            PLACEMENT,
+            OUTAGES,
+        ],
+    },
+    ClusterProfile {
+        name: "migrations",
+        about: "Ranges are split, merged, backed up and recovered while nodes join, leave and fail.",
+        cluster: clusters::migrations,
+        opening: clusters::FIRST_MIGRATION,
+        plugins: &[
+            RECOVERIES,
+            LEDGER,
+            WATCHES,
+            READS,
+            LEASES,
+            STRAY_WRITES.in_percent(33),
+            BACKUPS,
+            MIGRATIONS,
+            PLACEMENT,
+            OUTAGES,
+            QUORUM_LOSS,
+        ],
+    },
+];
+
+/// Precedes the ledger and the workloads, which must learn of a recovery in the same tick.
+const RECOVERIES: PluginEntry = plugin("recoveries", |seed| Box::new(Recoveries::new(seed)));
+const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();
+/// Precedes the workloads, because it collects their replies.
+const WATCHES: PluginEntry = plugin("watches", |_| Box::new(Watches)).required();
+const READS: PluginEntry = plugin("reads", |seed| Box::new(Readers::linearizable(seed)));
+const LEASES: PluginEntry = plugin("leases", |seed| Box::new(Leases::new(seed)));
+const STRAY_WRITES: PluginEntry = plugin("stray-writes", |seed| Box::new(StrayWrites::new(seed)));
+const BACKUPS: PluginEntry = plugin("backups", |seed| Box::new(Backups::new(seed)));
+const MIGRATIONS: PluginEntry = plugin("migrations", |seed| Box::new(operator::migrations(seed)));
+const PLACEMENT: PluginEntry = plugin("placement", |seed| Box::new(operator::placement(seed)));
+const OUTAGES: PluginEntry = plugin("outages", |seed| Box::new(faults::outages(seed)));
+/// Follows `outages`, whose repairs it overrides.
+const QUORUM_LOSS: PluginEntry = plugin("quorum-loss", |seed| Box::new(QuorumLoss::new(seed)));
+
+/// Returns actions once the cluster is ready for them.
+pub type OpeningStep = fn(&Cluster) -> Option<Vec<Event>>;
+
+/// A profile whose machines run whole nodes.
+pub struct ClusterProfile {
+    /// The name for `--profile` and scripts.
+    pub name: &'static str,
+    /// A one-sentence description.
+    pub about: &'static str,
+    /// Builds the cluster for a seed.
+    pub cluster: fn(u64) -> Cluster,
+    /// Steps that lead to an interesting state before the random actions start.
+    pub opening: &'static [OpeningStep],
+    /// The workloads, faults and checkers.
+    pub plugins: &'static [PluginEntry],
+}
+
+impl ClusterProfile {
+    /// The optional plug-ins that a seed enables.
+    pub(crate) fn choose_plugins(&self, seed: u64) -> Vec<&'static str> {
+        let mut rng = Stream::new(seed, Purpose::Ranges, 10);
+        let optional = self.plugins.iter().filter(|it| !it.is_required);
+        let chosen = optional.filter(|it| rng.below(100) < it.percent);
+        chosen.map(|it| it.name).collect()
+    }
+}
+
+/// A plug-in in a profile's list.
+pub struct PluginEntry {
+    /// The name for scripts.
+    pub name: &'static str,
+    pub(crate) new: fn(u64) -> Box<dyn Plugin>,
+    pub(crate) is_required: bool,
+    percent: u64,
+}
+
+/// Declares a plug-in that every seed enables. `new` receives the seed.
+pub const fn plugin(name: &'static str, new: fn(u64) -> Box<dyn Plugin>) -> PluginEntry {
+    PluginEntry {
+        name,
+        new,
+        is_required: false,
+        percent: 100,
+    }
+}
+
+impl PluginEntry {
+    /// Enables the plug-in in only this share of the seeds.
+    const fn in_percent(self, percent: u64) -> PluginEntry {
+        PluginEntry { percent, ..self }
+    }
+
+    /// Other plug-ins depend on this one, so a script cannot omit it.
+    const fn required(mut self) -> PluginEntry {
+        self.is_required = true;
+        self
+    }
+}
+
+/// Any profile.
+#[derive(Clone, Copy)]
+pub enum Profile {
+    /// One Raft group. A failure shrinks to a playground link.
+    Group(&'static Course),
+    /// Whole nodes with any number of groups. A failure shrinks to a script.
+    Cluster(&'static ClusterProfile),
+}
+
+impl Profile {
+    /// All profiles.
+    pub fn all() -> impl Iterator<Item = Profile> {
+        let clusters = CLUSTER_PROFILES.iter().map(Profile::Cluster);
+        clusters.chain(COURSES.iter().map(Profile::Group))
+    }
+
+    /// Looks up a profile.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Profile> {
+        let cluster = CLUSTER_PROFILES.iter().find(|it| it.name == name);
+        cluster
+            .map(Profile::Cluster)
+            .or(Course::named(name).map(Profile::Group))
+    }
+
+    /// The name for `--profile`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Profile::Group(profile) => profile.name,
+            Profile::Cluster(profile) => profile.name,
+        }
+    }
+}
+
+/// Runs one seed of a profile with the default options.
+///
+/// # Errors
+/// The violation.
+///
+/// # Panics
+/// If there is no such profile.
+pub fn run(name: &str, seed: u64) -> Result<Counters, String> {
+    match Profile::named(name).expect("the profile exists") {
+        Profile::Cluster(profile) => {
+            let outcome = profile.run(seed);
+            outcome.violation.map_or(Ok(outcome.counters), Err)
+        }
+        Profile::Group(profile) => {
+            let report = profile.judged(seed, DEFAULT_STEPS, &Effort::default());
+            let violation = report
+                .violation
+                .map(|it| format!("{}: {}", it.check, it.detail));
+            violation.map_or(Ok(report.counters), Err)
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Random cluster configurations, and the openings that precede the random actions.
+
+use super::OpeningStep;
+use crate::plugins::CLIENTS;
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Purpose, Setup, Stream};
+use raftwerk_wire::ranges::RangeChange;
+
+/// The keys that clients use during migrations. Watched intervals start and end among `k1` to `k3`.
+#[rustfmt::skip]
+static KEYS: [&str; 21] = [
+    "/skydns/0", "i0", "i1", "i2", "j0", "j1", "j2", "k0", "k1", "k2", "k3", "k4",
+    "l0", "l1", "l2", "m0", "m1", "m2", "n0", "n1", "n2",
+];
+
+/// Creates a range, adds a node and starts to move a replica, so that the first faults hit a move.
+pub const FIRST_MOVE: &[OpeningStep] = &[
+    |it| {
+        it.is_at_rest()
+            .then(|| vec![Event::add("z", "z", ""), Event::Load(500_000)])
+    },
+    |it| it.map().ranges.first().map(|_| vec![Event::Join]),
+    // An explicit move would pin the range, which disables the check that replicas are balanced.
+    |it| {
+        let node = it.map().ranges.first()?.replicas[0].node;
+        let has_joined = it.view().nodes.len() == it.nodes().count();
+        has_joined.then(|| vec![Event::Change(RangeChange::Drain { node })])
+    },
+    |it| {
+        let node = it.map().ranges.first()?.replicas[0].node;
+        (it.totals().moves > 0).then(|| vec![Event::Change(RangeChange::Undrain { node })])
+    },
+];
+
+/// Writes some keys and creates a range over them, so that the first faults hit a migration.
+pub const FIRST_MIGRATION: &[OpeningStep] = &[
+    |_| Some(vec![Event::Load(600_000)]),
+    |it| (it.totals().written > 8).then(|| vec![Event::add("p", "j", "n")]),
+];
+
+/// Mostly large enough that `main` keeps its quorum when a range loses its own.
+const RECOVERABLE_SIZES: &[u64] = &[1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 7, 7];
+
+pub fn ranges(seed: u64) -> Cluster {
+    random(seed, &[1, 2, 3, 3, 4, 4, 5, 6], 15)
+}
+
+pub fn migrations(seed: u64) -> Cluster {
+    random(seed, RECOVERABLE_SIZES, 50).with_hand_overs(&KEYS)
+}
+
+pub fn mixed(seed: u64) -> Cluster {
+    random(seed, RECOVERABLE_SIZES, 100).with_hand_overs(&KEYS)
+}
+
+/// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,
+/// which leases, locks and watches need.
+pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Cluster {
+    let mut rng = Stream::new(seed, Purpose::Ranges, 1);
+    let zones = [0, 0, 2, 3][rng.below(4) as usize];
+    let mut setup = Setup::playground(sizes[rng.below(sizes.len() as u64) as usize], seed);
+    (setup.clients, setup.as_server) = (CLIENTS, rng.below(100) < server_percent);
+    setup.switches.lease_reads = rng.below(2) == 0;
+    let mut rate = |most| (rng.below(2) * rng.below(most)) as u32;
+    setup.network.loss_per_million = rate(100_000);
+    setup.network.duplicate_per_million = rate(50_000);
+    setup.network.reorder_per_million = rate(20_000);
+    setup.network.reorder_extra = 500_000;
+    setup.network.delay_min = 1_000;
+    setup.disk.keep_per_million = rate(1_000_000);
+    setup.disk.tear_per_million = rate(1_000_000);
+    setup.disk.sync_max = rng.within(2_000, 20_000);
+    // A slow state machine has an old map.
+    setup.host.apply_max = rng.below(2) * 80_000;
+    setup.limits.snapshot_entries = rng.within(5, 60);
+    setup.limits.retained_entries = rng.below(5);
+    setup.snapshots.chunk_bytes = 128 << rng.below(5);
+    Cluster::new(setup, zones).with_more_ids()
+}

@@ -1,0 +1,152 @@
+//! The state that plug-ins share, including the coverage counters.
+
+use crate::plugins::{backups::Backup, ledger::Ledger};
+use raftwerk_kv::Store;
+use raftwerk_node::{Reply, Request};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::view::NodeCondition::{Crashed, Up};
+use std::collections::BTreeMap;
+
+/// How often runs reached named situations, such as `backups.during_migration`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counters(BTreeMap<&'static str, u64>);
+
+impl Counters {
+    /// Adds to a counter. Adding 0 declares the counter, so that reports list it as not reached.
+    pub fn add(&mut self, name: &'static str, count: u64) {
+        *self.0.entry(name).or_default() += count;
+    }
+
+    /// Adds the counters of another run.
+    pub fn merge(&mut self, other: &Counters) {
+        other.iter().for_each(|(name, count)| self.add(name, count));
+    }
+
+    /// The value of a counter, or 0 if it is unknown.
+    #[must_use]
+    pub fn get(&self, name: &str) -> u64 {
+        self.0.get(name).copied().unwrap_or(0)
+    }
+
+    /// All counters, sorted by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.0.iter().map(|(name, count)| (*name, *count))
+    }
+}
+
+/// The phase of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Faults are injected, and workloads start new operations.
+    Faults,
+    /// Only a majority of each group runs.
+    Majority,
+    /// All machines run.
+    Healed,
+}
+
+/// A plug-in's access to the run.
+pub struct Context {
+    /// The system under test.
+    pub cluster: Cluster,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The current phase.
+    pub phase: Phase,
+    /// The history of every key, maintained by the `ledger` plug-in.
+    pub(crate) ledger: Ledger,
+    /// The most recent backups, oldest first.
+    pub(crate) backups: Vec<Backup>,
+    /// The groups that a recovery replaced in this tick.
+    pub(crate) recovered: Vec<u32>,
+    /// The replies of this tick by call ID, collected by the `watches` plug-in.
+    pub(crate) replies: BTreeMap<u64, (Reply, Store)>,
+    /// The rate of the last [`Event::Load`].
+    pub(crate) load: u32,
+    pub(super) counters: Counters,
+    partition: Vec<u64>,
+    last_call: u64,
+}
+
+impl Context {
+    pub(super) fn new(cluster: Cluster, seed: u64) -> Context {
+        Context {
+            cluster,
+            seed,
+            phase: Phase::Faults,
+            ledger: Ledger::default(),
+            backups: Vec::new(),
+            recovered: Vec::new(),
+            replies: BTreeMap::new(),
+            load: 0,
+            counters: Counters::default(),
+            partition: Vec::new(),
+            last_call: 0,
+        }
+    }
+
+    /// Adds to a coverage counter.
+    pub fn count(&mut self, name: &'static str, count: u64) {
+        self.counters.add(name, count);
+    }
+
+    /// Performs an action without recording it. Returns false if it is impossible or already in effect.
+    pub fn act(&mut self, action: Event) -> bool {
+        let is = |node: &u64, condition| self.cluster.nodes().any(|it| it == (*node, condition));
+        match &action {
+            Event::Start(node) if is(node, Up) => return false,
+            Event::Crash(node) if is(node, Crashed) => return false,
+            Event::CutOff(nodes) if *nodes == self.partition => return false,
+            Event::CutOff(nodes) => self.partition.clone_from(nodes),
+            Event::Load(rate) => self.load = *rate,
+            _ => {}
+        }
+        let is_crash = matches!(action, Event::Crash(_));
+        let is_done = self.cluster.act(action).is_ok();
+        if is_done && is_crash {
+            let map = self.cluster.map();
+            let is_moving = map.ranges.iter().any(|range| range.moving > 0);
+            self.count("crashes.during_migration", map.hand_over.is_some().into());
+            self.count("crashes.during_move", is_moving.into());
+        }
+        is_done
+    }
+
+    /// Sends a request to a replica. Returns the call ID, or `None` if the replica is not running.
+    pub fn call(&mut self, group: u32, replica: u64, request: Request) -> Option<u64> {
+        self.last_call += 1;
+        let id = self.last_call;
+        let is_sent = self
+            .cluster
+            .in_world(group, |it| it.call(replica, id, request));
+        is_sent.then_some(id)
+    }
+
+    /// Takes the reply to a call and the store that served it, if the reply arrived in this tick.
+    pub fn reply(&mut self, call: u64) -> Option<(Reply, Store)> {
+        self.replies.remove(&call)
+    }
+
+    pub(super) fn tick(&mut self) -> Result<(), String> {
+        self.recovered.clear();
+        self.replies.clear();
+        self.cluster.tick();
+        let is_rejected = self.cluster.take_refusal().is_some();
+        self.count("operator.rejected", is_rejected.into());
+        self.cluster.violation().map_or(Ok(()), |it| Err(it.into()))
+    }
+
+    pub(super) fn count_totals(&mut self) {
+        let totals = self.cluster.totals();
+        self.count("writes.acknowledged", totals.written);
+        self.count("writes.redirected", totals.misrouted);
+        self.count("placement.moves", totals.moves);
+        self.count("placement.membership_changes", totals.scalings);
+        self.count("migrations.completed", totals.switches);
+        self.count("migrations.aborted", totals.aborts);
+        for group in self.cluster.groups() {
+            let installs = self.cluster.world(group).counts().installs;
+            self.count("snapshots.installed", installs);
+        }
+    }
+}

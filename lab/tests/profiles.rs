@@ -1,0 +1,68 @@
+//! The cluster profiles pass, and reach the situations that they exist for.
+
+use raftwerk_lab::profiles::run;
+use raftwerk_lab::runner::Counters;
+
+fn counters(profile: &str, seed: u64) -> Counters {
+    run(profile, seed).unwrap_or_else(|why| panic!("{profile}, seed {seed}: {why}"))
+}
+
+/// Runs seeds until each named counter has reached `least`.
+fn assert_reaches(profile: &str, least: u64, names: &str) {
+    let (mut total, mut missing) = (
+        Counters::default(),
+        Vec::from_iter(names.split_whitespace()),
+    );
+    for seed in 0..200 {
+        total.merge(&counters(profile, seed));
+        missing.retain(|name| total.get(name) < least);
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("{profile} does not reach {missing:?}: {total:?}");
+}
+
+#[test]
+fn every_ranges_run_moves_a_replica_under_load() {
+    for seed in 0..12 {
+        let counters = counters("ranges", seed);
+        for name in [
+            "placement.moves",
+            "placement.membership_changes",
+            "writes.acknowledged",
+            "reads.completed",
+        ] {
+            assert!(counters.get(name) > 0, "seed {seed}: {name}");
+        }
+    }
+}
+
+#[test]
+fn ranges_move_under_leases_locks_and_watches() {
+    let names = "snapshots.installed leases.renewed leases.ended locks.granted watches.events watches.resumed";
+    assert_reaches("ranges", 10, names);
+}
+
+#[test]
+fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
+    let names = "backups.during_migration crashes.during_migration crashes.during_move
+        leases.revoked_across_ranges migrations.aborted reads.redirected writes.redirected writes.out_of_bounds
+        recoveries.from_backup recoveries.from_survivors recoveries.during_migration
+        watches.events_in_main watches.compacted_in_main";
+    assert_reaches("migrations", 1, names);
+    assert_reaches("mixed", 1, names);
+    assert_reaches(
+        "migrations",
+        10,
+        "migrations.completed watches.events watches.compacted",
+    );
+}
+
+#[test]
+fn most_runs_prove_progress_with_only_a_majority() {
+    for profile in ["ranges", "migrations", "mixed"] {
+        let proofs = (0..8).map(|seed| counters(profile, seed).get("liveness.majority_only"));
+        assert!(proofs.sum::<u64>() >= 4, "{profile}");
+    }
+}
