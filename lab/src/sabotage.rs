@@ -262,10 +262,8 @@ impl Mutant {
 
 fn run_cluster(profile: &str, seed: u64) -> Option<String> {
     match profile {
-        "ranges" => crate::range_storm(seed).err(),
-        "migrations" => crate::hand_over_storm(seed).err(),
         "joining" => crate::joining::play(seed).err().map(|it| format!("{it:?}")),
-        _ => Some(format!("unknown profile {profile}")),
+        _ => crate::profiles::run(profile, seed).err(),
     }
 }
 

@@ -41,8 +41,10 @@ impl Content {
         let mut planner = Planner::new(map, range.group);
         planner.add(Role::Own, complete_keys(map, range.group, ended), &own);
         let content = Content::planned(planner, cluster, range)?;
-        content.check_survived(cluster, range)?;
-        content.check_arriving(cluster, ledger, range)?;
+        content.check_survived(cluster, range, &own)?;
+        // Until the survivor has received the keys, it cannot have deleted any of them.
+        let has_received = map.hand_over.as_ref().is_some_and(|it| ended >= it.id);
+        content.check_arriving(cluster, ledger, range, has_received.then_some(&own))?;
         Ok(content)
     }
 
@@ -89,13 +91,23 @@ impl Content {
         })
     }
 
-    /// Whether it has this write or a later one. Only keys with a lease are ever deleted.
-    fn has(&self, item: &KeyValue) -> bool {
-        let found = self.items.iter().find(|it| it.key == item.key);
-        item.lease != 0 || found.is_some_and(|it| it.mod_revision >= item.mod_revision)
+    /// Whether this write or a later one is restored. A leased key may be missing only if the survivor's
+    /// log has deleted it since. Workloads delete no other keys.
+    fn has(&self, item: &KeyValue, survivor: Option<&Store>) -> bool {
+        let has_deleted =
+            |store: &Store| store.revision() > item.mod_revision && store.get(&item.key).is_none();
+        match self.items.iter().find(|it| it.key == item.key) {
+            Some(restored) => restored.mod_revision >= item.mod_revision,
+            None => item.lease != 0 && survivor.is_some_and(has_deleted),
+        }
     }
 
-    fn check_survived(&self, cluster: &Cluster, range: &KeyRange) -> Result<(), String> {
+    fn check_survived(
+        &self,
+        cluster: &Cluster,
+        range: &KeyRange,
+        survivor: &Store,
+    ) -> Result<(), String> {
         let (group, world) = (range.group, cluster.world(range.group));
         let held = survivors(cluster, range).map(|(raft, _)| committed_in(world, raft));
         // An older key may have left the range and come back since.
@@ -103,7 +115,9 @@ impl Content {
         let indexes = last_step + 1..=held.max().unwrap_or(0);
         let changes = (0..).map_while(|at| world.model_change(at));
         let mut items = changes.filter_map(|it| it.after.filter(|_| indexes.contains(&it.index)));
-        match items.find(|item| cluster.map().group_of(&item.key) == group && !self.has(item)) {
+        match items.find(|item| {
+            cluster.map().group_of(&item.key) == group && !self.has(item, Some(survivor))
+        }) {
             Some(item) => Err(format!(
                 "a recovery loses a write that has survived: {item:?}"
             )),
@@ -116,13 +130,14 @@ impl Content {
         cluster: &Cluster,
         ledger: &Ledger,
         range: &KeyRange,
+        survivor: Option<&Store>,
     ) -> Result<(), String> {
         let parts = cluster.map().arriving_at(range.group).map(HandOver::parts);
         let promised = without(&parts.unwrap_or_default(), &self.missing);
         let is_promised = |item: &KeyValue| promised.iter().any(|keys| keys.contains(&item.key));
         match ledger
             .travelling()
-            .find(|item| is_promised(item) && !self.has(item))
+            .find(|item| is_promised(item) && !self.has(item, survivor))
         {
             Some(item) => Err(format!("a recovery loses a key of its hand-over: {item:?}")),
             None => Ok(()),
