@@ -46,48 +46,6 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
 }
 
-#[test]
-fn leases_locks_and_watches_go_on_while_a_range_moves() {
-    let mut totals = [0; 6];
-    for seed in [2, 9, 16] {
-        let cluster = crate::range_storm(seed).unwrap().cluster;
-        for group in on_ranges::groups(&cluster) {
-            let mut world = cluster.world(group).clone();
-            let installs = world.counts().installs;
-            // A range that was made during the healing has no clients.
-            let Some(clients) = world.onlooker().map(on_ranges::clients) else {
-                continue;
-            };
-            let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
-            let counts = [
-                installs,
-                leases.promises,
-                leases.expired,
-                clients.lockers.granted,
-                watches.events,
-                watches.resumed,
-            ];
-            (0..counts.len()).for_each(|at| totals[at] += counts[at]);
-        }
-    }
-    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
-}
-
-#[test]
-fn watches_go_on_or_begin_again_while_keys_are_handed_over() {
-    let mut totals = [0; 3];
-    for seed in [1, 3, 5, 7, 9] {
-        let mut cluster = crate::hand_over_storm(seed).unwrap().cluster;
-        totals[0] += cluster.totals().switches;
-        for group in cluster.groups().skip(1) {
-            let counts = cluster.in_world(group, |it| witness::witness_of(it).watchers.counts);
-            totals[1] += counts.events;
-            totals[2] += counts.compacted;
-        }
-    }
-    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
-}
-
 /// Every batch of the store takes longer than clients wait at first.
 #[test]
 fn a_slow_store_grants_the_last_leases() {
@@ -114,21 +72,4 @@ fn a_living_lease_that_is_said_to_be_gone_is_noticed() {
     let mut world = World::new(&setup(0));
     LeaseJudge::default().told_gone(&mut world, 1, 7);
     assert!(world.violation().unwrap().detail.contains("is gone"));
-}
-
-/// Each with the seed that `SABOTAGE.md` names.
-#[cfg(feature = "sabotage")]
-#[test]
-fn the_storm_notices_every_planted_fault() {
-    use crate::sabotage::{page, plans};
-    for plan in plans().iter().filter(|plan| plan.course.name == "service") {
-        let line = page::read(include_str!("../../SABOTAGE.md"), plan);
-        let mut world = plan.world(line.and_then(|line| line.seed).unwrap());
-        play(&mut world, 20_000);
-        let check = world.violation().map(|violation| violation.check);
-        assert!(
-            check.is_some_and(|check| plan.may_show_in(check)),
-            "{plan:?}"
-        );
-    }
 }

@@ -1,0 +1,254 @@
+//! Takes whole-cluster backups with the server's algorithm.
+//!
+//! A backup must contain each key once, and must equal the ledger at some instant between its start and end.
+
+use super::{BACKUP_CLIENT, ledger::all_items};
+use crate::runner::{Context, Phase, Plugin};
+use raftwerk_core::{Span, Time};
+use raftwerk_kv::{KeyValue, Payload, Store};
+use raftwerk_node::backup::{Next, Rounds};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Ending, Op, Purpose, Stream};
+use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::ranges::RangeMap;
+use std::collections::BTreeMap;
+
+/// The average number of ticks between backups.
+const RARITY: u64 = 60;
+/// The longest write pause, and the timeout for all rounds, in microseconds.
+const HOLD: u64 = 200_000;
+const LIMIT: u64 = 1_500_000;
+/// The number of backups kept for recoveries.
+const KEPT: usize = 4;
+
+/// A backup that is complete.
+pub struct Backup {
+    /// The map by which it was taken.
+    pub map: RangeMap,
+    /// By group, `main` first.
+    pub stores: Vec<(u32, Store)>,
+}
+
+/// The client that takes one backup after the other.
+pub struct Backups {
+    running: Option<Running>,
+    rng: Stream,
+}
+
+struct Running {
+    /// The node that takes it.
+    node: u64,
+    map: RangeMap,
+    rounds: Rounds,
+    next: Next,
+    /// When that step begins, and when the backup is given up.
+    due: u64,
+    until: u64,
+    held_until: u64,
+    /// The reads of this round. A confirmation is a round that reads only `main`.
+    reads: Vec<Read>,
+    copies: Vec<(u32, Store)>,
+    /// Every state of the ledger during the backup, and the version of the last state.
+    moments: Vec<BTreeMap<Payload, KeyValue>>,
+    version: Option<u64>,
+}
+
+struct Read {
+    group: u32,
+    is_sent: bool,
+    copy: Option<Store>,
+}
+
+impl Plugin for Backups {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if cx.phase != Phase::Faults {
+            return Ok(());
+        }
+        let Some(mut running) = self.running.take().or_else(|| self.begin(&cx.cluster)) else {
+            return Ok(());
+        };
+        if running.version.replace(cx.ledger.version) != Some(cx.ledger.version) {
+            running.moments.push(cx.ledger.items());
+        }
+        let fits = running.advance(&mut cx.cluster, BACKUP_CLIENT);
+        let is_holding = fits.is_none() && cx.cluster.now() < running.held_until;
+        cx.cluster
+            .act(Event::Load(if is_holding { 0 } else { cx.load }))?;
+        match fits {
+            None => self.running = Some(running),
+            Some(false) => cx.count("backups.abandoned", 1),
+            Some(true) => Backups::complete(cx, running)?,
+        }
+        Ok(())
+    }
+}
+
+impl Backups {
+    pub fn new(seed: u64) -> Backups {
+        Backups {
+            running: None,
+            rng: Stream::new(seed, Purpose::Ranges, 6),
+        }
+    }
+
+    fn begin(&mut self, cluster: &Cluster) -> Option<Running> {
+        if self.rng.below(RARITY) > 0 {
+            return None;
+        }
+        let at = self.rng.below(cluster.nodes().count() as u64) as usize;
+        let ((node, _), now) = (cluster.nodes().nth(at)?, cluster.now());
+        let map = cluster.view_of(node).map.clone();
+        let rounds = Rounds::new(map.clone(), Span(HOLD), Time(now + LIMIT));
+        let mut running = Running {
+            node,
+            map,
+            rounds,
+            next: Next::FIRST,
+            due: now,
+            until: now + 2 * LIMIT,
+            held_until: 0,
+            reads: Vec::new(),
+            copies: Vec::new(),
+            moments: Vec::new(),
+            version: None,
+        };
+        running.plan(now, Next::FIRST);
+        Some(running)
+    }
+
+    fn complete(cx: &mut Context, running: Running) -> Result<(), String> {
+        let (map, mut stores) = (running.map, running.copies);
+        for (group, store) in &mut stores {
+            store.forget_hand_overs(|_| running.rounds.keeps_staged(*group));
+        }
+        check(&stores, &running.moments)?;
+        cx.count("backups.completed", 1);
+        cx.count("backups.during_migration", map.hand_over.is_some().into());
+        if cx.backups.len() == KEPT {
+            cx.backups.remove(0);
+        }
+        cx.backups.push(Backup { map, stores });
+        Ok(())
+    }
+}
+
+impl Running {
+    /// At the end, returns whether the copies are a backup.
+    fn advance(&mut self, cluster: &mut Cluster, client: u64) -> Option<bool> {
+        let now = cluster.now();
+        if self.next == Next::NoMoment || now > self.until {
+            return Some(false);
+        }
+        if now < self.due {
+            return None;
+        }
+        if let Next::Round {
+            hold: hold @ true, ..
+        } = &mut self.next
+        {
+            (*hold, self.held_until) = (false, now + HOLD);
+        }
+        for read in &mut self.reads {
+            read.advance(cluster, self.node, client);
+        }
+        if self.reads.iter().any(|read| read.copy.is_none()) {
+            return None;
+        }
+        let copies = self.reads.drain(..);
+        let copies: Vec<_> = copies.filter_map(|it| Some((it.group, it.copy?))).collect();
+        if self.next == Next::Confirm {
+            let confirmed = cluster.map_at(cluster.world(0).read_at(client));
+            return Some(self.rounds.fits(confirmed));
+        }
+        let revisions = copies.iter().map(|(_, store)| store.revision()).collect();
+        let next = self.rounds.after_round(Time(now), revisions);
+        self.copies = copies;
+        self.plan(now, next);
+        self.advance(cluster, client)
+    }
+
+    fn plan(&mut self, now: u64, next: Next) {
+        let mut groups = vec![0];
+        if let Next::Round { pause, .. } = next {
+            groups.extend(self.map.ranges.iter().map(|range| range.group));
+            self.due = now + pause.0;
+        } else {
+            self.held_until = 0;
+        }
+        let read = |group| Read {
+            group,
+            is_sent: false,
+            copy: None,
+        };
+        (self.next, self.reads) = (next, groups.into_iter().map(read).collect());
+    }
+}
+
+impl Read {
+    /// Asks until a leader has answered.
+    fn advance(&mut self, cluster: &mut Cluster, node: u64, client: u64) {
+        if self.copy.is_some() || !cluster.world(self.group).is_idle(client) {
+            return;
+        }
+        if self.is_sent {
+            self.copy = self.answer(cluster, client);
+        }
+        if self.copy.is_none() {
+            let leader = cluster.world(self.group).newest_leader().unwrap_or(1);
+            let (mode, replica) = if Rounds::read_path().is_none() {
+                (ReadMode::Stale, node)
+            } else {
+                (ReadMode::Leader, leader)
+            };
+            let key = "#backup".to_string();
+            self.is_sent = cluster.ask(self.group, client, replica, Op::Get { key, mode });
+        }
+    }
+
+    /// The store of the replica that has answered. It may have gone on since, but every state that it has had
+    /// meanwhile is the result of a linearizable read, too.
+    fn answer(&self, cluster: &Cluster, client: u64) -> Option<Store> {
+        let world = cluster.world(self.group);
+        let (last, index) = (world.last_operation(client)?, world.read_at(client));
+        let Ending::Read { .. } = last.ending else {
+            return None;
+        };
+        let has_restarted = world.raft(last.node)?.view().applied().0 < index;
+        let store = world.store(last.node)?;
+        (!has_restarted && !store.is_importing()).then(|| store.clone())
+    }
+}
+
+fn check(stores: &[(u32, Store)], moments: &[BTreeMap<Payload, KeyValue>]) -> Result<(), String> {
+    let mut saved = BTreeMap::new();
+    for item in stores.iter().flat_map(|(_, store)| all_items(store)) {
+        if let Some(other) = saved.insert(item.key.clone(), item) {
+            return Err(format!("a backup has a key twice: {other:?}"));
+        }
+    }
+    if moments.contains(&saved) {
+        return Ok(());
+    }
+    // The first moment from which on all keys have been as saved, and the last one before any has changed.
+    let (mut later, mut earlier) = ((0, None), (moments.len(), None));
+    for key in moments.iter().chain([&saved]).flat_map(BTreeMap::keys) {
+        let is_as_saved = |moment: &BTreeMap<_, _>| moment.get(key) == saved.get(key);
+        let first = moments.iter().position(is_as_saved);
+        let Some((first, last)) = first.zip(moments.iter().rposition(is_as_saved)) else {
+            return Err(match saved.get(key) {
+                Some(item) => format!("a backup has a value of another time: {item:?}"),
+                None => format!("a backup lacks a key: {:?}", moments[0].get(key)),
+            });
+        };
+        let name = Some(String::from_utf8_lossy(key));
+        (later, earlier) = (later.max((first, name.clone())), earlier.min((last, name)));
+    }
+    Err(match (later, earlier) {
+        ((first, Some(later)), (last, Some(earlier))) if first > last + 1 => {
+            format!(
+                "a backup has a later write, to {later}, and lacks an earlier one, to {earlier}"
+            )
+        }
+        _ => format!("a backup is of no moment: {saved:?}"),
+    })
+}

@@ -1,0 +1,209 @@
+//! Checks the history of each key across groups.
+//!
+//! A group's own checks trust the keys that a migration adds or removes. The ledger checks that a key
+//! arrives unchanged, has one owner at a time, has increasing revisions and does not expire early, and that
+//! no write executes in two groups. A recovery may reset only the keys of its own range.
+
+use crate::runner::{Context, Plugin};
+use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
+use raftwerk_sim::ModelChange;
+use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ranges::KeyRange;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Keys with this prefix are put into a range by its name. No bounds contain them.
+pub(super) const STRAY: &str = "~";
+
+/// The latest state of a key.
+#[derive(Default)]
+struct History {
+    item: Option<KeyValue>,
+    /// The group that serves the key; `None` while the key is in transit.
+    holder: Option<u32>,
+    /// The revision of the last change, including deletions and migrations.
+    revision: u64,
+    values: BTreeSet<Payload>,
+}
+
+/// The expected state of all keys and leases.
+#[derive(Default)]
+pub struct Ledger {
+    keys: BTreeMap<Payload, History>,
+    /// How many changes of each group were followed.
+    followed: Vec<usize>,
+    /// The time until which each lease was promised to last.
+    pub promised: BTreeMap<i64, u64>,
+    /// When each lease was first seen to have ended.
+    pub ended: BTreeMap<i64, u64>,
+    /// The map generation at the last ownership check.
+    generation: u64,
+    /// Counts the changes of the keys.
+    pub version: u64,
+}
+
+/// Keeps the context's ledger up to date.
+pub struct LedgerChecker;
+
+impl Plugin for LedgerChecker {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        cx.ledger.follow(&cx.cluster)
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        self.tick(cx)
+    }
+}
+
+impl Ledger {
+    /// Checks new changes. No key may have changed in two groups since the last call.
+    pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
+        self.followed.resize(cluster.groups().len(), 0);
+        for group in cluster.groups() {
+            let world = cluster.world(group);
+            while let Some(change) = world.model_change(self.followed[group as usize]) {
+                self.followed[group as usize] += 1;
+                self.add(cluster, group, change)?;
+            }
+        }
+        let map = cluster.map();
+        let awaits_keys = |range: &KeyRange| awaits_keys(cluster, range);
+        if map.hand_over.is_none()
+            && map.generation > self.generation
+            && !map.ranges.iter().any(awaits_keys)
+        {
+            self.generation = map.generation;
+            self.check_holders(cluster)?;
+        }
+        Ok(())
+    }
+
+    /// All keys, including keys in transit.
+    pub fn items(&self) -> BTreeMap<Payload, KeyValue> {
+        let items = self.keys.values().filter_map(|it| it.item.clone());
+        items.map(|item| (item.key.clone(), item)).collect()
+    }
+
+    /// Any key attached to this lease, including keys in transit.
+    pub fn key_of_lease(&self, lease: i64) -> Option<&KeyValue> {
+        let mut items = self.keys.values().filter_map(|it| it.item.as_ref());
+        items.find(|item| item.lease == lease)
+    }
+
+    /// The keys that have left one group, and not yet arrived in another.
+    pub fn travelling(&self) -> impl Iterator<Item = &KeyValue> {
+        let away = self.keys.values().filter(|it| it.holder.is_none());
+        away.filter_map(|it| it.item.as_ref())
+    }
+
+    /// A range has a new group, which is to get these items.
+    pub fn recover(&mut self, cluster: &Cluster, group: u32, items: Vec<KeyValue>) {
+        for (key, history) in &mut self.keys {
+            if history.holder.unwrap_or(cluster.map().group_of(key)) == group {
+                (history.item, history.holder) = (None, None);
+            }
+        }
+        for item in items {
+            let history = self.keys.entry(item.key.clone()).or_default();
+            history.item = Some(item);
+        }
+        self.followed.resize(cluster.groups().len(), 0);
+        self.followed[group as usize] = 0;
+        self.version += 1;
+    }
+
+    fn add(&mut self, cluster: &Cluster, group: u32, change: ModelChange) -> Result<(), String> {
+        let ModelChange {
+            before,
+            after,
+            revision,
+            is_handed,
+            ..
+        } = change;
+        let item = after.or(before).expect("a change has one of the two");
+        let history = self.keys.entry(item.key.clone()).or_default();
+        let arrives = is_handed && before.is_none();
+        let promised = self.promised.get(&item.lease).copied().unwrap_or(0);
+        let wrong = if history.holder.is_some_and(|holder| holder != group) {
+            "is in two groups"
+        } else if history.item.as_ref() != if arrives { after } else { before } {
+            "has lost its last write"
+        } else if revision < history.revision + u64::from(!arrives) {
+            "has a revision that falls"
+        } else if is_handed {
+            if !arrives && after.is_some() {
+                "is changed by a hand-over"
+            } else if has_past(cluster, group, &change) {
+                "can be read as it was before its hand-over"
+            } else {
+                ""
+            }
+        } else if !is_stray(&item.key) && cluster.map().group_of(&item.key) != group {
+            "is hidden by the group that has it"
+        } else if after.is_some() && !history.values.insert(item.value.clone()) {
+            "gets one write twice"
+        } else if after.is_none() && cluster.now() < promised {
+            "ends before its lease"
+        } else {
+            ""
+        };
+        if !wrong.is_empty() {
+            let (key, known) = (String::from_utf8_lossy(&item.key), &history.item);
+            let (holder, since) = (history.holder, history.revision);
+            return Err(format!(
+                "{key} {wrong}: group {group} makes {change:?}; since revision {since} it was {known:?} in \
+                 group {holder:?}"
+            ));
+        }
+        (history.holder, history.revision) = (after.map(|_| group), revision);
+        if !is_handed {
+            if after.is_none() && item.lease != 0 {
+                self.ended.entry(item.lease).or_insert(cluster.now());
+            }
+            history.item = after.cloned();
+            self.version += 1;
+        }
+        Ok(())
+    }
+
+    /// Between migrations, each key must be in the group that the map routes it to.
+    fn check_holders(&self, cluster: &Cluster) -> Result<(), String> {
+        for (key, history) in self.keys.iter().filter(|(_, it)| it.item.is_some()) {
+            let is_found = history.holder.is_some_and(|holder| match is_stray(key) {
+                true => !cluster.map().is_retired(holder),
+                false => holder == cluster.map().group_of(key),
+            });
+            if !is_found {
+                let (key, holder) = (String::from_utf8_lossy(key), history.holder);
+                return Err(format!(
+                    "{key} is lost in a hand-over; its group is {holder:?}"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a recovered range has yet to get its keys.
+pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
+    let store = cluster.store_at(range.group, u64::MAX);
+    range.recoveries > 0 && store.is_none_or(|store| store.revision() == 1)
+}
+
+pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
+    store.range(b"", None, usize::MAX).items
+}
+
+/// Whether a store wrongly serves reads at the revision before a migration.
+fn has_past(cluster: &Cluster, group: u32, change: &ModelChange) -> bool {
+    let past = Range {
+        revision: change.revision - 1,
+        count_only: true,
+        ..Range::of(Keys::all())
+    };
+    let store = cluster.store_at(group, change.index);
+    store.is_some_and(|store| !matches!(store.read(&past), Err(StoreError::Compacted { .. })))
+}
+
+fn is_stray(key: &[u8]) -> bool {
+    key.starts_with(STRAY.as_bytes())
+}
