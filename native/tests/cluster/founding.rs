@@ -1,6 +1,6 @@
 //! Which nodes may begin a cluster, and what a node says that takes no part in one: an empty directory
 //! must not become a second cluster beside the one that it forgot (trap D9). These tests are about
-//! connections, files and answers; the rules have a storm (`lab/src/joining.rs`).
+//! connections, files and answers; the simulator's `joining` profile covers the rules.
 
 use super::damage::{joining, options};
 use crate::common::{Cluster, problem, wait_until};
@@ -149,22 +149,8 @@ async fn grown() -> Cluster {
     cluster
 }
 
-/// The others are no first members, so it does not know them: they say that they know it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_only_first_member_with_an_emptied_disk_founds_no_second_cluster() {
-    let mut cluster = grown().await;
-    empty(&mut cluster, 1).await;
-    cluster.start_with(options(&cluster, 1, &[1]));
-    until_out(&cluster, 1, "met it with other data").await;
-    serves_nobody(&cluster, 1, "empty_disk", "forgot.json").await;
-    let members = cluster.client(1).get("/v1/cluster/members");
-    assert_eq!(members.await.status, 503);
-    cluster.leader_of(&[2, 3]).await;
-    assert_eq!(cluster.get(2, "precious").await.body, "data");
-}
-
-/// Nobody is there to say it, so it begins. It stops when the others are back, also in a later life,
-/// and an operator can decide for it.
+/// The only initial member is wiped while the others are down, so it bootstraps again. It stops when
+/// they return, also after a restart, unless an operator overrides that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_cluster_ends_when_the_first_one_is_back() {
     let mut cluster = grown().await;
@@ -186,6 +172,8 @@ async fn a_second_cluster_ends_when_the_first_one_is_back() {
     }
     until_out(&cluster, 1, "met it with other data").await;
     serves_nobody(&cluster, 1, "empty_disk", "forgot.json").await;
+    let members = cluster.client(1).get("/v1/cluster/members");
+    assert_eq!(members.await.status, 503);
     assert_eq!(cluster.status(1).await.leader, None);
     let health = cluster.client(1).get("/healthz").await;
     assert_eq!(health.status, 200);

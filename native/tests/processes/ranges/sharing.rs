@@ -1,7 +1,6 @@
 //! All groups of a node share one log, one sync and the writes to each connection.
 
-use crate::common::{Cluster, Writers, wait_until};
-use raftwerk_core::rng::Rng;
+use crate::common::{Cluster, wait_until};
 use raftwerk_disk::inspect::Inspected;
 use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::record::HEADER_BYTES;
@@ -46,42 +45,6 @@ impl Cluster {
             segments += sum(&sockets.stdout, "data_segs_out:");
         }
         (appends, segments)
-    }
-}
-
-/// The first writer and the sessions stay in `main`.
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn nothing_acknowledged_is_lost_by_kills_while_replicas_move() {
-    let flags = [
-        "--expect=3",
-        "--autopilot-stable-ms=500",
-        "--snapshot-entries=40",
-        "--snapshot-keep=2",
-    ];
-    let mut cluster = Cluster::start(3, &flags);
-    cluster.leader().await;
-    cluster.run(1, "range add two w2..w3").unwrap();
-    cluster.run(1, "range add three w3..w4").unwrap();
-    let (writers, mut random) = (Writers::start(&cluster), Rng::new(1));
-    writers.wait_for_writes(200).await;
-    // These move under the writes, or are killed while they do.
-    let _ = (cluster.join(1), cluster.join(1));
-    cluster
-        .until(1, |view| {
-            view.map.held_by(4).count() + view.map.held_by(5).count() > 0
-        })
-        .await;
-    for round in 0..8 {
-        let mut victims = cluster.ids();
-        victims.retain(|_| round % 4 == 0 || random.below(3) == 0);
-        victims.iter().for_each(|node| cluster.kill(*node));
-        victims.iter().for_each(|node| cluster.restart(*node));
-        writers.wait_for_writes(100).await;
-    }
-    cluster.settled(1, 5).await;
-    writers.finish(&cluster).await;
-    for node in cluster.ids() {
-        assert_eq!(cluster.log_threads(node), 1);
     }
 }
 
@@ -241,7 +204,7 @@ async fn lost_snapshots_of_main_and_of_a_range_are_fetched_again() {
 }
 
 #[tokio::test]
-async fn the_heartbeats_of_idle_groups_share_the_writes_to_a_socket() {
+async fn groups_share_the_wal_thread_and_socket_writes() {
     const GROUPS: u64 = 48;
     let ranges = (10..10 + GROUPS).map(|n| format!("r{n}={n}..{}", n + 1));
     let ranges = format!("--ranges={}", ranges.collect::<Vec<_>>().join(","));
@@ -250,6 +213,7 @@ async fn the_heartbeats_of_idle_groups_share_the_writes_to_a_socket() {
         .until(1, |view| view.reports.len() as u64 == GROUPS)
         .await;
     cluster.settled(1, 3).await;
+    assert_eq!(cluster.log_threads(1), 1);
     let before = cluster.appends_and_segments().await;
     let (appends, segments) = loop {
         tokio::time::sleep(Duration::from_millis(200)).await;

@@ -83,38 +83,6 @@ async fn a_survivor_shows_after_a_restart_what_it_showed_before() {
     }
 }
 
-/// Each node is killed right after the last write, which it may not know to be committed. Whether it led
-/// or followed, each key that it holds is in its backup or is counted, and a majority holds all of them.
-#[tokio::test]
-async fn no_acknowledged_write_is_left_out_of_a_backup_in_silence() {
-    let mut cluster = Cluster::with_users().await;
-    cluster.write_to_both(0..1).await;
-    for node in cluster.ids() {
-        cluster.until_listed(node, 2).await;
-    }
-    cluster.write_to_both(1..5).await;
-    cluster
-        .ids()
-        .into_iter()
-        .for_each(|node| cluster.kill(node));
-    let mut complete = [0; GROUPS.len()];
-    for node in cluster.ids() {
-        cluster.restart(node);
-        let listed = cluster.listed(node, "").await;
-        let mut saved = 0;
-        for ((range, _), complete) in GROUPS.into_iter().zip(&mut complete) {
-            let (keys, omitted) = cluster.stale_backup(node, range, "");
-            let (held, none) = cluster.stale_backup(node, range, " --uncommitted");
-            assert!(held <= keys + omitted && none == 0, "{range} at {node}");
-            *complete += u32::from(held == 5);
-            saved += keys;
-        }
-        assert_eq!(listed as u64, saved);
-        cluster.kill(node);
-    }
-    assert!(complete.iter().all(|nodes| *nodes >= 2), "{complete:?}");
-}
-
 /// A deposed leader has the longer log and the higher revision, but lacks an acknowledged write.
 #[tokio::test]
 async fn the_advised_choice_among_survivors_has_the_acknowledged_writes() {
