@@ -4,6 +4,7 @@
 //! |----------------|-------------------------------------------------------------|
 //! | `readers`      | linearizable reads through any node                         |
 //! | `leases`       | leases whose keys span several ranges                       |
+//! | `expiry_races` | revocations that race with the expiry of a lease            |
 //! | `stray_writes` | keys written to a range outside its bounds                  |
 //! | `backups`      | whole-cluster backups                                       |
 //! | `recoveries`   | range recovery; `saved` selects the keys to restore         |
@@ -11,9 +12,11 @@
 //! | `faults`       | machine and network faults                                  |
 //! | `quorum_loss`  | long outages of a range's majority                          |
 //! | `schedule`     | the random timing of `operator` and `faults`                |
+//! | `revisions`    | checks that a key's store revision never decreases          |
 //! | `ledger`       | checks the history of each key across groups                |
 
 pub mod backups;
+pub mod expiry_races;
 pub mod faults;
 pub mod leases;
 pub mod ledger;
@@ -21,6 +24,7 @@ pub mod operator;
 pub mod quorum_loss;
 pub mod readers;
 pub mod recoveries;
+pub mod revisions;
 mod saved;
 pub mod schedule;
 pub mod stray_writes;

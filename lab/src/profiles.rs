@@ -6,11 +6,13 @@
 pub(crate) mod clusters;
 
 use crate::plugins::backups::Backups;
+use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
 use crate::plugins::leases::Leases;
 use crate::plugins::ledger::LedgerChecker;
 use crate::plugins::quorum_loss::QuorumLoss;
 use crate::plugins::readers::Readers;
 use crate::plugins::recoveries::Recoveries;
+use crate::plugins::revisions::Revisions;
 use crate::plugins::stray_writes::StrayWrites;
 use crate::plugins::{faults, operator};
 use crate::runner::{Counters, Plugin};
@@ -36,6 +38,12 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             READS.in_percent(75),
             LEASES.in_percent(75),
             STRAY_WRITES.in_percent(25),
+            plugin("regrants", |seed| Box::new(Regrants::new(seed))).in_percent(50),
+            plugin("rejected-revocations", |_| {
+                Box::<RejectedRevocations>::default()
+            })
+            .in_percent(20),
+            plugin("revisions", |_| Box::<Revisions>::default()),
             BACKUPS.in_percent(75),
             MIGRATIONS.in_percent(90),
             PLACEMENT.in_percent(60),

@@ -8,13 +8,12 @@ pub mod manifest;
 pub mod page;
 
 use crate::courses::Course;
+use crate::runner::catch_panic;
 use crate::storm::{Effort, replay};
 pub use lessons::{Lesson, lessons};
 use raftwerk_core::{Rule, Switches};
 use raftwerk_kv::sabotage::{Guard, Patch, activate};
 use raftwerk_sim::{HARM, HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};
-use std::any::Any;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A row of the manifest: a bug, and how it is caught.
 #[derive(Clone, Copy, Debug)]
@@ -209,16 +208,16 @@ impl Mutant {
     #[must_use]
     pub fn failure(&self, seed: u64, steps: u64) -> Option<String> {
         let (_active, mut world) = (self.activate(), None);
-        let result = catch_unwind(AssertUnwindSafe(|| {
+        let result = catch_panic(|| {
             let Some((profile, setup)) = self.setup(seed) else {
                 return run_cluster(self.profile, seed);
             };
             (profile.play)(world.insert(World::new(&setup)), steps);
             None
-        }));
+        });
         match world.as_ref().and_then(World::violation) {
             Some(it) => Some(format!("{}, event {}: {}", it.check, it.event, it.detail)),
-            None => result.unwrap_or_else(|cause| Some(format!("panic: {}", panic_message(cause)))),
+            None => result.unwrap_or_else(|why| Some(format!("panic: {why}"))),
         }
     }
 
@@ -232,11 +231,11 @@ impl Mutant {
         .setup(seed)?;
         let mut world = None;
         // The violations before a panic still count.
-        let _ = catch_unwind(AssertUnwindSafe(|| {
+        let _ = catch_panic(|| {
             let world = world.insert(World::new(&setup));
             while world.events() < steps && world.step() {}
             world.check_everything();
-        }));
+        });
         world?
             .broken_checks()
             .into_iter()
@@ -264,15 +263,6 @@ fn run_cluster(profile: &str, seed: u64) -> Option<String> {
     match profile {
         "joining" => crate::joining::play(seed).err().map(|it| format!("{it:?}")),
         _ => crate::profiles::run(profile, seed).err(),
-    }
-}
-
-/// The message of a caught panic.
-#[must_use]
-pub fn panic_message(cause: Box<dyn Any + Send>) -> String {
-    match cause.downcast::<String>() {
-        Ok(text) => *text,
-        Err(cause) => (*cause.downcast_ref::<&str>().unwrap_or(&"panic")).to_string(),
     }
 }
 

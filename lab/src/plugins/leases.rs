@@ -14,12 +14,22 @@ use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Purpose, Stream};
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
-const CLIENTS: usize = 2;
+const CLIENTS: [Habit; 3] = [Habit::Steady, Habit::Revoking, Habit::Stalling];
 const SECONDS: u64 = 1;
 /// A call begins at the time of its world's last event, which may be this long before the cluster's time.
 const EARLIER: u64 = 100_000;
 /// How long a client waits for a reply.
 const TIMEOUT: u64 = 300_000;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Habit {
+    /// Keeps its lease through many migrations.
+    Steady,
+    /// Revokes its lease soon after the first migration.
+    Revoking,
+    /// Pauses between a search and its write, so that a migration or an expiry can overtake the write.
+    Stalling,
+}
 
 #[derive(Clone)]
 enum Step {
@@ -60,7 +70,7 @@ struct Client {
 
 /// The workload. It needs replicas with the server's options.
 pub struct Leases {
-    clients: [Client; CLIENTS],
+    clients: [Client; CLIENTS.len()],
     /// The source of unique lease IDs and values.
     number: u64,
     rng: Stream,
@@ -85,9 +95,17 @@ impl Plugin for Leases {
         if !cx.recovered.is_empty() {
             self.clients = Default::default();
         }
-        for (at, client) in self.clients.iter_mut().enumerate() {
+        for (client, habit) in self.clients.iter_mut().zip(CLIENTS) {
             if let Some((reply, store)) = client.call.and_then(|call| cx.reply(call)) {
                 client.on_reply(&cx.cluster, &mut cx.ledger, &reply, &store)?;
+                if habit == Habit::Stalling
+                    && matches!(
+                        client.plan.last(),
+                        Some(Step::LogRenewal(..) | Step::Revoke(..))
+                    )
+                {
+                    client.wake = cx.cluster.now() + self.rng.below(SECONDS * 1_500_000);
+                }
             }
             if cx.cluster.now() < client.wake {
                 continue;
@@ -111,7 +129,7 @@ impl Plugin for Leases {
             }
             self.number += 1;
             if client.call.take().is_some() || client.plan.is_empty() {
-                client.choose(&cx.cluster, self.number, at == 0, &mut self.rng);
+                client.choose(&cx.cluster, self.number, habit, &mut self.rng);
             }
             client.send(cx, self.number);
         }
@@ -125,8 +143,7 @@ impl Plugin for Leases {
 }
 
 impl Client {
-    /// A steady client keeps its lease through many migrations. The others revoke theirs after the first.
-    fn choose(&mut self, cluster: &Cluster, number: u64, is_steady: bool, rng: &mut Stream) {
+    fn choose(&mut self, cluster: &Cluster, number: u64, habit: Habit, rng: &mut Stream) {
         self.sent = cluster.now().saturating_sub(EARLIER);
         if !self.is_at_home(cluster) {
             self.home = self
@@ -136,9 +153,14 @@ impl Client {
         }
         let map = Box::new(cluster.map().clone());
         let search = CopySearch::new(self.home);
-        let (abandons, revokes) = if is_steady { (256, 64) } else { (32, 3) };
+        let (abandons, revokes) = if habit == Habit::Steady {
+            (256, 64)
+        } else {
+            (32, 3)
+        };
         if self.lease != 0 && rng.below(abandons) > 0 {
-            self.plan = vec![match self.is_spread && rng.below(revokes) == 0 {
+            let may_revoke = self.is_spread || habit == Habit::Stalling;
+            self.plan = vec![match may_revoke && rng.below(revokes) == 0 {
                 true => Step::Find(search, map),
                 false => Step::Renew(search, map),
             }];
@@ -173,6 +195,7 @@ impl Client {
                 read(search, Subject::Renewal(lease))
             }
             Some(Step::LogRenewal(search, _)) => {
+                self.sent = cluster.now().saturating_sub(EARLIER);
                 (0, write(shared(LeaseStep::Renew, search.lease())))
             }
             Some(Step::Renew(search, _) | Step::Find(search, _)) => read(search, Subject::Store),
@@ -241,6 +264,14 @@ impl Client {
                     self.plan.push(Step::Find(search, map));
                 } else if !search.meets_hand_over(&map) {
                     self.revoke(cluster, ledger, &search, &map);
+                }
+            }
+            (
+                Some(Step::Revoke(Command::RevokeLeases { leases }, _)),
+                Reply::Write(WriteOutcome::Applied(write)),
+            ) if matches!(write.answer, Answer::LeasesRevoked { count: 1, .. }) => {
+                if let Some(item) = ledger.key_of_lease(leases[0]) {
+                    return Err(format!("a migrated key escapes a revocation: {item:?}"));
                 }
             }
             (Some(Step::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))

@@ -145,14 +145,14 @@ mod tests {
     #[test]
     fn invalid_rows_are_reported() {
         for (text, error) in [
-            ("\ne99 | all | storm | Log matching", "line 2: no diff"),
+            ("\ne99 | all | classic | Log matching", "line 2: no diff"),
             (
                 "wrong-caller | one | service | Log matching",
                 "nodes must be",
             ),
-            ("e1-vote | all | storm", "name the check"),
-            ("e1-vote | all | storm | Log matching | x", "cannot parse"),
-            ("e1-vote | all | storm | Log matching", "has no row"),
+            ("e1-vote | all | classic", "name the check"),
+            ("e1-vote | all | classic | Log matching | x", "cannot parse"),
+            ("e1-vote | all | classic | Log matching", "has no row"),
         ] {
             assert!(parse(text).unwrap_err().contains(error), "{text}");
         }

@@ -2,6 +2,7 @@
 
 use super::{Lesson, Mutant, lessons, manifest};
 use crate::courses::COURSES;
+use crate::profiles::CLUSTER_PROFILES;
 use raftwerk_sim::statements;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -71,8 +72,9 @@ pub fn render(rows: &[Mutant]) -> String {
     page += LESSONS;
     page.extend(lessons().iter().map(lesson_row));
     page += "\n## Profiles\n\n";
-    for profile in &COURSES {
-        let _ = writeln!(page, "- *{}*: {}", profile.name, profile.about);
+    let clusters = CLUSTER_PROFILES.iter().map(|it| (it.name, it.about));
+    for (name, about) in clusters.chain(COURSES.iter().map(|it| (it.name, it.about))) {
+        let _ = writeln!(page, "- *{name}*: {about}");
     }
     page += "\n## Checks\n\n";
     for (check, statement) in statements() {

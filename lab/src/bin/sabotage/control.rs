@@ -1,9 +1,9 @@
 //! The control: with nothing broken, no check may fail in any course.
 
-use crate::{Options, each, panic_message};
+use crate::{Options, each};
+use raftwerk_lab::runner::catch_panic;
 use raftwerk_lab::{Course, Effort};
 use serde_json::{Value, json};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Plays this many seeds of some courses, with the judges of a storm watching. Returns what fails,
 /// each with a command that reproduces it, shrinks it, and ends in a link.
@@ -37,9 +37,8 @@ fn wrong(course: &Course, seed: u64, steps: u64) -> Option<String> {
         refine: true,
         ..Effort::default()
     };
-    let play = AssertUnwindSafe(|| course.judged(seed, steps, &effort));
-    match catch_unwind(play) {
-        Err(cause) => Some(format!("panic: {}", panic_message(cause))),
+    match catch_panic(|| course.judged(seed, steps, &effort)) {
+        Err(why) => Some(format!("panic: {why}")),
         Ok(report) => match (report.violation, report.judged.gave_up) {
             (Some(violation), _) => Some(format!("{}: {}", violation.check, violation.detail)),
             (None, Some(why)) => Some(format!("the search for an order was cut off at {why}")),

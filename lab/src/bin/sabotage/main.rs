@@ -6,7 +6,7 @@ mod search;
 
 use clap::{Args, Parser, value_parser};
 use raftwerk_lab::COURSES;
-use raftwerk_lab::sabotage::{Lesson, Mutant, lessons, manifest, page, panic_message};
+use raftwerk_lab::sabotage::{Lesson, Mutant, lessons, manifest, page};
 use raftwerk_sim::IN_ADDRESS;
 use search::Outcome;
 use serde_json::{Value, json};
