@@ -1,4 +1,4 @@
-//! A recorded run: play it, step back, seek, and branch.
+//! A recorded run of any [`Simulation`]: play it, step back, seek, and branch.
 //!
 //! A position counts events; an intervention is one event. To go to a position, the history takes
 //! the nearest snapshot at or before it and plays on from there. That gives exactly the same world,
@@ -14,14 +14,15 @@ mod look;
 mod messages;
 mod remarks;
 mod replay;
+mod simulation;
 
-use crate::intervention::Intervention;
 use crate::setup::Setup;
 use crate::text::t;
 use crate::timeline::Recorder;
 use crate::world::World;
 use branch::Branch;
 pub use messages::{Messages, Passage, PassageEnd, Sent};
+pub use simulation::Simulation;
 use std::sync::Arc;
 
 /// Most bytes of all snapshots together, by their own estimate.
@@ -53,13 +54,12 @@ pub struct BranchInfo {
 
 /// A recorded run with a current position.
 #[derive(Clone, Debug)]
-pub struct History {
+pub struct History<S: Simulation = World> {
     /// Distinguishes this run from every other: copies share it.
     run: Arc<()>,
-    setup: Setup,
-    world: World,
+    world: S,
     /// In order of number.
-    branches: Vec<Branch>,
+    branches: Vec<Branch<S>>,
     current: usize,
     next_branch: usize,
 }
@@ -71,13 +71,19 @@ impl History {
     /// If the setup is invalid. Call [`Setup::validate`] first if it comes from outside.
     #[must_use]
     pub fn new(setup: Setup) -> History {
-        let world = World::traced(&setup);
+        History::starting_at(World::traced(&setup))
+    }
+}
+
+impl<S: Simulation> History<S> {
+    /// A new run from a state in which no event has happened yet.
+    #[must_use]
+    pub fn starting_at(world: S) -> Self {
         let mut root = Branch::new(0, None, &world, Recorder::new(&world));
-        world.fresh.iter().for_each(|event| root.events.push(event));
+        root.trace(&world);
         root.fork_event = 0;
         History {
             run: Arc::default(),
-            setup,
             world,
             branches: vec![root],
             current: 0,
@@ -96,7 +102,7 @@ impl History {
         if self.end() >= MAX_POSITION || !self.world.step() {
             return false;
         }
-        self.record();
+        self.record(None);
         true
     }
 
@@ -114,7 +120,7 @@ impl History {
         let position = position.min(self.end());
         let here = self.position();
         let base = self.nearest(position);
-        let base_at = base.map_or(0, World::events);
+        let base_at = base.map_or(0, S::events);
         if (here > position || here < base_at)
             && let Some(base) = base
         {
@@ -141,7 +147,7 @@ impl History {
     ///
     /// # Errors
     /// Why it is not possible, in one sentence; then nothing has changed.
-    pub fn act(&mut self, what: Intervention, at: u64) -> Result<(), String> {
+    pub fn act(&mut self, what: S::Action, at: u64) -> Result<(), String> {
         self.intervene(what, at, self.position() < self.end())
     }
 
@@ -149,11 +155,11 @@ impl History {
     ///
     /// # Errors
     /// Why it is not possible, in one sentence; then nothing has changed.
-    pub fn act_aside(&mut self, what: Intervention, at: u64) -> Result<(), String> {
+    pub fn act_aside(&mut self, what: S::Action, at: u64) -> Result<(), String> {
         self.intervene(what, at, true)
     }
 
-    fn intervene(&mut self, what: Intervention, at: u64, aside: bool) -> Result<(), String> {
+    fn intervene(&mut self, what: S::Action, at: u64, aside: bool) -> Result<(), String> {
         let position = self.position();
         if position >= MAX_POSITION {
             return Err(t!("error.run_full", MAX_POSITION));
@@ -173,10 +179,10 @@ impl History {
         } else {
             self.world.act_at(&what, at)?;
         }
-        let branch = &mut self.branches[self.current];
-        branch.timeline.intervention(&self.world, &what);
-        branch.acts.insert(position, (at, what));
-        self.record();
+        self.record(Some(&what));
+        self.branches[self.current]
+            .acts
+            .insert(position, (at, what));
         Ok(())
     }
 
@@ -210,10 +216,7 @@ impl History {
         for position in 0..self.position() {
             let act = self.act_at(position);
             repeat(&mut world, act.clone());
-            if let Some((_, what)) = &act {
-                timeline.intervention(&world, what);
-            }
-            timeline.after(&world);
+            timeline.after(&world, act.as_ref().map(|(_, what)| what));
         }
         timeline
     }
@@ -225,15 +228,12 @@ impl History {
     }
 
     /// Records the event that has just happened at the end.
-    fn record(&mut self) {
+    fn record(&mut self, action: Option<&S::Action>) {
         let branch = &mut self.branches[self.current];
         branch.end = self.world.events();
         branch.times.push(self.world.now());
-        self.world
-            .fresh
-            .iter()
-            .for_each(|event| branch.events.push(event));
-        branch.timeline.after(&self.world);
+        branch.trace(&self.world);
+        branch.timeline.after(&self.world, action);
         if branch.end.is_multiple_of(branch.spacing) {
             branch.snapshot(&self.world);
             self.thin();
@@ -278,7 +278,7 @@ impl History {
     // ------------------------------------------------------------------ the tree
 
     /// The current branch and its ancestors, each with its last position on this line.
-    fn line(&self) -> impl Iterator<Item = (&Branch, u64)> {
+    fn line(&self) -> impl Iterator<Item = (&Branch<S>, u64)> {
         let first = (&self.branches[self.current], u64::MAX);
         std::iter::successors(Some(first), |(branch, _)| {
             let parent = branch.parent?;
@@ -288,16 +288,18 @@ impl History {
     }
 
     /// The branch on this line that a position belongs to: a fork is its own first position.
-    fn owner(&self, position: u64) -> &Branch {
+    fn owner(&self, position: u64) -> &Branch<S> {
         let owner = self.line().find(|(branch, _)| position >= branch.fork);
         owner.expect("the first branch begins at 0").0
     }
 
-    pub(crate) fn act_at(&self, position: u64) -> Option<(u64, Intervention)> {
+    /// The action that follows a position on this branch, with its time.
+    #[must_use]
+    pub fn act_at(&self, position: u64) -> Option<(u64, S::Action)> {
         self.owner(position).acts.get(&position).cloned()
     }
 
-    fn nearest(&self, position: u64) -> Option<&World> {
+    fn nearest(&self, position: u64) -> Option<&S> {
         self.line()
             .find_map(|(branch, last)| branch.nearest(position.min(last)))
     }
@@ -305,7 +307,7 @@ impl History {
     /// All branches, oldest first.
     #[must_use]
     pub fn branches(&self) -> Vec<BranchInfo> {
-        let info = |branch: &Branch| BranchInfo {
+        let info = |branch: &Branch<S>| BranchInfo {
             id: branch.id,
             parent: branch.parent,
             fork_position: branch.fork,
@@ -338,7 +340,7 @@ impl History {
 }
 
 /// Plays an event that is already recorded: the next of the world, or an intervention at its time.
-pub(crate) fn repeat(world: &mut World, act: Option<(u64, Intervention)>) {
+pub(crate) fn repeat<S: Simulation>(world: &mut S, act: Option<(u64, S::Action)>) {
     match act {
         Some((at, what)) => {
             let done = world.act_at(&what, at);

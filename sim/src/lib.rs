@@ -77,7 +77,7 @@ pub use checks::{HARM, ModelChange, Violation};
 pub use clients::{Ending, FinishedOperation};
 pub use faults::FaultCounts;
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal, heal_watched};
-pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent};
+pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent, Simulation};
 pub use intervention::{Intervention, Op};
 pub use node_events::{HostState, NodeEvent};
 pub use picture::PeerFlight;
@@ -95,7 +95,9 @@ pub use setup::{
 #[cfg(feature = "sabotage")]
 pub use setup::{HostRule, Sabotage};
 pub use shrink::{SmallerRun, shrink};
-pub use timeline::{Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Span, Timeline};
+pub use timeline::{
+    Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Note, Span, Subject, Timeline,
+};
 pub use trail::{hash_trail, hash_trail_digest};
 pub use watch::{Onlooker, Watch};
 pub use world::{CallNews, Counts, LockInput, SnapshotFiles, World};

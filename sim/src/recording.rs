@@ -25,6 +25,7 @@ use crate::text::t;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use changes::PackedSetup;
 use raftwerk_core::StableHasher;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::hash::Hasher;
@@ -45,13 +46,13 @@ const VERSION: u8 = 2;
 /// Bytes of the checksum at the end of a word.
 const SUM: usize = 4;
 
-/// A run as it was played. `S` is its setup, or a packed form of it.
+/// A run as it was played. `S` is its setup, or a packed form of it, and `A` its type of action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recording<S = Setup> {
+pub struct Recording<S = Setup, A = Intervention> {
     /// What determines the run, apart from what was done.
     pub setup: S,
     /// The run itself, then its branches, each after the one that it leaves.
-    pub branches: Vec<Line>,
+    pub branches: Vec<Line<A>>,
     /// The moment shown.
     pub here: Moment,
     /// The claimed result, if a tool found one; it is about the first branch.
@@ -63,14 +64,14 @@ pub struct Recording<S = Setup> {
 }
 
 /// One branch, from where it leaves another.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line<A = Intervention> {
     /// The branch that it leaves, by its place in the list, and the last event that both share;
     /// `None` for the first.
     pub from: Option<(usize, u64)>,
     /// What was done, in order.
-    #[serde(default)]
-    pub deeds: Vec<Deed>,
+    #[serde(default = "Vec::new")]
+    pub deeds: Vec<Deed<A>>,
     /// Remarks for the person who opens it, in order.
     #[serde(default)]
     pub remarks: Vec<Remark>,
@@ -79,16 +80,27 @@ pub struct Line {
     pub end: u64,
 }
 
+impl Default for Line {
+    fn default() -> Line {
+        Line {
+            from: None,
+            deeds: Vec::new(),
+            remarks: Vec::new(),
+            end: 0,
+        }
+    }
+}
+
 /// An intervention, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deed {
+pub struct Deed<A = Intervention> {
     /// Its own number among the events of the run; 0: it follows all events up to its time.
     #[serde(default)]
     pub event: u64,
     /// Microseconds.
     pub at: u64,
     /// The intervention.
-    pub what: Intervention,
+    pub what: A,
 }
 
 /// A moment of a run.
@@ -146,6 +158,79 @@ impl<S> Recording<S> {
     }
 }
 
+impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording<S, A> {
+    /// A URL-safe encoding with a checksum.
+    #[must_use]
+    pub fn encode(&self) -> String {
+        seal(postcard::to_allocvec(self).expect("plain data can be packed"))
+    }
+
+    /// Reverses [`Recording::encode`]. Call [`Recording::check_limits`] before replaying the result.
+    ///
+    /// # Errors
+    /// The text is damaged or has another format.
+    pub fn decode(word: &str) -> Result<Self, &'static str> {
+        postcard::from_bytes(&unseal(word)?).map_err(|_| "This build cannot read this run.")
+    }
+
+    /// Checks that the branches are consistent and, taken together, within these limits.
+    ///
+    /// # Errors
+    /// Why the recording cannot be played.
+    pub fn check_limits(&self, max_events: u64, max_actions: u64) -> Result<(), String> {
+        let (lines, count) = (&self.branches, self.branches.len());
+        let leaves = |(at, line): (usize, &Line<A>)| match line.from {
+            None => at == 0,
+            Some((parent, _)) => parent < at,
+        };
+        let ways = self.lesson.iter().flat_map(|lesson| &lesson.ways);
+        let shown = ways.map(|(branch, _)| *branch).chain([self.here.branch]);
+        let sum = |of: fn(&Line<A>) -> u64| lines.iter().map(of).fold(0, u64::saturating_add);
+        let remarks = || lines.iter().flat_map(|line| &line.remarks);
+        let long = |remark: &Remark| remark.text.chars().count() > MAX_REMARK;
+        let here = &self.here;
+        let beyond = |line: &Line<A>| {
+            let (parent, event) = line.from.unwrap_or_default();
+            lines.get(parent).is_some_and(|parent| event > parent.end)
+        };
+        let events = |line: &Line<A>| {
+            line.end
+                .saturating_sub(line.from.map_or(0, |(_, event)| event))
+        };
+        for (wrong, why) in [
+            (
+                !(1..=MAX_BRANCHES).contains(&count)
+                    || sum(|line| line.deeds.len() as u64) > max_actions,
+                "it has too many branches or actions",
+            ),
+            (sum(events) > max_events, "it has too many events"),
+            (
+                lines
+                    .iter()
+                    .any(|line| line.deeds.iter().any(|deed| deed.event > line.end))
+                    || lines
+                        .get(here.branch)
+                        .is_some_and(|line| here.event > Some(line.end))
+                    || lines.iter().any(beyond),
+                "a moment lies beyond its end",
+            ),
+            (
+                !lines.iter().enumerate().all(leaves) || shown.into_iter().any(|at| at >= count),
+                "a branch is missing",
+            ),
+            (
+                remarks().count() > MAX_REMARKS || remarks().any(long),
+                "its remarks are too many or too long",
+            ),
+        ] {
+            if wrong {
+                return Err(format!("This run cannot be played: {why}."));
+            }
+        }
+        Ok(())
+    }
+}
+
 impl Recording {
     /// A run at its start.
     #[must_use]
@@ -163,8 +248,7 @@ impl Recording {
     #[must_use]
     pub fn to_word(&self) -> String {
         let packed = self.clone().with(changes::pack(&self.setup));
-        let bytes = postcard::to_allocvec(&packed).expect("plain data can be packed");
-        format!("{VERSION}{}", seal(bytes))
+        format!("{VERSION}{}", packed.encode())
     }
 
     /// Reads a recording from its word, or from an address that contains it. Line breaks in the word
@@ -190,8 +274,7 @@ impl Recording {
     }
 
     fn unpack(word: &str) -> Result<Recording, String> {
-        let packed = postcard::from_bytes::<Recording<PackedSetup>>(&unseal(word)?);
-        let packed = packed.map_err(|_| "This build cannot read this run.")?;
+        let packed = Recording::<PackedSetup>::decode(word)?;
         let setup = changes::unpack(&packed.setup)?;
         Ok(packed.with(setup))
     }
@@ -240,55 +323,7 @@ impl Recording {
     }
 
     fn validate(&self) -> Result<(), String> {
-        let (lines, count) = (&self.branches, self.branches.len());
-        let leaves = |(at, line): (usize, &Line)| match line.from {
-            None => at == 0,
-            Some((parent, _)) => parent < at,
-        };
-        let ways = self.lesson.iter().flat_map(|lesson| &lesson.ways);
-        let shown = ways.map(|(branch, _)| *branch).chain([self.here.branch]);
-        let sum = |of: fn(&Line) -> u64| lines.iter().map(of).fold(0, u64::saturating_add);
-        let remarks = || lines.iter().flat_map(|line| &line.remarks);
-        let long = |remark: &Remark| remark.text.chars().count() > MAX_REMARK;
-        let here = &self.here;
-        let beyond = |line: &Line| {
-            let (parent, event) = line.from.unwrap_or_default();
-            lines.get(parent).is_some_and(|parent| event > parent.end)
-        };
-        let events = |line: &Line| {
-            line.end
-                .saturating_sub(line.from.map_or(0, |(_, event)| event))
-        };
-        for (wrong, why) in [
-            (
-                !(1..=MAX_BRANCHES).contains(&count)
-                    || sum(|line| line.deeds.len() as u64) > MAX_DEEDS,
-                "it has too many branches or actions",
-            ),
-            (sum(events) > MAX_POSITION, "it has too many events"),
-            (
-                lines
-                    .iter()
-                    .any(|line| line.deeds.iter().any(|deed| deed.event > line.end))
-                    || lines
-                        .get(here.branch)
-                        .is_some_and(|line| here.event > Some(line.end))
-                    || lines.iter().any(beyond),
-                "a moment lies beyond its end",
-            ),
-            (
-                !lines.iter().enumerate().all(leaves) || shown.into_iter().any(|at| at >= count),
-                "a branch is missing",
-            ),
-            (
-                remarks().count() > MAX_REMARKS || remarks().any(long),
-                "its remarks are too many or too long",
-            ),
-        ] {
-            if wrong {
-                return Err(format!("This run cannot be played: {why}."));
-            }
-        }
+        self.check_limits(MAX_POSITION, MAX_DEEDS)?;
         self.setup.validate().map_err(|wrong| {
             let wrong = wrong.join("; ");
             format!("This run cannot be played: {wrong}.")

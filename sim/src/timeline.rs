@@ -5,12 +5,14 @@
 
 mod writes;
 
+use crate::history::Simulation;
 use crate::intervention::Intervention;
 use crate::text::t;
-use crate::world::World;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
 use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::sync::Arc;
 
 /// Most spans of one lane.
 pub const MAX_SPANS: usize = 512;
@@ -85,7 +87,7 @@ pub enum LandmarkKind {
 }
 
 /// Records the timeline while the run is played for the first time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Recorder {
     timeline: Timeline,
     /// Kept apart from `timeline`, because their text depends on the reader's language.
@@ -102,43 +104,35 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     /// Starts with the current world.
-    pub fn new(world: &World) -> Recorder {
-        let timeline = Timeline {
-            end_time: world.now(),
-            ..Timeline::default()
-        };
-        let (committed, elections) = (world.committed(), world.counts().elections);
-        let mut recorder = Recorder {
-            timeline,
-            marks: Vec::new(),
-            writes: writes::Writes::default(),
-            committed,
-            elections,
-            violated: false,
+    pub fn new(world: &impl Simulation) -> Recorder {
+        let empty = Recorder {
             commit_step: 1,
-            thinned: 0,
+            ..Recorder::default()
         };
+        let mut recorder = empty.until(world);
         recorder.lanes(world);
         recorder
     }
 
     /// The same up to an earlier world, for a branch that starts there.
-    pub fn until(&self, world: &World) -> Recorder {
+    pub fn until(&self, world: &impl Simulation) -> Recorder {
         let (time, position) = (world.now(), world.events());
         let mut copy = self.clone();
         copy.timeline.end_time = time;
         copy.writes.truncate(position);
         // Many events may share a time, so their numbers decide what belongs to the branch.
         copy.marks.retain(|mark| mark.position <= position);
-        copy.timeline.lanes.truncate(world.nodes.len());
         for lane in &mut copy.timeline.lanes {
             lane.spans.retain(|span| span.position <= position);
             if let Some(last) = lane.spans.last_mut() {
                 last.to = last.to.min(time);
             }
         }
-        (copy.committed, copy.elections) = (world.committed(), world.counts().elections);
-        copy.violated = world.violation().is_some();
+        copy.timeline.lanes.retain(|lane| !lane.spans.is_empty());
+        if let Some(world) = world.as_world() {
+            (copy.committed, copy.elections) = (world.committed(), world.counts().elections);
+            copy.violated = world.violation().is_some();
+        }
         copy
     }
 
@@ -150,21 +144,28 @@ impl Recorder {
         faults.take(count).map(Mark::landmark).collect()
     }
 
-    /// Records an intervention.
-    pub fn intervention(&mut self, world: &World, what: &Intervention) {
-        if !matches!(
-            what,
-            Intervention::Ask { .. } | Intervention::Propose { .. } | Intervention::Confirm(_)
-        ) {
-            self.mark(world, Subject::Fault(what.clone()));
-        }
+    /// The last note up to an event.
+    pub fn note_until(&self, position: u64) -> Option<Landmark> {
+        let mut notes = self
+            .marks
+            .iter()
+            .filter(|mark| matches!(mark.subject, Subject::Note(_)));
+        notes
+            .rfind(|mark| mark.position <= position)
+            .map(Mark::landmark)
     }
 
     /// Records an event.
-    pub fn after(&mut self, world: &World) {
+    pub fn after<S: Simulation>(&mut self, world: &S, action: Option<&S::Action>) {
         self.timeline.end_time = world.now();
-        self.writes.record(world);
         self.lanes(world);
+        for subject in world.marks(action) {
+            self.mark(world, subject);
+        }
+        let Some(world) = world.as_world() else {
+            return;
+        };
+        self.writes.record(world);
         let (committed, elections) = (world.committed(), world.counts().elections);
         if elections > self.elections {
             let leader = world.newest_leader().unwrap_or_default();
@@ -185,18 +186,16 @@ impl Recorder {
         }
     }
 
-    fn lanes(&mut self, world: &World) {
+    fn lanes(&mut self, world: &impl Simulation) {
         let (now, position) = (world.now(), world.events());
         let lanes = &mut self.timeline.lanes;
-        let new = world.nodes.iter().skip(lanes.len());
-        lanes.extend(new.map(|node| Lane {
-            node: node.id,
-            spans: Vec::new(),
-        }));
-        for lane in lanes {
-            let Some((role, term, condition)) = world.glance(lane.node) else {
-                continue;
-            };
+        for (node, (role, term, condition)) in world.roles() {
+            let at = lanes.partition_point(|lane| lane.node < node);
+            if lanes.get(at).is_none_or(|lane| lane.node != node) {
+                let spans = Vec::new();
+                lanes.insert(at, Lane { node, spans });
+            }
+            let lane = &mut lanes[at];
             if let Some(last) = lane.spans.last_mut() {
                 last.to = now;
                 if (last.role, last.term, last.condition) == (role, term, condition) {
@@ -218,7 +217,7 @@ impl Recorder {
         }
     }
 
-    fn mark(&mut self, world: &World, subject: Subject) {
+    fn mark(&mut self, world: &impl Simulation, subject: Subject) {
         let (time, position) = (world.now(), world.events());
         let marks = &mut self.marks;
         marks.push(Mark {
@@ -255,11 +254,6 @@ impl Recorder {
     pub fn picture(&self) -> Timeline {
         let mut timeline = self.timeline.clone();
         timeline.marks = self.marks.iter().map(Mark::landmark).collect();
-        for lane in &mut timeline.lanes {
-            if let Some(last) = lane.spans.last_mut() {
-                last.to = timeline.end_time;
-            }
-        }
         timeline
     }
 
@@ -293,12 +287,36 @@ struct Mark {
     subject: Subject,
 }
 
+/// What a timeline mark stands for.
 #[derive(Clone, Debug)]
-enum Subject {
+pub enum Subject {
+    /// The entry with this index was committed.
     Commit(u64),
+    /// A fault began or ended.
     Fault(Intervention),
+    /// The check with this name failed.
     Violation(&'static str),
+    /// This node became leader.
     Leader(u64),
+    /// An event that the simulation describes itself.
+    Note(Note),
+}
+
+/// A mark whose text is rendered on demand, because the language can change during a run.
+#[derive(Clone)]
+pub struct Note(LandmarkKind, Arc<dyn Fn() -> String + Send + Sync>);
+
+impl Note {
+    /// `text` describes the event in the current language.
+    pub fn new(kind: LandmarkKind, text: impl Fn() -> String + Send + Sync + 'static) -> Note {
+        Note(kind, Arc::new(text))
+    }
+}
+
+impl fmt::Debug for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.1())
+    }
 }
 
 impl Mark {
@@ -307,6 +325,7 @@ impl Mark {
             Subject::Commit(index) => (LandmarkKind::Commit, t!("landmark.commit", index), None),
             Subject::Leader(node) => (LandmarkKind::Leader, t!("landmark.leader", node), None),
             Subject::Fault(what) => (LandmarkKind::Fault, what.to_string(), Some(what.clone())),
+            Subject::Note(Note(kind, text)) => (*kind, text(), None),
             Subject::Violation(check) => {
                 let title = crate::describe_check(check).map_or(*check, |(title, _)| title);
                 (LandmarkKind::Violation, title.to_string(), None)

@@ -117,10 +117,7 @@ impl Place {
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
         let played = hash.strip_prefix(ranges::IN_ADDRESS).map(Link::read);
-        let damaged = played
-            .clone()
-            .and_then(Result::err)
-            .map(|why| Err(why.to_string()));
+        let damaged = played.clone().and_then(Result::err).map(Err);
         let run = match (recorded.or(damaged), lesson) {
             _ if get("check").is_some() => Start::Check,
             (Some(Ok(recording)), _) => Start::Recorded(Box::new(recording)),
@@ -226,8 +223,8 @@ impl Place {
         if let Some(word) = word.filter(|_| fits) {
             address = address + IN_ADDRESS + &word;
         }
-        if let Some(link) = self.ranges.as_ref().filter(|link| link.hash.is_some()) {
-            address = address + ranges::IN_ADDRESS + &link.word();
+        if let Some(word) = self.ranges.as_ref().and_then(Link::word) {
+            address = address + ranges::IN_ADDRESS + &word;
         }
         (address, fits)
     }

@@ -32,7 +32,6 @@ use crate::frame::{self, Shared};
 use crate::hooks;
 use crate::host::{self, Host};
 use crate::page::Page;
-use crate::ranges::Source;
 use feed::Feed;
 use gloo_timers::callback::Interval;
 use lock::Lock;
@@ -96,8 +95,6 @@ pub struct App {
     stage: StageState,
     panels: Panels,
     console: ConsoleState,
-    /// The cluster behind the Ranges view.
-    source: Rc<Source>,
     lock: Lock,
     overlays: Overlays,
 }
@@ -112,7 +109,6 @@ impl Component for App {
         driver.skip_first_election();
         driver.set_calm(prefs.calm);
         let shared = Rc::new(RefCell::new(Shared::new(driver)));
-        let source = shared.borrow().ranges.clone();
         let mut app = App {
             wires: Wires::new(ctx, &shared),
             shared,
@@ -123,7 +119,6 @@ impl Component for App {
             stage: StageState::default(),
             panels: Panels::load(),
             console: ConsoleState::default(),
-            source,
             lock: Lock::default(),
             overlays: Overlays::default(),
         };
@@ -164,7 +159,7 @@ impl Component for App {
             Msg::ToastGone => self.overlays.toast = None,
             Msg::Undo(undo) => {
                 self.overlays.toast = None;
-                self.shared.borrow_mut().driver.undo(undo);
+                self.shared.borrow_mut().playback_mut().undo(undo);
                 self.jumped();
             }
             Msg::Follow => return self.follow(ctx),
@@ -221,9 +216,12 @@ impl App {
         self.feed.view.nodes.iter().map(|card| card.id).collect()
     }
 
+    fn playing(&self) -> bool {
+        self.shared.borrow().playback().is_running()
+    }
+
     fn refresh(&mut self) {
-        if !self.refresh_ranges() {
-            self.feed.refresh(&mut self.shared.borrow_mut());
-        }
+        self.refresh_ranges();
+        self.feed.refresh(&mut self.shared.borrow_mut());
     }
 }

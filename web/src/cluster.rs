@@ -5,12 +5,12 @@
 mod live;
 mod simulated;
 
+pub use simulated::Playback;
+
 use crate::action::{Action, Faults, LOCKED, ONLY_NOW};
 use crate::driver::Undo;
 use crate::live::Arrival;
 use crate::panel::{ago, moment};
-use crate::ranges::{Scene, Source};
-use crate::replicas::Replicas;
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -38,15 +38,6 @@ pub trait Cluster {
 
     /// Shows the moment of a [`Cluster::link_time`].
     fn seek_link_time(&self, time: u64) -> Arrival;
-
-    /// The content of the Ranges view.
-    fn ranges(&self, source: &Source) -> Scene;
-
-    /// The caption of the Ranges view.
-    fn latest_range_event(&self, source: &Source) -> Option<String>;
-
-    /// Maps replicas to nodes while a range is on the stage.
-    fn replicas(&self, source: &Source) -> Replicas;
 
     /// The state that the stage needs. Cheap enough to call after every event.
     fn stage_view(&self) -> Rc<ClusterView>;

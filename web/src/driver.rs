@@ -3,20 +3,25 @@
 //! The playhead is a simulated time in `[time of the last event, time of the next]`. A frame
 //! moves it by real time times speed and plays the events it passes, for at most 4 ms of work;
 //! what does not fit waits for the next frame, so a slow page is late, never wrong (`play`).
-//! `journey` jumps, `lesson` lets a lesson decide what comes next, `record` writes and reads runs.
+//! `journey` seeks. A [`Model`] adds what differs between simulations: `group` (with `pacing`, `lesson`
+//! and `record`) for a single Raft group, and `sharded` for a cluster with ranges.
 
+mod group;
 mod journey;
 mod lesson;
+mod pacing;
 mod play;
 mod record;
+mod sharded;
+
+pub use group::Group;
+pub use sharded::Sharded;
 
 use crate::replicas::Replicas;
 use crate::speed::{FASTEST, SLOWEST};
-use crate::text::t;
-use raftwerk_core::Switches;
-use raftwerk_sim::scenario::Lesson;
-use raftwerk_sim::{Claim, History, Intervention, Setup};
-use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
+use raftwerk_sim::scenario::Pace;
+use raftwerk_sim::{History, Intervention, Simulation};
+use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use web_sys::Performance;
 
@@ -29,11 +34,41 @@ pub fn real_now() -> f64 {
     CLOCK.with(|clock| clock.as_ref().map_or(0.0, Performance::now))
 }
 
+/// The parts of playback that depend on the kind of simulation. Times are in microseconds.
+pub trait Model: Sized {
+    type State: Simulation;
+
+    /// The length of a time step.
+    const TIME_STEP: f64;
+
+    /// Runs the next event if it is due by `until`.
+    fn advance(driver: &mut Driver<Self>, until: u64) -> Pace;
+
+    /// Plays a frame of this length. Returns whether there is something new to draw.
+    fn play(driver: &mut Driver<Self>, span: f64) -> bool {
+        driver.run_to(driver.playhead + span)
+    }
+
+    /// Pauses if the events just played call for it.
+    fn after_playback(_driver: &mut Driver<Self>) {}
+
+    /// Goes to the next notable event. Returns false if there is none soon.
+    fn next_landmark(driver: &mut Driver<Self>) -> bool;
+
+    /// Computes the view that [`Driver::view`] caches.
+    fn stage_view(driver: &mut Driver<Self>) -> ClusterView;
+
+    /// The complete state, including logs and keys.
+    fn full_view(driver: &Driver<Self>) -> ClusterView;
+
+    /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
+    fn intervene(driver: &mut Driver<Self>, what: Intervention) -> Result<Option<Undo>, String>;
+}
+
 /// The playground's history and its playhead.
-pub struct Driver {
-    history: History,
-    /// The lesson that is played on it.
-    lesson: Option<Lesson>,
+pub struct Driver<M: Model = Group> {
+    history: History<M::State>,
+    model: M,
     playhead: f64,
     playing: bool,
     notch: i32,
@@ -43,26 +78,18 @@ pub struct Driver {
     hurried: bool,
     calm: bool,
     calm_wait: f64,
-    /// The message whose fields are shown.
-    chosen: Option<u64>,
-    /// What a tool found in the first branch of this run.
-    claim: Option<Claim>,
     view: Rc<ClusterView>,
     /// The nodes that its members stand for, if it is the run of a range.
     pub replicas: Replicas,
 }
 
-impl Driver {
-    /// A run at its start, playing.
-    #[must_use]
-    pub fn new(setup: Setup) -> Driver {
-        let history = History::new(setup);
-        let playhead = history.now() as f64;
-        let view = Rc::new(history.stage(history.now(), None));
-        Driver {
+impl<M: Model> Driver<M> {
+    /// Starts playing at the history's position.
+    fn with(history: History<M::State>, model: M) -> Self {
+        let mut driver = Driver {
             history,
-            lesson: None,
-            playhead,
+            model,
+            playhead: 0.0,
             playing: true,
             notch: 0,
             quiet_skip: true,
@@ -70,36 +97,16 @@ impl Driver {
             hurried: false,
             calm: false,
             calm_wait: 0.0,
-            chosen: None,
-            claim: None,
             replicas: Replicas::default(),
-            view,
-        }
-    }
-
-    /// Begins another run, keeping speed and the like.
-    pub fn restart(&mut self, setup: Setup) {
-        let fresh = Driver::new(setup);
-        let (notch, quiet_skip, calm) = (self.notch, self.quiet_skip, self.calm);
-        *self = Driver {
-            notch,
-            quiet_skip,
-            calm,
-            ..fresh
+            view: Rc::default(),
         };
-    }
-
-    /// The setup of this run with other optional rules.
-    #[must_use]
-    pub fn setup_with(&self, switches: Switches) -> Setup {
-        let mut setup = self.history.setup().clone();
-        setup.switches = switches;
-        setup
+        driver.settle();
+        driver
     }
 
     /// The history, to read from.
     #[must_use]
-    pub fn history(&self) -> &History {
+    pub fn history(&self) -> &History<M::State> {
         &self.history
     }
 
@@ -107,44 +114,6 @@ impl Driver {
     #[must_use]
     pub fn view(&self) -> Rc<ClusterView> {
         self.view.clone()
-    }
-
-    /// The whole picture as of the last event. Takes a while, so not for every frame.
-    #[must_use]
-    pub fn picture(&self) -> ClusterView {
-        self.judged(self.history.view(self.playhead as u64))
-    }
-
-    /// The picture with what a tool found, if no check here has found more and it shows that event or
-    /// what follows.
-    fn judged(&self, view: ClusterView) -> ClusterView {
-        let position = self.history.position();
-        let known = |claim: &&Claim| claim.event <= position;
-        match self.claim().filter(known) {
-            Some(claim) if view.violation.is_none() => ClusterView {
-                violation: Some(ViolationView {
-                    check: claim.check.clone(),
-                    detail: claim.detail.clone(),
-                    event: claim.event,
-                }),
-                ..view
-            },
-            _ => view,
-        }
-    }
-
-    /// What a tool found in the first branch of this run.
-    #[must_use]
-    pub fn claim(&self) -> Option<&Claim> {
-        self.claim.as_ref().filter(|_| self.history.branch() == 0)
-    }
-
-    /// Adds the fields of this message to the picture.
-    pub fn choose(&mut self, message: Option<u64>) {
-        if message != self.chosen {
-            self.chosen = message;
-            self.refresh();
-        }
     }
 
     /// Simulated time shown now, microseconds.
@@ -195,24 +164,9 @@ impl Driver {
         self.skipping
     }
 
-    /// Reduced motion: play by landmarks.
-    pub fn set_calm(&mut self, calm: bool) {
-        self.calm = calm;
-    }
-
     /// Takes the picture anew, after an event or a jump.
     pub fn refresh(&mut self) {
-        let mut stage = self.history.stage(self.playhead as u64, self.chosen);
-        // Nodes may be drawn with their values.
-        for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
-            if let Some(store) = self.history.world().store(view.id) {
-                view.store = StoreView::of(store);
-            }
-        }
-        if let Some(lesson) = &mut self.lesson {
-            lesson.check_goals(&self.history);
-        }
-        self.view = Rc::new(self.judged(stage));
+        self.view = Rc::new(M::stage_view(self));
     }
 
     /// Puts the playhead on the last event played.
@@ -221,44 +175,13 @@ impl Driver {
         self.refresh();
     }
 
-    /// Intervenes now. In the past this begins a branch, as it does where a lesson goes on; then it
-    /// returns the way back. What the lesson asks for is a part of it.
-    ///
-    /// # Errors
-    /// Why it is not possible.
-    pub fn act(&mut self, what: Intervention) -> Result<Option<Undo>, String> {
-        let before = Undo {
+    /// The way back to the moment shown.
+    fn here(&self) -> Undo {
+        Undo {
             branch: self.history.branch(),
             position: self.history.position(),
             time: self.playhead as u64,
-        };
-        let mut aside = false;
-        if let Some(lesson) = &mut self.lesson {
-            if !lesson.allows(&what) {
-                return Err(t!("challenge.forbidden").to_string());
-            }
-            if lesson.accepts(&self.history, &what) {
-                self.play(true);
-                return Ok(None);
-            }
-            aside = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
         }
-        let now = (self.playhead as u64).max(self.history.now());
-        let outcome = if aside {
-            self.history.act_aside(what, now)
-        } else {
-            self.history.act(what, now)
-        };
-        if outcome.is_ok()
-            && let Some(lesson) = &mut self.lesson
-            && (aside || lesson.is_challenge())
-        {
-            let ended = lesson.check_goals(&self.history);
-            self.play(!ended);
-        }
-        self.clamp();
-        self.refresh();
-        outcome.map(|()| (self.history.branch() != before.branch).then_some(before))
     }
 }
 

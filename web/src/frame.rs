@@ -5,14 +5,14 @@
 //! measured work includes that.
 
 use crate::action::Action;
-use crate::cluster::Cluster;
-use crate::driver::{Driver, real_now};
+use crate::cluster::{Cluster, Playback};
+use crate::driver::{Driver, Sharded, real_now};
 use crate::live::Live;
-use crate::ranges::Source;
+use crate::ranges::{Link, Remote};
 use crate::spacetime::Diagram;
 use crate::stage::SharedLayer;
 use gloo_timers::callback::Timeout;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
@@ -93,8 +93,12 @@ pub struct Shared {
     pub driver: Driver,
     /// The live cluster, while live mode is on.
     pub live: Option<Live>,
-    /// The cluster of the screen of ranges.
-    pub ranges: Rc<Source>,
+    /// The simulated cluster with ranges, created on first use.
+    sharded: OnceCell<Driver<Sharded>>,
+    /// The ranges of the live cluster.
+    pub remote: Remote,
+    /// Whether the Ranges view is open.
+    pub shows_ranges: bool,
     /// What moves.
     pub layer: SharedLayer,
     /// The space-time diagram.
@@ -127,7 +131,9 @@ impl Shared {
         Shared {
             driver,
             live: None,
-            ranges: Rc::default(),
+            sharded: OnceCell::new(),
+            remote: Remote::default(),
+            shows_ranges: false,
             layer: SharedLayer::default(),
             diagram: Diagram::default(),
             stats: Stats::new(),
@@ -148,27 +154,61 @@ impl Shared {
     pub fn cluster(&self) -> &dyn Cluster {
         match &self.live {
             Some(live) => live,
-            None => &self.driver,
+            None => self.playback(),
         }
     }
 
     pub fn cluster_mut(&mut self) -> &mut dyn Cluster {
-        match &mut self.live {
-            Some(live) => live,
-            None => &mut self.driver,
+        match self.live {
+            Some(ref mut live) => live,
+            None => self.playback_mut(),
         }
     }
 
     /// The simulator, if it is on screen.
-    pub fn simulation(&self) -> Option<&Driver> {
-        self.live.is_none().then_some(&self.driver)
+    pub fn simulation(&self) -> Option<&dyn Playback> {
+        self.live.is_none().then(|| self.playback())
+    }
+
+    /// The simulation that the playback controls apply to. The other one keeps its position.
+    pub fn playback(&self) -> &dyn Playback {
+        if self.shows_ranges && self.live.is_none() {
+            self.sharded()
+        } else {
+            &self.driver
+        }
+    }
+
+    pub fn playback_mut(&mut self) -> &mut dyn Playback {
+        if self.shows_ranges && self.live.is_none() {
+            self.sharded_mut()
+        } else {
+            &mut self.driver
+        }
+    }
+
+    pub fn sharded(&self) -> &Driver<Sharded> {
+        self.sharded
+            .get_or_init(|| Driver::of_link(&Link::start("")))
+    }
+
+    pub fn sharded_mut(&mut self) -> &mut Driver<Sharded> {
+        self.sharded();
+        self.sharded.get_mut().expect("it was just initialized")
+    }
+
+    /// Replaces the simulated cluster with ranges, keeping the playback speed.
+    pub fn set_sharded(&mut self, mut driver: Driver<Sharded>) {
+        if let Some(old) = self.sharded.get() {
+            driver.set_notch(old.notch());
+        }
+        self.sharded = driver.into();
     }
 
     /// The moment to draw, microseconds on the clock of what is shown.
     #[must_use]
     pub fn now(&self) -> f64 {
-        let ranges = self.simulation().and_then(|_| self.ranges.time());
-        ranges.unwrap_or(self.cluster().time())
+        self.cluster().time()
     }
 
     /// Moves time by one frame; true when Yew has something to draw.
@@ -182,7 +222,11 @@ impl Shared {
             .0
             .borrow_mut()
             .set_live(self.cluster().capabilities().reported);
-        if self.ranges.frame(self.live.as_ref(), passed) {
+        // The stage of a live range also needs the map, to find the nodes of its replicas.
+        if let Some(live) = &self.live
+            && (self.shows_ranges || live.range().is_some())
+            && self.remote.frame(live)
+        {
             return true;
         }
         if let Some(time) = self.seek.take() {
@@ -191,7 +235,7 @@ impl Shared {
         }
         match self.live {
             Some(_) => std::mem::take(&mut self.live_changed),
-            None => self.driver.frame(passed),
+            None => self.playback_mut().frame(passed),
         }
     }
 
@@ -228,7 +272,7 @@ impl Shared {
         if let Some(skip) = self.dials.skip.cast::<Element>() {
             let _ = skip
                 .class_list()
-                .toggle_with_force("on", self.driver.skipping());
+                .toggle_with_force("on", self.playback().status().skipping);
         }
     }
 

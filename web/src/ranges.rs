@@ -8,8 +8,9 @@
 //! | `ring`, `trips` | the picture, and the writes that travel in it |
 //! | `table`, `lists` | the same in words, and the controls |
 //! | `hand_over` | splitting and merging: the controls, and the progress |
-//! | `moment`, `run`, `track`, `link` | the simulated cluster at one tick, over time, at a glance, in an address |
-//! | `remote`, `source` | the ranges of a live cluster, and what holds both |
+//! | `state`, `simulation`, `views` | the simulated cluster at one tick, as `History` records it, and as the UI shows it |
+//! | `link`, `migration` | `#ranges=` links, and the conversion of version 1 |
+//! | `remote` | the ranges of a live cluster |
 //! | `script`, `labels` | the lessons, and sentences in the reader's language |
 
 mod consequences;
@@ -17,29 +18,29 @@ mod hand_over;
 mod labels;
 mod link;
 mod lists;
-mod moment;
+mod migration;
 mod remote;
 mod ring;
-mod run;
 mod script;
-mod source;
+mod simulation;
+mod state;
 mod table;
-mod track;
 mod trips;
+mod views;
 
 pub use consequences::consequences;
-pub use link::{IN_ADDRESS, Link};
+pub use hand_over::split_main;
+pub use link::{IN_ADDRESS, Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation};
 pub use remote::{Remote, change};
-pub use run::Run;
 pub use script::{LESSONS, lesson_named};
-pub use source::Source;
+pub use state::State;
 
 use crate::action::{Action, Selection};
 use crate::text::{self, t};
-use moment::Write;
 use raftwerk_wire::figures::RangeFigures;
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use raftwerk_wire::view::NodeCondition;
+use state::Write;
 use std::rc::Rc;
 use yew::prelude::*;
 

@@ -15,8 +15,8 @@ pub struct TransportProps {
     pub playing: bool,
     /// Speed notch.
     pub notch: i32,
-    /// Whether quiet time runs faster.
-    pub quiet_skip: bool,
+    /// Whether quiet time runs faster. `None` if the simulation has no quiet time.
+    pub quiet_skip: Option<bool>,
     /// Event shown, and the last recorded one.
     pub position: (u64, u64),
     /// Whether single characters are keys, which tooltips name.
@@ -122,8 +122,7 @@ fn speed(notch: i32, props: &TransportProps) -> Html {
         let input = event.target_unchecked_into::<HtmlInputElement>();
         Action::Speed(input.value().parse().unwrap_or(0))
     });
-    let quiet = {
-        let on = props.quiet_skip;
+    let toggle = |on: bool| {
         props
             .act
             .reform(move |_: MouseEvent| Action::QuietSkip(!on))
@@ -143,8 +142,10 @@ fn speed(notch: i32, props: &TransportProps) -> Html {
             <span class="mono ratio">{ ratio(notch) }</span>
             <span class="soft gloss">
                 { t!("time.rate", span = span(rate(notch) * 1e6)) }</span>
-            <button class="toggle" aria-pressed={props.quiet_skip.to_string()} onclick={quiet}
-                title={t!("time.skip-title")}>{ t!("time.skip") }</button>
+            if let Some(on) = props.quiet_skip {
+                <button class="toggle" aria-pressed={on.to_string()} onclick={toggle(on)}
+                    title={t!("time.skip-title")}>{ t!("time.skip") }</button>
+            }
         </div>
     }
 }

@@ -2,20 +2,18 @@
 //!
 //! A branch stores only what comes after its fork; everything before belongs to its parent.
 
+use super::Simulation;
 use super::events::EventLog;
-use crate::intervention::Intervention;
 use crate::timeline::Recorder;
 use crate::world::World;
 use std::collections::BTreeMap;
 
 /// This many event times share one base.
 const GROUP: usize = 1_024;
-/// Events between two snapshots, at first.
-pub(super) const SPACING: u64 = 256;
 
 /// One branch.
 #[derive(Clone, Debug)]
-pub(super) struct Branch {
+pub(super) struct Branch<S: Simulation = World> {
     pub id: usize,
     pub parent: Option<usize>,
     /// Number of the last event shared with the parent.
@@ -26,10 +24,10 @@ pub(super) struct Branch {
     /// Number of the last recorded event.
     pub end: u64,
     /// Interventions by position, each with its time.
-    pub acts: BTreeMap<u64, (u64, Intervention)>,
+    pub acts: BTreeMap<u64, (u64, S::Action)>,
     /// Remarks by position.
     pub remarks: BTreeMap<u64, String>,
-    pub snapshots: BTreeMap<u64, World>,
+    pub snapshots: BTreeMap<u64, S>,
     pub snapshot_bytes: u64,
     /// Events between two snapshots.
     pub spacing: u64,
@@ -38,21 +36,21 @@ pub(super) struct Branch {
     pub timeline: Recorder,
 }
 
-impl Branch {
+impl<S: Simulation> Branch<S> {
     /// A branch that begins at this world.
-    pub fn new(id: usize, parent: Option<usize>, world: &World, timeline: Recorder) -> Branch {
+    pub fn new(id: usize, parent: Option<usize>, world: &S, timeline: Recorder) -> Self {
         let mut branch = Branch {
             id,
             parent,
             fork: world.events(),
             fork_time: world.now(),
-            fork_event: world.traced,
+            fork_event: world.as_world().map_or(0, |world| world.traced),
             end: world.events(),
             acts: BTreeMap::new(),
             remarks: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             snapshot_bytes: 0,
-            spacing: SPACING,
+            spacing: S::SNAPSHOT_INTERVAL,
             events: EventLog::default(),
             times: Times::default(),
             timeline,
@@ -61,10 +59,16 @@ impl Branch {
         branch
     }
 
+    /// Stores the trace events of the last step.
+    pub fn trace(&mut self, world: &S) {
+        for event in world.as_world().into_iter().flat_map(World::fresh_events) {
+            self.events.push(event);
+        }
+    }
+
     /// Stores a copy of the world.
-    pub fn snapshot(&mut self, world: &World) {
-        let mut copy = world.clone();
-        copy.forget_step();
+    pub fn snapshot(&mut self, world: &S) {
+        let copy = world.checkpoint();
         self.snapshot_bytes += copy.memory_estimate();
         self.snapshots.insert(copy.events(), copy);
     }
@@ -75,11 +79,11 @@ impl Branch {
         let (fork, spacing) = (self.fork, self.spacing);
         self.snapshots
             .retain(|position, _| *position == fork || position % spacing == 0);
-        self.snapshot_bytes = self.snapshots.values().map(World::memory_estimate).sum();
+        self.snapshot_bytes = self.snapshots.values().map(S::memory_estimate).sum();
     }
 
     /// The snapshot at or before a position.
-    pub fn nearest(&self, position: u64) -> Option<&World> {
+    pub fn nearest(&self, position: u64) -> Option<&S> {
         self.snapshots
             .range(..=position)
             .next_back()

@@ -1,7 +1,7 @@
 //! Reading a recorded run: events and their causes, landmarks, view, timeline.
 
-use super::History;
 use super::branch::Branch;
+use super::{History, Simulation};
 use crate::setup::Setup;
 use crate::timeline::{Landmark, Timeline};
 use crate::world::World;
@@ -36,20 +36,6 @@ impl History {
         }
         self.seek(position);
         false
-    }
-
-    /// Goes to the previous step with an interesting event; false if there is none.
-    pub fn previous_landmark(&mut self) -> bool {
-        let position = self.position();
-        let found = self.line().find_map(|(branch, last)| {
-            branch
-                .events
-                .landmark_before(position.min(last.saturating_add(1)))
-        });
-        if let Some(found) = found {
-            self.seek(found);
-        }
-        found.is_some()
     }
 
     fn landmark_after(&self, position: u64) -> Option<u64> {
@@ -102,10 +88,53 @@ impl History {
         read(&self.world).or_else(|| self.nearest(self.end()).and_then(read))
     }
 
+    /// The setup of the run.
+    #[must_use]
+    pub fn setup(&self) -> &Setup {
+        self.world.first.as_ref()
+    }
+
+    /// The view for a screen; `playhead` is a time between now and the next event.
+    #[must_use]
+    pub fn view(&self, playhead: u64) -> ClusterView {
+        let mut view = self.world.view(playhead);
+        let writes = &self.branches[self.current].timeline.writes;
+        view.lost = writes.lost(&view, self.position());
+        for (card, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
+            card.last_event = self.event(node.last_event);
+        }
+        view
+    }
+
+    /// The part of the view that a stage shows, with the fields of one message: cheap enough for
+    /// every frame.
+    #[must_use]
+    pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
+        self.world.stage(playhead, message)
+    }
+}
+
+impl<S: Simulation> History<S> {
+    /// Goes to the previous step with an interesting event; false if there is none.
+    pub fn previous_landmark(&mut self) -> bool {
+        let position = self.position();
+        let found = self.line().find_map(|(branch, last)| {
+            branch
+                .events
+                .landmark_before(position.min(last.saturating_add(1)))
+        });
+        let note = || self.note_until(position.checked_sub(1)?);
+        let found = found.or_else(|| Some(note()?.position));
+        if let Some(found) = found {
+            self.seek(found);
+        }
+        found.is_some()
+    }
+
     /// The last events before this position, newest last.
     #[must_use]
     pub fn recent_events(&self, count: usize) -> Vec<EventView> {
-        let last = self.world.traced;
+        let last = self.world.as_world().map_or(0, |world| world.traced);
         let first = (last + 1).saturating_sub(count as u64).max(1);
         (first..=last).filter_map(|id| self.event(id)).collect()
     }
@@ -130,17 +159,9 @@ impl History {
         0
     }
 
-    // ------------------------------------------------------------------ looking
-
-    /// The setup of the run.
-    #[must_use]
-    pub fn setup(&self) -> &Setup {
-        &self.setup
-    }
-
     /// The world at the current position.
     #[must_use]
-    pub fn world(&self) -> &World {
+    pub fn world(&self) -> &S {
         &self.world
     }
 
@@ -191,25 +212,6 @@ impl History {
         hash
     }
 
-    /// The view for a screen; `playhead` is a time between now and the next event.
-    #[must_use]
-    pub fn view(&self, playhead: u64) -> ClusterView {
-        let mut view = self.world.view(playhead);
-        let writes = &self.branches[self.current].timeline.writes;
-        view.lost = writes.lost(&view, self.position());
-        for (card, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
-            card.last_event = self.event(node.last_event);
-        }
-        view
-    }
-
-    /// The part of the view that a stage shows, with the fields of one message: cheap enough for
-    /// every frame.
-    #[must_use]
-    pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
-        self.world.stage(playhead, message)
-    }
-
     /// The whole branch in summary.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
@@ -230,5 +232,11 @@ impl History {
     pub fn memory_estimate(&self) -> u64 {
         let branches: u64 = self.branches.iter().map(Branch::memory).sum();
         branches + self.world.memory_estimate()
+    }
+
+    /// The last [`Note`](crate::Note) at or before a position.
+    #[must_use]
+    pub fn note_until(&self, position: u64) -> Option<Landmark> {
+        self.branches[self.current].timeline.note_until(position)
     }
 }

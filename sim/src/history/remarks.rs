@@ -1,9 +1,9 @@
 //! Remarks: what a person says about a moment, for others to read there.
 
-use super::History;
+use super::{History, Simulation};
 use crate::recording::{MAX_REMARK, MAX_REMARKS};
 
-impl History {
+impl<S: Simulation> History<S> {
     /// Attaches a remark to this position; an empty text removes it.
     ///
     /// # Errors

@@ -1,8 +1,9 @@
 //! From a history to its recording and back, event by event.
 
-use super::{History, MAX_POSITION};
+use super::{History, MAX_POSITION, Simulation};
 use crate::recording::{Deed, Line, Moment, Recording, Remark};
 use crate::run::{PANIC, Run};
+use crate::world::World;
 
 /// Most events between two interventions of which only the time is known.
 const MOST_EVENTS: u64 = 2_000_000;
@@ -11,8 +12,28 @@ impl History {
     /// What was set and done so far, and the current position.
     #[must_use]
     pub fn recording(&self) -> Recording {
+        self.recording_with(self.setup().clone())
+    }
+
+    /// The history of a recording, at its moment.
+    #[must_use]
+    pub fn of(recording: &Recording) -> History {
+        History::replayed(World::traced(&recording.setup), recording)
+    }
+
+    /// The history of a run, at the event of its claim, or at its end.
+    #[must_use]
+    pub fn of_run(run: &Run) -> History {
+        History::of(&run.clone().into())
+    }
+}
+
+impl<S: Simulation> History<S> {
+    /// All branches and the current position. `setup` describes the initial state.
+    #[must_use]
+    pub fn recording_with<T>(&self, setup: T) -> Recording<T, S::Action> {
         let place = |id| self.branches.iter().position(|branch| branch.id == id);
-        let line = |branch: &super::Branch| Line {
+        let line = |branch: &super::Branch<S>| Line {
             from: branch.parent.and_then(place).map(|at| (at, branch.fork)),
             deeds: (branch.acts.iter())
                 .map(|(position, (at, what))| Deed {
@@ -37,15 +58,17 @@ impl History {
                 at: self.now(),
                 hash: self.hash() as u32,
             },
-            ..Recording::new(self.setup.clone())
+            setup,
+            claim: None,
+            lesson: None,
         }
     }
 
-    /// The history of a recording, at its moment. If a core stops itself at the event of the claim,
+    /// Replays a recording from its initial state. If a core stops itself at the event of the claim,
     /// nothing is played beyond, because that would stop the caller too.
     #[must_use]
-    pub fn of(recording: &Recording) -> History {
-        let mut history = History::new(recording.setup.clone());
+    pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
+        let mut history = History::starting_at(start);
         let claim = recording.claim.as_ref();
         let stops = claim.filter(|claim| claim.check == PANIC);
         let last = stops.map_or(MAX_POSITION, |claim| claim.event);
@@ -77,13 +100,7 @@ impl History {
         history
     }
 
-    /// The history of a run, at the event of its claim, or at its end.
-    #[must_use]
-    pub fn of_run(run: &Run) -> History {
-        History::of(&run.clone().into())
-    }
-
-    fn repeat(&mut self, deeds: &[Deed], last: u64) {
+    fn repeat(&mut self, deeds: &[Deed<S::Action>], last: u64) {
         let mut before = None;
         for deed in deeds {
             match deed.event.checked_sub(1) {

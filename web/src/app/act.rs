@@ -3,6 +3,7 @@
 use super::views::View;
 use super::{App, Room, Tab};
 use crate::action::{Action, Course, Faults, Selection};
+use crate::driver::Undo;
 use crate::files;
 use crate::live::Arrival;
 use crate::page::Page;
@@ -187,6 +188,11 @@ impl App {
 
     fn intervene(&mut self, ctx: &Context<Self>, what: &Intervention) {
         let outcome = self.shared.borrow_mut().cluster_mut().intervene(what);
+        self.report(ctx, outcome);
+    }
+
+    /// Shows the outcome of an action: an error, or the branch that it started.
+    pub(super) fn report(&mut self, ctx: &Context<Self>, outcome: Result<Option<Undo>, String>) {
         match outcome {
             // The lesson itself says so, and offers the way back.
             Ok(Some(_)) if self.is_large() && self.teaches() => {}
@@ -241,6 +247,7 @@ impl App {
         self.feed.invalidate();
         {
             let mut shared = self.shared.borrow_mut();
+            shared.shows_ranges = self.router.ranges;
             shared.touch();
             let now = shared.now();
             shared.layer.0.borrow_mut().set_now(now);

@@ -3,7 +3,6 @@
 use crate::driver::real_now;
 use crate::frame::Shared;
 use crate::live::bar::Reel;
-use crate::ranges::Run;
 use crate::{hooks, replicas, timeline};
 use raftwerk_sim::{BranchInfo, Landmark, Timeline};
 use raftwerk_wire::explain::explain;
@@ -68,29 +67,13 @@ impl Feed {
         self.update(shared);
         let stale = shared
             .simulation()
-            .is_some_and(|driver| self.position.0 != driver.history().position());
+            .is_some_and(|driver| self.position.0 != driver.status().position.0);
         // Finish the remaining work even if no further event arrives.
         shared.wake = match (self.caught_up < PANES, stale) {
             (true, _) => 0.0,
             (false, true) => self.slow_at + PANEL_INTERVAL,
             (false, false) => f64::INFINITY,
         };
-    }
-
-    /// Updates the playback controls from the simulated cluster with ranges.
-    pub fn refresh_ranges(&mut self, shared: &mut Shared, run: &Run) {
-        let now = real_now();
-        (self.view, self.position) = (Rc::new(run.outline()), run.position());
-        self.slow = Pane {
-            view: self.view.clone(),
-            ..Pane::default()
-        };
-        if !run.playing || now - self.timeline_at >= TIMELINE_INTERVAL {
-            (self.timeline, self.timeline_at) = (Rc::new(run.timeline()), now);
-            (self.branches, self.hash) = (Rc::default(), hooks::hex(run.hash()).into());
-            shared.horizon = timeline::horizon(self.timeline.end_time);
-        }
-        shared.wake = f64::INFINITY;
     }
 
     fn update(&mut self, shared: &mut Shared) {
@@ -108,8 +91,8 @@ impl Feed {
         let timeline_due = all || now - self.timeline_at >= TIMELINE_INTERVAL;
         if let Some(driver) = shared.simulation().filter(|_| timeline_due) {
             self.timeline_at = now;
-            self.timeline = Rc::new(replicas.timeline(driver.history().timeline()));
-            self.branches = Rc::new(driver.history().branches());
+            self.timeline = Rc::new(replicas.timeline(driver.timeline()));
+            self.branches = Rc::new(driver.branches());
             shared.horizon = timeline::horizon(self.timeline.end_time);
             shared.touch();
             if !all {
@@ -147,9 +130,8 @@ impl Feed {
             faults: Rc::new(replicas.marks(cluster.recent_faults(LISTED_FAULTS))),
         };
         if let Some(driver) = shared.simulation() {
-            let history = driver.history();
-            self.position = (history.position(), history.end());
-            self.hash = hooks::hex(history.hash()).into();
+            self.position = driver.status().position;
+            self.hash = hooks::hex(driver.hash()).into();
         }
         let (id, at) = self.announced;
         if let Some(newest) = self

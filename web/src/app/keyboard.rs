@@ -92,7 +92,7 @@ impl App {
                 }
             }
             Wish::Faster(by) => {
-                let notch = self.notch() + by;
+                let notch = self.shared.borrow().playback().status().notch + by;
                 self.perform(ctx, Action::Speed(notch));
             }
             Wish::Menu => self.stage.menu += 1,
@@ -127,13 +127,7 @@ impl App {
                 let course = self.next_page();
                 self.perform(ctx, Action::Lesson(course));
             }
-            Wish::Lesson(true) => {
-                match self.run() {
-                    Some(mut run) => run.back_in_lesson(),
-                    None => self.shared.borrow_mut().driver.back_in_lesson(),
-                }
-                self.jumped();
-            }
+            Wish::Lesson(true) => self.execute(ctx, Action::Lesson(Course::Previous)),
         }
     }
 

@@ -79,8 +79,7 @@ impl App {
     pub(super) fn time(&self) -> Html {
         let act = &self.wires.act;
         let shared = self.shared.borrow();
-        let (driver, dials) = (&shared.driver, &shared.dials);
-        let history = driver.history();
+        let (status, dials) = (shared.playback().status(), &shared.dials);
         if !self.caps().replay {
             return html! { <>
                 <Edge pane={Pane::Time} />
@@ -90,10 +89,10 @@ impl App {
         html! { <>
             <Edge pane={Pane::Time} />
             <TimelineBar data={self.feed.timeline.clone()} branches={self.feed.branches.clone()}
-                branch={history.branch()} now={self.feed.slow.view.now} playhead={dials.playhead.clone()} act={act.clone()} />
-            <Transport playing={self.playing()} notch={self.notch()}
+                branch={status.branch} now={self.feed.slow.view.now} playhead={dials.playhead.clone()} act={act.clone()} />
+            <Transport playing={self.playing()} notch={status.notch}
                 position={self.feed.position} letters={self.prefs.letters}
-                quiet_skip={driver.quiet_skip()} hash={self.feed.hash.clone()}
+                quiet_skip={(!self.router.ranges).then_some(status.quiet_skip)} hash={self.feed.hash.clone()}
                 clock={dials.clock.clone()} skip={dials.skip.clone()} lang={text::language()} act={act.clone()} />
         </> }
     }

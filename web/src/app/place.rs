@@ -5,7 +5,7 @@
 
 use super::overlays::Toast;
 use super::{App, Msg};
-use crate::action::{Mode, Selection};
+use crate::action::{Action, Mode, Selection};
 use crate::address::{self, Place, Start};
 use crate::files::{self, Opened, Read};
 use crate::lessons;
@@ -38,10 +38,10 @@ impl App {
             } else {
                 self.stage.selection
             },
-            ranges: self
-                .router
-                .ranges
-                .then(|| self.run().map_or_else(|| Link::start(""), |run| run.link())),
+            ranges: self.router.ranges.then(|| match shared.live {
+                Some(_) => Link::start(""),
+                None => shared.sharded().link(),
+            }),
             group: match &shared.live {
                 Some(live) => live.range(),
                 None => shared
@@ -208,10 +208,10 @@ impl App {
         self.overlays.close_popovers();
         self.overlays.sharing = open;
         if open {
-            self.shared.borrow_mut().driver.play(false);
-            if let Some(mut run) = self.run() {
-                run.playing = false;
-            }
+            self.shared
+                .borrow_mut()
+                .playback_mut()
+                .navigate(&Action::Play(false));
             self.jumped();
         }
     }

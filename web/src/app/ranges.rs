@@ -3,73 +3,55 @@
 
 use super::{App, Msg, panels};
 use crate::action::{Action, Course, Mode, Selection};
+use crate::driver::Driver;
 use crate::files::Opened;
 use crate::live::Live;
 use crate::page::Page;
-use crate::ranges::{self, Link, Run, lesson_named};
+use crate::ranges::{self, Link, lesson_named};
 use crate::replicas;
 use crate::screen::Screen;
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
 use raftwerk_sim::scenario::LessonView;
 use raftwerk_wire::ranges::MAIN;
-use std::cell::RefMut;
 use yew::prelude::*;
 
 impl App {
-    /// The simulated cluster with ranges, if that is shown.
-    pub(super) fn run(&self) -> Option<RefMut<'_, Run>> {
-        (self.router.ranges && self.caps().replay).then(|| self.source.run())
-    }
-
-    /// Whether simulated time runs, in the playground or among ranges.
-    pub(super) fn playing(&self) -> bool {
-        let driver = || self.shared.borrow().driver.playing();
-        self.run().map_or_else(driver, |run| run.playing)
-    }
-
-    /// How fast.
-    pub(super) fn notch(&self) -> i32 {
-        let driver = || self.shared.borrow().driver.notch();
-        self.run().map_or_else(driver, |run| run.notch)
-    }
-
-    /// The lesson under way in either.
+    /// The lesson under way.
     pub(super) fn lesson_view(&self) -> Option<LessonView> {
-        match self.run() {
-            Some(run) => run.lesson_view(),
-            None => self.shared.borrow().simulation()?.lesson(),
+        let shared = self.shared.borrow();
+        match shared.live {
+            Some(_) => None,
+            None if self.router.ranges => shared.sharded().lesson_view(),
+            None => shared.driver.lesson(),
         }
     }
 
     /// What happened last among the ranges, if they are shown.
     pub(super) fn newest_of_ranges(&self) -> Option<String> {
-        let newest = || {
-            self.shared
-                .borrow()
-                .cluster()
-                .latest_range_event(&self.source)
+        let shared = self.shared.borrow();
+        let newest = || match &shared.live {
+            Some(live) => shared.remote.scene(live).newest(),
+            None => shared.sharded().caption(),
         };
         self.router.ranges.then(|| newest().unwrap_or_default())
     }
 
-    /// Tells the frame loop and the stage which range is shown. Returns whether the feed now shows the
-    /// simulated cluster with ranges.
-    pub(super) fn refresh_ranges(&mut self) -> bool {
+    /// Tells the stage which range is shown, and reports a rejected range change.
+    pub(super) fn refresh_ranges(&mut self) {
         let mut shared = self.shared.borrow_mut();
-        self.source.is_open.set(self.router.ranges);
-        replicas::show(&shared.cluster().replicas(&self.source));
-        let is_simulated = self.router.ranges && shared.cluster().capabilities().replay;
-        if is_simulated {
-            let mut run = self.source.run();
-            self.feed.refresh_ranges(&mut shared, &run);
-            if let Some(why) = run.refusal.take() {
-                self.wires
-                    .act
-                    .emit(Action::Toast(t!("ranges.rejected", why)));
-            }
+        replicas::show(&match &shared.live {
+            Some(live) => shared.remote.replicas(live.range()),
+            None => shared.playback().replicas(),
+        });
+        if self.router.ranges
+            && shared.live.is_none()
+            && let Some(why) = shared.sharded_mut().take_rejection()
+        {
+            self.wires
+                .act
+                .emit(Action::Toast(t!("ranges.rejected", why)));
         }
-        is_simulated
     }
 
     /// Opens or closes the screen. The run of the playground waits behind it.
@@ -95,10 +77,11 @@ impl App {
         if !self.caps().replay {
             return None;
         }
-        let (mut run, same) = Run::open(link);
-        run.playing = plays.unwrap_or(link.hash.is_none() && !link.teaches);
-        self.source.begin(run);
-        (!same).then(|| t!("app.replay-differs").to_string())
+        let mut driver = Driver::of_link(link);
+        driver.play(plays.unwrap_or(driver.playing()));
+        let warning = link.warning(driver.history().hash());
+        self.shared.borrow_mut().set_sharded(driver);
+        warning.map(String::from)
     }
 
     /// Carries out an action if it concerns the ranges; otherwise returns false.
@@ -115,59 +98,32 @@ impl App {
                     self.stage.selection,
                 ) = (true, None, Selection::Nothing);
                 self.open_ranges(&Link::start(id), None);
-                Ok(())
+                Ok(None)
             }
             Action::Cluster(Event::Change(change)) if !self.caps().replay => {
                 ranges::change(change, self.wires.act.clone());
-                Ok(())
+                Ok(None)
             }
-            _ if self.run().is_none() => return false,
+            _ if !self.router.ranges || !self.caps().replay => return false,
             Action::Lesson(Course::Begin(_)) => return false,
-            Action::Lesson(course) => self.teach_ranges(ctx, course),
-            Action::Cluster(event) => self.change_cluster(ctx, event.clone()),
-            Action::Do(what) => match Run::event(what) {
-                Some(event) => self.change_cluster(ctx, event),
-                None => Err(t!("ranges.one-group")),
-            },
+            Action::Lesson(course) => {
+                if matches!(course, Course::Leave) {
+                    self.turn(ctx, Page::Workbench);
+                }
+                let outcome = self.shared.borrow_mut().sharded_mut().teach(course);
+                outcome.map(|()| None)
+            }
+            Action::Cluster(event) => self.shared.borrow_mut().sharded_mut().change(event.clone()),
             Action::NewCluster => {
                 self.leave(ctx);
-                self.source.begin(Run::new(None));
-                Ok(())
+                self.overlays.toast = None;
+                self.open_ranges(&Link::start(""), None);
+                Ok(None)
             }
-            time => match self.source.run().travel(time) {
-                None => return false,
-                Some(true) => Ok(()),
-                Some(false) => Err(t!("app.no-landmark")),
-            },
+            _ => return false,
         };
-        if let Err(why) = outcome {
-            self.say(ctx, why.to_string(), None);
-        }
-        self.jumped();
+        self.report(ctx, outcome);
         true
-    }
-
-    fn change_cluster(&mut self, ctx: &Context<Self>, event: Event) -> Result<(), &'static str> {
-        let branches = self.source.run().would_branch(&event);
-        if branches {
-            self.leave(ctx);
-            self.say(ctx, t!("ranges.branched").to_string(), None);
-        }
-        self.source.run().act(event)
-    }
-
-    fn teach_ranges(&mut self, ctx: &Context<Self>, course: &Course) -> Result<(), &'static str> {
-        match course {
-            Course::On => return self.source.run().go_on(),
-            Course::Skip => self.source.run().hurry(),
-            Course::Return => self.source.run().return_to_lesson(),
-            Course::Leave => {
-                self.source.run().leave_lesson();
-                self.turn(ctx, Page::Workbench);
-            }
-            _ => {}
-        }
-        Ok(())
     }
 
     /// Goes to the field for a key, if the ranges are shown.
@@ -184,7 +140,7 @@ impl App {
             self.show_ranges(ctx, false);
             return self.observe(ctx, Some(name));
         }
-        let (recording, replicas) = self.source.run().group(&name);
+        let (recording, replicas) = self.shared.borrow().sharded().state().group(&name);
         self.open(ctx, Ok(Opened::Run(Box::new(recording))));
         if self.router.screen == Screen::Desk {
             self.turn(ctx, Page::Workbench);

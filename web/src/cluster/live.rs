@@ -4,8 +4,6 @@ use super::{Capabilities, Cluster};
 use crate::action::{Action, Faults};
 use crate::driver::Undo;
 use crate::live::{Arrival, Live, is_routine};
-use crate::ranges::{Scene, Source};
-use crate::replicas::Replicas;
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -48,18 +46,6 @@ impl Cluster for Live {
 
     fn seek_link_time(&self, time: u64) -> Arrival {
         self.go_to(time)
-    }
-
-    fn ranges(&self, source: &Source) -> Scene {
-        source.remote.scene(self)
-    }
-
-    fn latest_range_event(&self, source: &Source) -> Option<String> {
-        self.ranges(source).newest()
-    }
-
-    fn replicas(&self, source: &Source) -> Replicas {
-        source.remote.replicas(self.range())
     }
 
     fn stage_view(&self) -> Rc<ClusterView> {

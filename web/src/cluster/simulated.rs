@@ -2,20 +2,75 @@
 
 use super::{Capabilities, Cluster};
 use crate::action::{Action, Faults};
-use crate::driver::{Driver, Undo};
+use crate::driver::{Driver, Model, Undo};
 use crate::live::Arrival;
-use crate::ranges::{Scene, Source};
 use crate::replicas::{self, Replicas};
 use crate::text::t;
-use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_sim::{BranchInfo, Intervention, Landmark, Timeline};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
 const LISTED_EVENTS: usize = 240;
-/// The length of a time step, in microseconds.
-const TIME_STEP: f64 = 10_000.0;
 
-impl Cluster for Driver {
+/// A [`Driver`] of any model, as the frame loop and the playback controls use it.
+pub trait Playback: Cluster {
+    fn frame(&mut self, real_ms: f64) -> bool;
+    fn undo(&mut self, undo: Undo);
+    fn status(&self) -> Status;
+    fn hash(&self) -> u64;
+    fn timeline(&self) -> Timeline;
+    fn branches(&self) -> Vec<BranchInfo>;
+    fn replicas(&self) -> Replicas;
+}
+
+/// The state of the playback controls.
+pub struct Status {
+    pub notch: i32,
+    pub quiet_skip: bool,
+    pub skipping: bool,
+    pub branch: usize,
+    /// The numbers of the current and the last event.
+    pub position: (u64, u64),
+}
+
+impl<M: Model> Playback for Driver<M> {
+    fn frame(&mut self, real_ms: f64) -> bool {
+        self.frame(real_ms)
+    }
+
+    fn undo(&mut self, undo: Undo) {
+        self.undo(undo);
+    }
+
+    fn status(&self) -> Status {
+        let history = self.history();
+        Status {
+            notch: self.notch(),
+            quiet_skip: self.quiet_skip(),
+            skipping: self.skipping(),
+            branch: history.branch(),
+            position: (history.position(), history.end()),
+        }
+    }
+
+    fn hash(&self) -> u64 {
+        self.history().hash()
+    }
+
+    fn timeline(&self) -> Timeline {
+        self.history().timeline()
+    }
+
+    fn branches(&self) -> Vec<BranchInfo> {
+        self.history().branches()
+    }
+
+    fn replicas(&self) -> Replicas {
+        self.replicas.clone()
+    }
+}
+
+impl<M: Model> Cluster for Driver<M> {
     fn capabilities(&self) -> Capabilities {
         Capabilities::SIMULATED
     }
@@ -48,24 +103,12 @@ impl Cluster for Driver {
         Arrival::NotTime
     }
 
-    fn ranges(&self, source: &Source) -> Scene {
-        source.run().scene()
-    }
-
-    fn latest_range_event(&self, source: &Source) -> Option<String> {
-        source.run().newest()
-    }
-
-    fn replicas(&self, _: &Source) -> Replicas {
-        self.replicas.clone()
-    }
-
     fn stage_view(&self) -> Rc<ClusterView> {
         self.view()
     }
 
     fn full_view(&self) -> ClusterView {
-        self.picture()
+        M::full_view(self)
     }
 
     fn listed_events(&self) -> Vec<EventView> {
@@ -90,8 +133,7 @@ impl Cluster for Driver {
 
     fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String> {
         let replicas = replicas::shown();
-        self.act(replicas.deed(what)?)
-            .map_err(|why| replicas.text(&why))
+        M::intervene(self, replicas.deed(what)?).map_err(|why| replicas.text(&why))
     }
 
     fn navigate(&mut self, action: &Action) -> Arrival {
@@ -111,8 +153,8 @@ impl Cluster for Driver {
             Seek(position) => self.seek(position),
             Start => self.seek(0),
             Action::End => self.seek_end(),
-            Action::BackTime => self.shift(-TIME_STEP),
-            Action::ForwardTime => self.shift(TIME_STEP),
+            Action::BackTime => self.shift(-M::TIME_STEP),
+            Action::ForwardTime => self.shift(M::TIME_STEP),
             Action::SeekTime(time) => self.seek_time(time),
             Action::Branch(branch) => self.switch(branch),
             Action::TogglePlay => self.play(!self.playing()),

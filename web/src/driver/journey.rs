@@ -1,21 +1,12 @@
 //! Jumps through a history: by events, by interesting events, to a moment, to another branch.
 
-use super::{Driver, Undo};
+use super::{Driver, Model, Undo};
 use raftwerk_sim::scenario::Pace;
 
-/// Bounds the search for a first leader.
-const MAX_ELECTION_EVENTS: u64 = 1_000;
+/// How far ahead to search for a notable event, in simulated microseconds.
+const SEARCH_LIMIT: u64 = 10_000_000;
 
-impl Driver {
-    /// Advances a new run to its first leader. The election stays on the timeline.
-    pub fn skip_first_election(&mut self) {
-        while self.history.world().leaders().next().is_none()
-            && self.history.position() < MAX_ELECTION_EVENTS
-            && self.history.forward()
-        {}
-        self.settle();
-    }
-
+impl<M: Model> Driver<M> {
     /// Back one event.
     pub fn back(&mut self) -> bool {
         let moved = self.history.back();
@@ -25,7 +16,7 @@ impl Driver {
 
     /// Forward one event.
     pub fn forward(&mut self) -> bool {
-        let moved = self.one(u64::MAX) != Pace::Later;
+        let moved = M::advance(self, u64::MAX) != Pace::Later;
         self.settle();
         moved
     }
@@ -39,13 +30,20 @@ impl Driver {
 
     /// To the next interesting event.
     pub fn next_landmark(&mut self) -> bool {
-        let moved = if self.lesson.is_none() {
-            self.history.next_landmark()
-        } else {
-            self.next_of_lesson()
-        };
+        let moved = M::next_landmark(self);
         self.settle();
         moved
+    }
+
+    /// Steps until a condition holds or a lesson pauses. Returns false if neither happens soon.
+    pub(super) fn step_until(&mut self, found: impl Fn(&Self) -> bool) -> bool {
+        let until = self.history.now() + SEARCH_LIMIT;
+        loop {
+            match M::advance(self, until) {
+                Pace::Played if !found(self) => {}
+                pace => return pace != Pace::Later,
+            }
+        }
     }
 
     /// To an event number.

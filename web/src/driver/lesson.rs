@@ -8,8 +8,6 @@ use raftwerk_sim::Setup;
 use raftwerk_sim::scenario::{File, Lesson, LessonView, Pace};
 use std::sync::Arc;
 
-/// How far the next interesting event of a lesson is looked for (simulated microseconds).
-const LANDMARK_LIMIT: u64 = 10_000_000;
 /// *Skip* plays this much faster: the longest way to the next text takes a quarter of a second.
 const HURRY: f64 = 32.0;
 
@@ -36,7 +34,7 @@ impl Driver {
             Course::Skip => self.hurry(),
             Course::Previous => self.back_in_lesson(),
             Course::Return => self.return_to_lesson(),
-            Course::Leave => self.lesson = None,
+            Course::Leave => self.model.lesson = None,
         }
         Ok(())
     }
@@ -49,7 +47,7 @@ impl Driver {
         let (lesson, history) = Lesson::begin(file)?;
         self.restart(history.setup().clone());
         self.history = history;
-        self.lesson = Some(lesson);
+        self.model.lesson = Some(lesson);
         self.play(false);
         self.settle();
         Ok(())
@@ -58,27 +56,27 @@ impl Driver {
     /// What the lesson under way shows here.
     #[must_use]
     pub fn lesson(&self) -> Option<LessonView> {
-        let lesson = self.lesson.as_ref()?;
+        let lesson = self.model.lesson.as_ref()?;
         Some(lesson.view(&self.history, text::language()))
     }
 
     /// What a figure of the paper calls the nodes of this lesson.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        let lesson = self.lesson.as_ref();
+        let lesson = self.model.lesson.as_ref();
         lesson.map_or(Vec::new(), |lesson| lesson.names().to_vec())
     }
 
     /// Chooses an answer to the question of the lesson.
     fn choose_answer(&mut self, choice: usize) {
-        if let Some(lesson) = &mut self.lesson {
+        if let Some(lesson) = &mut self.model.lesson {
             lesson.choose(&self.history, choice);
         }
     }
 
     /// Goes on with the lesson; what it asks the reader to do is done.
     fn go_on(&mut self) {
-        if let Some(lesson) = &mut self.lesson {
+        if let Some(lesson) = &mut self.model.lesson {
             lesson.do_deed();
         }
         self.play(true);
@@ -94,7 +92,7 @@ impl Driver {
     /// # Errors
     /// Why that is not possible.
     fn take_way(&mut self, name: &str) -> Result<(), String> {
-        if let Some(lesson) = &mut self.lesson {
+        if let Some(lesson) = &mut self.model.lesson {
             lesson.take(&mut self.history, name)?;
         }
         self.settle();
@@ -104,7 +102,7 @@ impl Driver {
 
     /// Goes back to the branch of the lesson, to its end.
     fn return_to_lesson(&mut self) {
-        if let Some(branch) = self.lesson.as_ref().map(Lesson::branch) {
+        if let Some(branch) = self.model.lesson.as_ref().map(Lesson::branch) {
             self.play(false);
             self.history.switch(branch);
             self.seek_end();
@@ -112,9 +110,10 @@ impl Driver {
     }
 
     /// Back to the text before, or to the first one.
-    pub fn back_in_lesson(&mut self) {
+    fn back_in_lesson(&mut self) {
         self.play(false);
         if let Some(position) = self
+            .model
             .lesson
             .as_ref()
             .map(|lesson| lesson.before(&self.history))
@@ -126,46 +125,20 @@ impl Driver {
     /// Where a lesson takes the playhead in so many microseconds at normal speed.
     pub(super) fn paced(&self, by: f64) -> Option<f64> {
         let by = if self.hurried { by * HURRY } else { by };
-        let lesson = self.lesson.as_ref()?;
+        let lesson = self.model.lesson.as_ref()?;
         let at = lesson.reach(&self.history, self.playhead as u64, by as u64)?;
         Some(at as f64)
     }
 
     /// One event at or before a time, by the lesson if there is one.
     pub(super) fn one(&mut self, until: u64) -> Pace {
-        let paced = self.lesson.as_mut();
+        let paced = self.model.lesson.as_mut();
         match paced.map_or(Pace::Free, |lesson| {
             lesson.advance(&mut self.history, until)
         }) {
             Pace::Free if self.history.run_until(until, 1) == 1 => Pace::Played,
             Pace::Free => Pace::Later,
             pace => pace,
-        }
-    }
-
-    /// At most so many events at or before a time: how many there were, and whether the lesson has
-    /// something to read here.
-    pub(super) fn several(&mut self, until: u64, most: u64) -> (u64, bool) {
-        if self.lesson.is_none() {
-            return (self.history.run_until(until, most), false);
-        }
-        for played in 0..most {
-            match self.one(until) {
-                Pace::Played => {}
-                pace => return (played, pace == Pace::Stop),
-            }
-        }
-        (most, false)
-    }
-
-    /// To the next interesting event of a lesson, or to what it says before.
-    pub(super) fn next_of_lesson(&mut self) -> bool {
-        let until = self.history.now() + LANDMARK_LIMIT;
-        loop {
-            match self.one(until) {
-                Pace::Played if !self.at_landmark() => {}
-                pace => return pace != Pace::Later,
-            }
         }
     }
 }

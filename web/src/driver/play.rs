@@ -1,26 +1,19 @@
-//! Time that runs: what one animation frame plays, how far quiet time is skipped, and where the
-//! clock stops by itself.
+//! Playback: the events that one animation frame runs.
 
-use super::{Driver, real_now};
-use crate::message;
+use super::{Driver, Model, real_now};
 use crate::speed::rate;
 use raftwerk_sim::scenario::Pace;
-use raftwerk_wire::view::NodeCondition;
 
 /// Work on the simulation in one frame (milliseconds).
-const BUDGET: f64 = 4.0;
+pub(super) const BUDGET: f64 = 4.0;
 /// Events played between two looks at the clock.
 const BATCH: u64 = 16;
 /// A longer gap between frames (a hidden tab) counts as this much (milliseconds).
 const LONGEST_FRAME: f64 = 100.0;
-/// Quiet time runs this much faster.
-const QUIET_FACTOR: f64 = 20.0;
 /// With reduced motion the run goes from landmark to landmark this often (milliseconds).
 const CALM_STEP: f64 = 1_200.0;
-/// How many of the newest events are looked at for a landmark after one step.
-const CALM_LOOK: usize = 8;
 
-impl Driver {
+impl<M: Model> Driver<M> {
     /// One animation frame; true when an event happened.
     pub fn frame(&mut self, real_ms: f64) -> bool {
         if !self.playing {
@@ -34,60 +27,8 @@ impl Driver {
             }
             (self.calm_wait, real_ms) = (0.0, CALM_STEP);
         }
-        let mut left = real_ms * 1_000.0 * rate(self.notch);
-        self.skipping = false;
-        if let Some(target) = self.paced(left) {
-            return self.run_to(target);
-        }
-        if self.calm {
-            return self.calm_step();
-        }
-        if self.quiet_skip
-            && let Some(until) = self.quiet_until()
-            && until > self.playhead
-        {
-            let leap = (left * QUIET_FACTOR).min(until - self.playhead);
-            self.playhead += leap;
-            left -= leap / QUIET_FACTOR;
-            self.skipping = true;
-        }
-        self.run_to(self.playhead + left.max(0.0))
-    }
-
-    /// To the next interesting event, or two heartbeats further when nothing happens.
-    fn calm_step(&mut self) -> bool {
-        let until = self.history.now() + 2 * self.history.setup().timing.heartbeat.0;
-        let (begun, since) = (real_now(), self.history.position());
-        let mut played = false;
-        let mut pace = self.one(until);
-        while pace == Pace::Played {
-            played = true;
-            if self.at_landmark() || real_now() - begun > BUDGET {
-                break;
-            }
-            pace = self.one(until);
-        }
-        if !played && pace != Pace::Stop {
-            // Nothing at all for two heartbeats: the next event, whatever it is.
-            pace = self.one(u64::MAX);
-            played = pace == Pace::Played;
-        }
-        if pace == Pace::Stop {
-            self.playing = false;
-        }
-        self.stop_at_remark(since);
-        self.stop_at_violation();
-        self.settle();
-        played || pace == Pace::Stop
-    }
-
-    /// Whether the last event is an interesting one.
-    pub(super) fn at_landmark(&self) -> bool {
-        let position = self.history.position();
-        let newest = self.history.recent_events(CALM_LOOK);
-        newest
-            .iter()
-            .any(|e| e.step == position && e.event.kind.is_landmark())
+        let left = real_ms * 1_000.0 * rate(self.notch);
+        M::play(self, left)
     }
 
     /// Plays events up to a time, within the budget of a frame.
@@ -115,50 +56,31 @@ impl Driver {
         self.clamp();
         if played > 0 || narrated {
             self.stop_at_remark(since);
-            self.stop_at_violation();
+            M::after_playback(self);
             self.refresh();
         }
         played > 0 || narrated
     }
 
-    /// Stops the clock at the event at which a check fails for the first time. A lesson has stops of its
-    /// own.
-    fn stop_at_violation(&mut self) {
-        if self.lesson.as_ref().map(|lesson| lesson.branch()) == Some(self.history.branch()) {
-            return;
-        }
-        let found = self.history.world().violation().map(|found| found.event);
-        if let (Some(event), None) = (found, &self.view.violation) {
-            self.playing = false;
-            self.skipping = false;
-            self.history.seek(event);
-            self.playhead = self.history.now() as f64;
-        }
-    }
-
-    /// Until when nothing is in flight and no timer is close to its end; `None`: not quiet.
-    fn quiet_until(&self) -> Option<f64> {
-        if message::all(&self.view).any(|message| !message.held) {
-            return None;
-        }
-        let margin = self.history.setup().timing.election_min.0 as f64 / 50.0;
-        let mut until = self.history.next_time()? as f64;
-        for card in self
-            .view
-            .nodes
-            .iter()
-            .filter(|card| card.condition == NodeCondition::Up)
-        {
-            let Some(view) = &card.view else { continue };
-            let offset = self.view.now as f64 - view.clock as f64;
-            for timer in [view.election, view.heartbeat, view.check_quorum]
-                .into_iter()
-                .flatten()
-            {
-                until = until.min(timer.due as f64 + offset - margin);
+    /// Runs at most `most` events up to a time. Returns their number, and whether a lesson paused.
+    fn several(&mut self, until: u64, most: u64) -> (u64, bool) {
+        for played in 0..most {
+            match M::advance(self, until) {
+                Pace::Played => {}
+                pace => return (played, pace == Pace::Stop),
             }
         }
-        Some(until)
+        (most, false)
+    }
+
+    /// Stops the clock at the first remark after an event, if it was reached.
+    pub(super) fn stop_at_remark(&mut self, since: u64) {
+        let next = self.history.remark_after(since);
+        if let Some(at) = next.filter(|at| *at <= self.history.position()) {
+            (self.playing, self.skipping) = (false, false);
+            self.history.seek(at);
+            self.playhead = self.history.now() as f64;
+        }
     }
 
     pub(super) fn clamp(&mut self) {

@@ -12,8 +12,8 @@ impl Driver {
     pub fn recording(&self) -> Recording {
         let mut recording = self.history.recording();
         recording.here.at = self.playhead as u64;
-        recording.claim = self.claim.clone();
-        let lesson = self.lesson.as_ref();
+        recording.claim = self.model.claim.clone();
+        let lesson = self.model.lesson.as_ref();
         recording.lesson = lesson.and_then(|lesson| lesson.progress(&self.history));
         recording
     }
@@ -24,16 +24,6 @@ impl Driver {
     /// It is too long, or there are too many.
     pub fn remark(&mut self, text: &str) -> Result<(), String> {
         self.history.remark(text)
-    }
-
-    /// Stops the clock at the first remark after an event, if it was reached.
-    pub(super) fn stop_at_remark(&mut self, since: u64) {
-        let next = self.history.remark_after(since);
-        if let Some(at) = next.filter(|at| *at <= self.history.position()) {
-            (self.playing, self.skipping) = (false, false);
-            self.history.seek(at);
-            self.playhead = self.history.now() as f64;
-        }
     }
 
     /// Shows a recording, stopped at its moment. Returns what there is to say about it.
@@ -49,10 +39,10 @@ impl Driver {
         // A claim holds only if this is the same run.
         let claim = recording.claim.as_ref();
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
-        self.claim = claim.cloned();
+        self.model.claim = claim.cloned();
         if let Some(saved) = &recording.lesson {
             let resume = |file| Lesson::resume(file, saved, &mut self.history);
-            self.lesson = lessons::editions(&saved.lesson).find_map(resume);
+            self.model.lesson = lessons::editions(&saved.lesson).find_map(resume);
         }
         self.refresh();
         let same = recording.claim.is_some() == claim.is_some()
@@ -60,7 +50,7 @@ impl Driver {
         if !same {
             return Some(t!("app.replay-differs").to_string());
         }
-        if recording.lesson.is_some() && self.lesson.is_none() {
+        if recording.lesson.is_some() && self.model.lesson.is_none() {
             return Some(t!("app.lesson-changed").to_string());
         }
         // What a tool found is said once, where it happened.

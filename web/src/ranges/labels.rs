@@ -30,8 +30,6 @@ pub fn action_label(event: &Event) -> String {
             Some(node) => t!("ranges.do-isolate", node),
             None => t!("ranges.do-heal").to_string(),
         },
-        Event::Change(RangeChange::Move { .. }) | Event::Load(_) => {
-            unreachable!("the UI has no control for this event")
-        }
+        _ => unreachable!("the UI has no control for this event"),
     }
 }

@@ -1,33 +1,34 @@
-//! A run of the simulated cluster as one word in an address: how it began, what was done, and the
-//! moment shown. The word has the checksum of every other run.
+//! `#ranges=` links: a [`Recording`] of the cluster with ranges.
 
 use super::hand_over::{merge, split, split_main};
-use super::moment::write;
-use super::run::{LONGEST, MOST_DEEDS};
+use super::migration;
 use super::script::{Lesson, lesson_named};
+use super::simulation::MAX_TICKS;
+use super::state::{State, write};
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{seal, unseal};
+use raftwerk_sim::{History, Recording, unseal};
 use raftwerk_wire::ranges::RangeChange;
+use serde::{Deserialize, Serialize};
 
 /// Precedes the word in an address.
 pub const IN_ADDRESS: &str = "#ranges=";
-/// The first field of every word.
-const VERSION: &str = "1";
-/// Separates the fields of a line. The fields of the page drop control characters.
+/// Limits for all branches together. They bound the length of a link and the time to open it.
+pub const MAX_ACTIONS: u64 = 200;
+pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
+/// The first character of a word. Version 1 words begin with `M`.
+const VERSION: char = '2';
+/// Separates the fields of an action. The UI's inputs drop control characters.
 const BETWEEN: &str = "\t";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Link {
-    /// The lesson that it began as, and whether that is still being followed.
+    /// The lesson that the run began with, and whether the reader still follows it.
     pub origin: Option<&'static Lesson>,
     pub teaches: bool,
-    pub deeds: Vec<(u64, Event)>,
-    /// The tick shown, and the last one that was played.
-    pub tick: u64,
-    pub end: u64,
-    /// The lower half of the hash of that moment; `None`: the link only names a start.
-    pub hash: Option<u32>,
+    /// `None` if the link only names a start. Its setup stores `origin` and `teaches`.
+    pub run: Option<Recording<(String, bool), Operation>>,
+    is_migrated: bool,
 }
 
 impl Link {
@@ -38,10 +39,20 @@ impl Link {
         Link {
             origin,
             teaches: origin.is_some(),
-            deeds: Vec::new(),
-            tick: 0,
-            end: 0,
-            hash: None,
+            run: None,
+            is_migrated: false,
+        }
+    }
+
+    /// A link to the current position of a run.
+    #[must_use]
+    pub fn to(history: &History<State>, teaches: bool) -> Link {
+        let lesson = history.world().lesson.map_or("", |it| it.id);
+        let run = Some(history.recording_with((lesson.to_string(), teaches)));
+        Link {
+            teaches,
+            run,
+            ..Link::start(lesson)
         }
     }
 
@@ -52,47 +63,67 @@ impl Link {
     }
 
     #[must_use]
-    pub fn word(&self) -> String {
-        let (origin, teaches) = (self.origin.map_or("", |it| it.id), u8::from(self.teaches));
-        let (tick, end, hash) = (self.tick, self.end, self.hash.unwrap_or(0));
-        let mut text = format!("{VERSION}\t{origin}\t{teaches}\t{tick}\t{end}\t{hash}");
-        for (tick, deed) in &self.deeds {
-            text += &format!("\n{tick}\t{}", fields(deed));
-        }
-        seal(text.into_bytes())
+    pub fn word(&self) -> Option<String> {
+        Some(format!("{VERSION}{}", self.run.as_ref()?.encode()))
     }
 
-    /// Reads a word. Signs after it, as mail programs add them, do no harm.
+    /// Reads a word, ignoring any punctuation that a mail client appended.
     ///
     /// # Errors
-    /// What is wrong with it, in a sentence or two.
-    pub fn read(word: &str) -> Result<Link, &'static str> {
+    /// Why the link cannot be opened.
+    pub fn read(word: &str) -> Result<Link, String> {
         let is_sign = |one: char| !one.is_ascii_alphanumeric() && one != '-' && one != '_';
-        let bytes = unseal(word.split(is_sign).next().unwrap_or_default())?;
-        Link::parse(&String::from_utf8_lossy(&bytes)).ok_or(t!("ranges.unsupported-link"))
+        let word = word.split(is_sign).next().unwrap_or_default();
+        let unsupported = t!("ranges.unsupported-link");
+        let run = match word.chars().next() {
+            Some(VERSION) => Recording::decode(&word[1..])?,
+            Some('3'..='9') => return Err(unsupported.to_string()),
+            _ => migration::convert(&String::from_utf8_lossy(&unseal(word)?)).ok_or(unsupported)?,
+        };
+        run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)?;
+        let (lesson, teaches) = &run.setup;
+        let origin = lesson_named(lesson);
+        if origin.is_none() && !lesson.is_empty() {
+            return Err(unsupported.to_string());
+        }
+        Ok(Link {
+            origin,
+            teaches: *teaches && origin.is_some(),
+            run: Some(run),
+            is_migrated: !word.starts_with(VERSION),
+        })
     }
 
-    fn parse(text: &str) -> Option<Link> {
-        let mut lines = text.split('\n');
-        let first: Vec<&str> = lines.next()?.split(BETWEEN).collect();
-        let [VERSION, origin, teaches, tick, end, hash] = first[..] else {
-            return None;
-        };
-        let mut link = Link::start(origin);
-        link.teaches &= teaches == "1";
-        (link.tick, link.end) = (number(tick)?, number(end)?);
-        link.hash = Some(number(hash)? as u32);
-        for line in lines {
-            let (tick, deed) = line.split_once(BETWEEN)?;
-            link.deeds.push((number(tick)?, event(deed)?));
+    /// Warns if the replay, which led to this hash, may not be what the link's author saw.
+    #[must_use]
+    pub fn warning(&self, hash: u64) -> Option<&'static str> {
+        if self.is_migrated {
+            return Some(t!("ranges.migrated-link"));
         }
-        let is_known = origin.is_empty() || link.origin.is_some();
-        let fits = link.tick <= link.end && link.end <= LONGEST && link.deeds.len() <= MOST_DEEDS;
-        (is_known && fits).then_some(link)
+        (self.run.as_ref()?.here.hash != hash as u32).then(|| t!("app.replay-differs"))
     }
 }
 
-fn number(text: &str) -> Option<u64> {
+/// An action that the UI offers. Its text encoding keeps links valid when [`Event`] changes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Operation(pub Event);
+
+impl From<Operation> for String {
+    fn from(operation: Operation) -> String {
+        fields(&operation.0)
+    }
+}
+
+impl TryFrom<String> for Operation {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Operation, Self::Error> {
+        event(&text).map(Operation).ok_or("unknown action")
+    }
+}
+
+pub(super) fn number(text: &str) -> Option<u64> {
     text.parse().ok()
 }
 
@@ -120,15 +151,13 @@ fn fields(event: &Event) -> String {
         Event::Freeze(node) => ('z', vec![*node]),
         Event::Start(node) => ('s', vec![*node]),
         Event::CutOff(nodes) => ('i', nodes.clone()),
-        Event::Change(RangeChange::Move { .. }) | Event::Load(_) => {
-            unreachable!("the page has no control for it")
-        }
+        _ => unreachable!("the UI has no control for this event"),
     };
     let append = |text: String, node: &u64| format!("{text}\t{node}");
     nodes.iter().fold(letter.to_string(), append)
 }
 
-fn event(text: &str) -> Option<Event> {
+pub(super) fn event(text: &str) -> Option<Event> {
     let fields: Vec<&str> = text.split(BETWEEN).collect();
     let node = || number(fields.get(1)?);
     Some(match fields[..] {
@@ -154,19 +183,30 @@ fn event(text: &str) -> Option<Event> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftwerk_sim::seal;
 
     #[test]
     fn a_link_that_was_cut_or_made_up_is_refused() {
-        let word = Link::start("scaling").word();
+        let history = History::starting_at(State::new(lesson_named("scaling")));
+        let mut link = Link::to(&history, true);
+        let word = link.word().unwrap();
         assert!(Link::read(&format!("{word}).")).unwrap().teaches);
         for length in 0..word.len() {
             assert!(Link::read(&word[..length]).unwrap_err().contains("damaged"));
         }
+        link.run.as_mut().unwrap().branches[0].end = MAX_RECORDED_TICKS + 1;
+        assert!(
+            Link::read(&link.word().unwrap())
+                .unwrap_err()
+                .contains("too many events")
+        );
         for text in [
             "2\t\t0\t0\t0\t0",
             "1\tother\t1\t0\t0\t0",
             "1\t\t0\t0\t99999999\t0",
-            "1\t\t0\t0\t0\t0\n0\tq",
+            "1\t\t0\t0\t9\t0\n0\tq",
+            "1\t\t0\t0\t9\t0\n9\tj",
+            "1\t\t0\t0\t9\t0\n5\tj\n5\tj",
         ] {
             assert!(Link::read(&seal(text.into())).is_err(), "{text}");
         }

@@ -1,7 +1,7 @@
 //! What the workbench adds to picture and table: the controls, the nodes, and the decisions.
 
 use super::Board;
-use super::moment::write;
+use super::state::write;
 use crate::action::{Action, Selection};
 use crate::text::{self, t};
 use raftwerk_sim::ranges::Event;

@@ -2,7 +2,7 @@
 //! ten minutes are kept, so that the timeline of Live also moves this screen.
 
 use super::Scene;
-use super::moment::{AT_LEADER, COPIED, Write, hand_over};
+use super::state::{AT_LEADER, COPIED, Write, hand_over};
 use crate::action::Action;
 use crate::console::figures;
 use crate::driver::real_now;

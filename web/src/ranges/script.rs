@@ -2,7 +2,7 @@
 //! next begins when the cluster has come to rest. A test checks what the texts claim.
 
 use super::hand_over::split;
-use super::moment::write;
+use super::state::write;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::RangeChange;
 
@@ -130,10 +130,10 @@ pub static LESSONS: [Lesson; 2] = [
 
 #[cfg(test)]
 mod tests {
-    use super::super::run::Run;
-
     use super::*;
-    use crate::action::Action;
+    use crate::action::Course;
+    use crate::driver::{Driver, Sharded};
+    use crate::ranges::Link;
 
     #[test]
     fn the_lessons_show_what_they_say_at_any_pace_of_reading() {
@@ -161,26 +161,26 @@ mod tests {
         for (lesson, claims) in LESSONS.iter().zip(claims) {
             assert_eq!(lesson.scenes.len(), claims.len());
             for pause in [0, 7, 33, 200] {
-                let mut run = Run::new(Some(lesson));
+                let mut run = Driver::of_link(&Link::start(lesson.id));
                 for (scene, claim) in claims.iter().enumerate() {
-                    assert_eq!(run.now.progress.scene, scene, "{}", lesson.id);
+                    assert_eq!(run.state().progress.scene, scene, "{}", lesson.id);
                     let seen = facts(&run);
                     assert_eq!(seen[..4], claim[..4], "{} at {scene}", lesson.id);
                     assert!(seen[4] >= claim[4], "{} at {scene}", lesson.id);
                     let is_splitting = (lesson.id, scene) == ("partitioned-store", 6);
                     assert_eq!(run.scene().copying().is_some(), is_splitting);
 
-                    run.travel(&Action::Seek(run.now.tick + pause));
-                    run.go_on().unwrap();
-                    run.hurry();
+                    (0..pause).for_each(|_| assert!(run.forward()));
+                    run.teach(&Course::On).unwrap();
+                    run.teach(&Course::Skip).unwrap();
                 }
-                run.now.cluster.finish().unwrap();
+                run.state().cluster.clone().finish().unwrap();
             }
         }
     }
 
-    fn facts(run: &Run) -> [usize; 5] {
-        let (cluster, view) = (&run.now.cluster, run.now.cluster.view());
+    fn facts(run: &Driver<Sharded>) -> [usize; 5] {
+        let (cluster, view) = (&run.state().cluster, run.state().cluster.view());
         let nodes = || cluster.nodes().map(|(id, _)| id);
         let loads = || nodes().map(|id| view.map.held_by(id).count());
         let leads = |id: &u64| {

@@ -3,8 +3,8 @@
 //! travels backwards. It waits at the ring while its range has no leader, and at the leader until it is
 //! acknowledged. A key that is handed over takes the same way, but sets out from the leader of its source.
 
-use super::moment::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::ring::{Arc, RING, point, shortened};
+use super::state::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::{Board, Owner, name_of};
 use yew::prelude::*;
 

@@ -51,7 +51,7 @@ async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
 }
 
 #[tokio::test]
-async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<()> {
+async fn share_reload_and_branches_give_the_same_run_at_the_same_moment() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.click("#ranges-join").await?;
     press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
@@ -77,7 +77,7 @@ async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<
     browser.wait_for("return !window.old").await?;
     shows_hash(&browser, &moving).await?;
 
-    // A deed in the past begins another way, and Back leads to the old one.
+    // An action in the past starts a branch, and the original is kept.
     browser.press("Home").await?;
     browser
         .wait_for("return !document.querySelector('[data-machine=\"4\"]')")
@@ -87,7 +87,9 @@ async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<
     browser
         .wait_for_text("[data-machine='2']", "crashed")
         .await?;
-    browser.script("history.back()").await?;
+    browser.find("#branch").await?;
+    browser.wait_for_text(".toast", "New branch").await?;
+    browser.click("#undo").await?;
     browser.find("#drain-2 ~ #crash-2").await?;
     browser.press("End").await?;
     shows_hash(&browser, &moving).await?;
@@ -98,6 +100,36 @@ async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<
         .wait_for_text(".toast", "This run is damaged")
         .await?;
     browser.find("[data-machine='3']").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_released_link_opens_with_a_timing_notice_and_then_replays_exactly() -> Result<()> {
+    let word = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
+    let (mut browser, _server) = at(&format!("mode=playground&ranges#ranges={word}")).await?;
+    browser.wait_for_text(".toast", "timing may differ").await?;
+    browser.find("[data-row=carts-2]").await?;
+    let split = hash(&browser).await?;
+    browser.press("Home").await?;
+    browser
+        .wait_for("return !document.querySelector('[data-row=carts-2]')")
+        .await?;
+    browser
+        .wait_for("return location.hash.startsWith('#ranges=2')")
+        .await?;
+    browser
+        .script("window.old = true; location.reload()")
+        .await?;
+    browser.wait_for("return !window.old").await?;
+    browser.find("#ranges").await?;
+    browser.press("End").await?;
+    shows_hash(&browser, &split).await?;
+    ensure!(
+        browser
+            .script("return !document.querySelector('.toast')")
+            .await?
+            == true
+    );
     browser.must_be_quiet().await
 }
 

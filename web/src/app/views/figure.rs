@@ -94,9 +94,7 @@ impl App {
 
     fn controls(&self) -> Html {
         let (act, shared) = (&self.wires.act, self.shared.borrow());
-        let playing = self
-            .run()
-            .map_or(shared.cluster().is_running(), |run| run.playing);
+        let playing = shared.cluster().is_running();
         let labels = Labels::of_run(playing);
         let end = act.reform(|_: MouseEvent| Action::Show(Screen::Desk));
         html! {

@@ -18,7 +18,11 @@ impl App {
 
     /// The screen itself, or what a figure needs of it.
     pub(super) fn ranges_part(&self, portion: Portion) -> Html {
-        let scene = self.shared.borrow().cluster().ranges(&self.source);
+        let shared = self.shared.borrow();
+        let scene = match &shared.live {
+            Some(live) => shared.remote.scene(live),
+            None => shared.sharded().scene(),
+        };
         let is_open = self
             .caps()
             .lock_reason(self.lock.unlocked, self.is_past())

@@ -1,8 +1,9 @@
-//! The simulated cluster at one tick. It follows from the start and the deeds alone, so every tick can
-//! be played again: with the same writes on their way, and the same step of a lesson.
+//! The simulated cluster at one tick, with its animated writes and lesson progress. All of it follows
+//! from the initial state and the actions, so rewinding restores all of it.
 
 use super::script::Lesson;
 use crate::text::t;
+use raftwerk_sim::Note;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
@@ -67,33 +68,42 @@ pub struct Progress {
 }
 
 #[derive(Clone)]
-pub struct Moment {
+pub struct State {
     pub cluster: Cluster,
     pub tick: u64,
     pub writes: Vec<Write>,
+    /// The lesson that the run began with.
+    pub lesson: Option<&'static Lesson>,
     pub progress: Progress,
+    /// The notable events of the last tick.
+    pub notes: Vec<Note>,
+    /// Why the cluster rejected a request in the last tick.
+    pub rejection: Option<String>,
     /// The nodes that reach only each other.
     pub cut_off: Vec<u64>,
 }
 
-impl Moment {
-    pub fn first(lesson: Option<&Lesson>) -> Moment {
+impl State {
+    pub fn new(lesson: Option<&'static Lesson>) -> State {
         let (nodes, ranges) = lesson.map_or((3, 4), |lesson| lesson.start);
         let mut cluster = Cluster::playground(nodes, ranges);
         // From here on, every write is one that can be seen.
         cluster.after_rest(vec![Event::Load(0)]);
         (0..AT_LEADER).for_each(|_| cluster.tick());
-        Moment {
+        State {
             cluster,
             tick: 0,
             writes: Vec::new(),
+            lesson,
             progress: Progress::default(),
+            notes: Vec::new(),
+            rejection: None,
             cut_off: Vec::new(),
         }
     }
 
-    /// Carries out a deed, or says why that is not possible.
-    pub fn act(&mut self, event: &Event) -> Result<(), &'static str> {
+    /// Applies an action, or says why that is impossible.
+    pub fn apply(&mut self, event: &Event) -> Result<(), &'static str> {
         let mut event = event.clone();
         // A client finds a node that runs by itself.
         if let Event::Write { node, .. } = &mut event {
@@ -120,25 +130,30 @@ impl Moment {
         Ok(())
     }
 
-    /// Plays one tick, which begins with this deed.
-    pub fn step(&mut self, deed: Option<&Event>, lesson: Option<&Lesson>) {
-        let progress = &mut self.progress;
-        if let Some((deed, lesson)) = deed.zip(lesson).filter(|_| progress.aside.is_none()) {
-            let asked = lesson.deed(progress.scene, &self.cluster);
-            if progress.done.is_none() && asked.as_ref() == Some(deed) {
-                progress.done = Some(self.tick);
+    /// The action that the lesson is waiting for.
+    pub fn task(&self) -> Option<Event> {
+        let waits = self.progress.done.is_none() && self.progress.aside.is_none();
+        self.lesson
+            .filter(|_| waits)?
+            .deed(self.progress.scene, &self.cluster)
+    }
+
+    /// Runs one tick, which begins with this action. The tick passes even if the action fails.
+    pub fn advance(&mut self, action: Option<&Event>) -> Result<(), &'static str> {
+        let (lesson, scene) = (self.lesson, self.progress.scene);
+        let mut outcome = Ok(());
+        if let Some(action) = action {
+            if self.task().as_ref() == Some(action) {
+                self.progress.done = Some(self.tick);
             } else {
-                progress.aside = Some(self.tick);
+                self.progress.aside.get_or_insert(self.tick);
             }
-        }
-        let scene = self.progress.scene;
-        match deed {
-            // It was possible when it was first done, but a link may have been made up.
-            Some(deed) => _ = self.act(deed),
-            None if lesson.is_none_or(|lesson| scene >= lesson.busy_from) => self.load(),
-            None => {}
+            outcome = self.apply(action);
+        } else if lesson.is_none_or(|lesson| scene >= lesson.busy_from) {
+            self.load();
         }
         self.cluster.tick();
+        self.rejection = self.cluster.take_refusal();
         self.tick += 1;
         self.follow_writes();
         let is_over = |since| match lesson.and_then(|it| it.deed(scene, &self.cluster)) {
@@ -156,6 +171,7 @@ impl Moment {
                 ..Progress::default()
             };
         }
+        outcome
     }
 
     /// The clients write only to ranges, because a key of `main` stands in the way of a later range.
@@ -166,7 +182,7 @@ impl Moment {
         let waiting = || self.writes.iter().filter(|write| write.done.is_none());
         let is_free = waiting().count() < 2 && waiting().all(|one| owner(&one.key) != owner(key));
         if self.tick.is_multiple_of(EVERY) && owner(key).is_some() && is_free {
-            _ = self.act(&write(key));
+            _ = self.apply(&write(key));
         }
     }
 
@@ -187,13 +203,6 @@ impl Moment {
                 &String::from_utf8_lossy(key),
             );
         }
-    }
-
-    /// Equal moments have equal hashes.
-    pub fn hash(&self) -> u64 {
-        self.cluster.groups().fold(self.tick, |hash, group| {
-            hash.rotate_left(7) ^ self.cluster.world(group).hash()
-        })
     }
 }
 

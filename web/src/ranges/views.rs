@@ -1,35 +1,19 @@
-//! A run in the forms that the rest of the page knows: the timeline, a lesson, nodes that keys act on.
+//! Converts the simulated cluster into the UI's view types.
 
-use super::{LONGEST, Run};
-use crate::ranges::Scene;
-use crate::ranges::labels::action_label;
+use super::labels::action_label;
+use super::{Scene, State};
 use crate::replicas::Replicas;
 use crate::text::{self, t};
-use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::ranges::TICK;
 use raftwerk_sim::scenario::{Deed, LessonView, Standing};
-use raftwerk_sim::{Intervention, Recording, Timeline};
+use raftwerk_sim::{Intervention, Recording};
 use raftwerk_wire::view::{ClusterView, NodeCard};
 use std::rc::Rc;
 
-impl Run {
-    pub fn timeline(&self) -> Timeline {
-        self.track.timeline()
-    }
-
-    /// What happened last that matters.
-    pub fn newest(&self) -> Option<String> {
-        let cluster = &self.now.cluster;
-        let decided = || {
-            cluster
-                .with_reasons(cluster.map())
-                .localized_decisions()
-                .next()
-        };
-        self.track.newest(self.now.tick).or_else(decided)
-    }
-
-    pub fn scene(&self) -> Scene {
-        let cluster = &self.now.cluster;
+impl State {
+    /// `pace` is the real duration of a tick in milliseconds, or 0 while paused.
+    pub fn scene(&self, pace: u32, is_over: bool) -> Scene {
+        let cluster = &self.cluster;
         let mut view = cluster.view().clone();
         view.map = cluster.with_reasons(&view.map);
         // The map records the progress only now and then.
@@ -39,23 +23,19 @@ impl Run {
         Scene {
             view: Rc::new(view),
             nodes: cluster.nodes().collect(),
-            cut_off: self.now.cut_off.clone(),
-            writes: self.now.writes.clone(),
-            pace: if self.playing {
-                self.tick_length() as u32
-            } else {
-                0
-            },
-            status: self.status(),
+            cut_off: self.cut_off.clone(),
+            writes: self.writes.clone(),
+            pace,
+            status: self.status(is_over),
             ..Scene::default()
         }
     }
 
-    fn status(&self) -> String {
-        let cluster = &self.now.cluster;
+    pub(super) fn status(&self, is_over: bool) -> String {
+        let cluster = &self.cluster;
         let state = match cluster.violation() {
             Some(violation) => return t!("ranges.violated", violation),
-            None if self.now.tick >= LONGEST => t!("ranges.full"),
+            None if is_over => t!("ranges.full"),
             None if cluster.is_out_of_ids() => {
                 t!("ranges.out-of-ids")
             }
@@ -69,8 +49,8 @@ impl Run {
 
     /// The nodes and their cuts, which is all that keys need to know.
     pub fn outline(&self) -> ClusterView {
-        let (mut nodes, mut cuts, cut_off) = (Vec::new(), Vec::new(), &self.now.cut_off);
-        for (id, condition) in self.now.cluster.nodes() {
+        let (mut nodes, mut cuts, cut_off) = (Vec::new(), Vec::new(), &self.cut_off);
+        for (id, condition) in self.cluster.nodes() {
             nodes.push(NodeCard {
                 id,
                 condition,
@@ -78,32 +58,20 @@ impl Run {
                 age: 0,
                 last_event: None,
             });
-            let others = self.now.cluster.nodes().map(|(other, _)| (id, other));
+            let others = self.cluster.nodes().map(|(other, _)| (id, other));
             cuts.extend(others.filter(|(_, to)| cut_off.contains(&id) != cut_off.contains(to)));
         }
         ClusterView {
-            now: self.now.tick * TICK,
+            now: self.tick * TICK,
             nodes,
             cuts,
             ..ClusterView::default()
         }
     }
 
-    /// What a key of the playground does to a whole node; `None`: it acts within one group.
-    pub fn event(what: &Intervention) -> Option<Event> {
-        Some(match *what {
-            Intervention::Crash(node) => Event::Crash(node),
-            Intervention::Freeze(node) => Event::Freeze(node),
-            Intervention::Restart(node) | Intervention::Thaw(node) => Event::Start(node),
-            Intervention::Isolate(node) => Event::CutOff(vec![node]),
-            Intervention::Reconnect(_) | Intervention::Heal => Event::CutOff(Vec::new()),
-            _ => return None,
-        })
-    }
-
     /// The lesson under way, as every lesson is shown.
     pub fn lesson_view(&self) -> Option<LessonView> {
-        let (lesson, progress) = (self.lesson()?, self.now.progress);
+        let (lesson, progress) = (self.lesson?, self.progress);
         let place = (progress.scene + 1, lesson.scenes.len());
         // No intervention in one group stands for a deed among many.
         let request = |event| Deed {
@@ -118,7 +86,7 @@ impl Run {
             text: text::get(lesson.scenes[progress.scene].text).to_string(),
             fresh: progress.done.is_none(),
             question: None,
-            deed: self.asked().map(request),
+            deed: self.task().map(request),
             standing: if place.0 == place.1 {
                 Standing::Over
             } else {
@@ -132,7 +100,7 @@ impl Run {
 
     /// The run of a group up to now, and the nodes of its replicas.
     pub fn group(&self, name: &str) -> (Recording, Replicas) {
-        let cluster = &self.now.cluster;
+        let cluster = &self.cluster;
         let Some(range) = cluster.map().groups().find(|it| it.name == name) else {
             return (cluster.run_of(0).into(), Replicas::default());
         };

@@ -1,0 +1,115 @@
+//! The interface between a [`History`](super::History) and the simulation that it records.
+
+use crate::intervention::Intervention;
+use crate::timeline::Subject;
+use crate::world::World;
+use raftwerk_core::trace::Role;
+use raftwerk_wire::view::NodeCondition;
+use std::fmt::Debug;
+
+/// A deterministic simulation: equal states and equal actions lead to equal states.
+/// All times are in microseconds.
+pub trait Simulation: Clone {
+    /// A change from outside, such as a fault or a request.
+    type Action: Clone + Debug;
+
+    /// The initial number of events between snapshots. Seeking replays up to this many.
+    const SNAPSHOT_INTERVAL: u64;
+
+    /// The number of events so far, including actions.
+    fn events(&self) -> u64;
+
+    /// The time of the last event.
+    fn now(&self) -> u64;
+
+    /// The time of the next event.
+    fn next_time(&self) -> Option<u64>;
+
+    /// Runs one event. Returns false if there is none.
+    fn step(&mut self) -> bool;
+
+    /// Performs an action as one event.
+    ///
+    /// # Errors
+    /// Why the action is impossible. The state is unchanged.
+    fn act_at(&mut self, action: &Self::Action, at: u64) -> Result<(), String>;
+
+    /// A hash of the state that is equal on every platform.
+    fn hash(&self) -> u64;
+
+    /// A copy to replay from.
+    #[must_use]
+    fn checkpoint(&self) -> Self {
+        self.clone()
+    }
+
+    /// The approximate size of a copy, in bytes.
+    fn memory_estimate(&self) -> u64;
+
+    /// Each node's ID with its role, term and condition, for the timeline's lanes.
+    fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))>;
+
+    /// The timeline marks of the last event. `action` is set if that event was an action.
+    fn marks(&self, action: Option<&Self::Action>) -> Vec<Subject>;
+
+    /// If this is a single Raft group, its trace, elections and commits are recorded too.
+    fn as_world(&self) -> Option<&World> {
+        None
+    }
+}
+
+impl Simulation for World {
+    type Action = Intervention;
+
+    const SNAPSHOT_INTERVAL: u64 = 256;
+
+    fn events(&self) -> u64 {
+        self.events()
+    }
+
+    fn now(&self) -> u64 {
+        self.now()
+    }
+
+    fn next_time(&self) -> Option<u64> {
+        self.next_time()
+    }
+
+    fn step(&mut self) -> bool {
+        self.step()
+    }
+
+    fn act_at(&mut self, action: &Intervention, at: u64) -> Result<(), String> {
+        self.act_at(action, at)
+    }
+
+    fn hash(&self) -> u64 {
+        self.hash()
+    }
+
+    fn checkpoint(&self) -> World {
+        let mut copy = self.clone();
+        copy.forget_step();
+        copy
+    }
+
+    fn memory_estimate(&self) -> u64 {
+        self.memory_estimate()
+    }
+
+    fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
+        (1..).map_while(|node| Some((node, self.glance(node)?)))
+    }
+
+    fn marks(&self, action: Option<&Intervention>) -> Vec<Subject> {
+        use Intervention::{Ask, Confirm, Propose};
+        match action {
+            None | Some(Ask { .. } | Propose { .. } | Confirm(_)) => Vec::new(),
+            Some(fault) => vec![Subject::Fault(fault.clone())],
+        }
+    }
+
+    fn as_world(&self) -> Option<&World> {
+        Some(self)
+    }
+}

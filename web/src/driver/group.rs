@@ -1,0 +1,189 @@
+//! Playback of a single Raft group.
+
+use super::{Driver, Model, Undo};
+use crate::text::t;
+use raftwerk_core::Switches;
+use raftwerk_sim::scenario::{Lesson, Pace};
+use raftwerk_sim::{Claim, History, Intervention, Setup, World};
+use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
+
+/// Bounds the search for a first leader.
+const MAX_ELECTION_EVENTS: u64 = 1_000;
+
+/// The [`Model`] of the playground, the story and their lessons.
+#[derive(Default)]
+pub struct Group {
+    pub(super) lesson: Option<Lesson>,
+    /// The message whose fields are shown.
+    chosen: Option<u64>,
+    /// What a tool found in the first branch of this run.
+    pub(super) claim: Option<Claim>,
+}
+
+impl Model for Group {
+    type State = World;
+
+    const TIME_STEP: f64 = 10_000.0;
+
+    fn advance(driver: &mut Driver, until: u64) -> Pace {
+        driver.one(until)
+    }
+
+    fn play(driver: &mut Driver, span: f64) -> bool {
+        driver.play_paced(span)
+    }
+
+    fn after_playback(driver: &mut Driver) {
+        driver.stop_at_violation();
+    }
+
+    fn next_landmark(driver: &mut Driver) -> bool {
+        match driver.model.lesson {
+            Some(_) => driver.step_until(Driver::at_landmark),
+            None => driver.history.next_landmark(),
+        }
+    }
+
+    fn stage_view(driver: &mut Driver) -> ClusterView {
+        let mut stage = driver
+            .history
+            .stage(driver.playhead as u64, driver.model.chosen);
+        // Nodes may be drawn with their values.
+        for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
+            if let Some(store) = driver.history.world().store(view.id) {
+                view.store = StoreView::of(store);
+            }
+        }
+        if let Some(lesson) = &mut driver.model.lesson {
+            lesson.check_goals(&driver.history);
+        }
+        driver.judged(stage)
+    }
+
+    fn full_view(driver: &Driver) -> ClusterView {
+        driver.picture()
+    }
+
+    fn intervene(driver: &mut Driver, what: Intervention) -> Result<Option<Undo>, String> {
+        driver.act(what)
+    }
+}
+
+impl Driver {
+    /// A run at its start, playing.
+    #[must_use]
+    pub fn new(setup: Setup) -> Driver {
+        Driver::with(History::new(setup), Group::default())
+    }
+
+    /// Begins another run, keeping speed and the like.
+    pub fn restart(&mut self, setup: Setup) {
+        let fresh = Driver::new(setup);
+        let (notch, quiet_skip, calm) = (self.notch, self.quiet_skip, self.calm);
+        *self = Driver {
+            notch,
+            quiet_skip,
+            calm,
+            ..fresh
+        };
+    }
+
+    /// The setup of this run with other optional rules.
+    #[must_use]
+    pub fn setup_with(&self, switches: Switches) -> Setup {
+        let mut setup = self.history.setup().clone();
+        setup.switches = switches;
+        setup
+    }
+
+    /// The whole picture as of the last event. Takes a while, so not for every frame.
+    #[must_use]
+    pub fn picture(&self) -> ClusterView {
+        self.judged(self.history.view(self.playhead as u64))
+    }
+
+    /// The picture with what a tool found, if no check here has found more and it shows that event or
+    /// what follows.
+    fn judged(&self, view: ClusterView) -> ClusterView {
+        let position = self.history.position();
+        let known = |claim: &&Claim| claim.event <= position;
+        match self.claim().filter(known) {
+            Some(claim) if view.violation.is_none() => ClusterView {
+                violation: Some(ViolationView {
+                    check: claim.check.clone(),
+                    detail: claim.detail.clone(),
+                    event: claim.event,
+                }),
+                ..view
+            },
+            _ => view,
+        }
+    }
+
+    /// What a tool found in the first branch of this run.
+    #[must_use]
+    pub fn claim(&self) -> Option<&Claim> {
+        self.model
+            .claim
+            .as_ref()
+            .filter(|_| self.history.branch() == 0)
+    }
+
+    /// Adds the fields of this message to the picture.
+    pub fn choose(&mut self, message: Option<u64>) {
+        if message != self.model.chosen {
+            self.model.chosen = message;
+            self.refresh();
+        }
+    }
+
+    /// Reduced motion: play by landmarks.
+    pub fn set_calm(&mut self, calm: bool) {
+        self.calm = calm;
+    }
+
+    /// Advances a new run to its first leader. The election stays on the timeline.
+    pub fn skip_first_election(&mut self) {
+        while self.history.world().leaders().next().is_none()
+            && self.history.position() < MAX_ELECTION_EVENTS
+            && self.history.forward()
+        {}
+        self.settle();
+    }
+
+    /// Intervenes now. In the past this begins a branch, as it does where a lesson goes on; then it
+    /// returns the way back. What the lesson asks for is a part of it.
+    ///
+    /// # Errors
+    /// Why it is not possible.
+    pub fn act(&mut self, what: Intervention) -> Result<Option<Undo>, String> {
+        let before = self.here();
+        let mut aside = false;
+        if let Some(lesson) = &mut self.model.lesson {
+            if !lesson.allows(&what) {
+                return Err(t!("challenge.forbidden").to_string());
+            }
+            if lesson.accepts(&self.history, &what) {
+                self.play(true);
+                return Ok(None);
+            }
+            aside = !lesson.is_challenge() && lesson.is_at_its_end(&self.history);
+        }
+        let now = (self.playhead as u64).max(self.history.now());
+        let outcome = if aside {
+            self.history.act_aside(what, now)
+        } else {
+            self.history.act(what, now)
+        };
+        if outcome.is_ok()
+            && let Some(lesson) = &mut self.model.lesson
+            && (aside || lesson.is_challenge())
+        {
+            let ended = lesson.check_goals(&self.history);
+            self.play(!ended);
+        }
+        self.clamp();
+        self.refresh();
+        outcome.map(|()| (self.history.branch() != before.branch).then_some(before))
+    }
+}

@@ -1,0 +1,205 @@
+//! Playback of a cluster with ranges. Its events are ticks.
+
+use super::{Driver, Model, Undo};
+use crate::action::Course;
+use crate::ranges::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation, Scene, State, split_main};
+use crate::speed::rate;
+use crate::text::t;
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::scenario::{LessonView, Pace};
+use raftwerk_sim::{History, Intervention};
+use raftwerk_wire::ranges::RangeChange;
+use raftwerk_wire::view::ClusterView;
+
+/// A speed of 1:5, at which the eye can follow a replica move.
+const NOTCH: i32 = 9;
+
+/// The [`Model`] of the Ranges view.
+pub struct Sharded {
+    /// Whether the reader still follows the lesson that the run began with.
+    teaches: bool,
+    /// Why the cluster rejected a request, until the UI has shown it.
+    rejection: Option<String>,
+}
+
+impl Model for Sharded {
+    type State = State;
+
+    const TIME_STEP: f64 = 10.0 * TICK as f64;
+
+    fn advance(driver: &mut Driver<Self>, until: u64) -> Pace {
+        let (scene, end) = (driver.state().progress.scene, driver.history.end());
+        if driver.is_over() {
+            return Pace::Stop;
+        }
+        if driver.history.run_until(until, 1) == 0 {
+            return Pace::Later;
+        }
+        if driver.history.end() > end {
+            driver.note_rejection();
+        }
+        if driver.model.teaches && driver.state().progress.scene != scene {
+            return Pace::Stop;
+        }
+        Pace::Played
+    }
+
+    fn next_landmark(driver: &mut Driver<Self>) -> bool {
+        driver.step_until(|driver| !driver.state().notes.is_empty())
+    }
+
+    fn stage_view(driver: &mut Driver<Self>) -> ClusterView {
+        driver.state().outline()
+    }
+
+    fn full_view(driver: &Driver<Self>) -> ClusterView {
+        driver.state().outline()
+    }
+
+    fn intervene(driver: &mut Driver<Self>, what: Intervention) -> Result<Option<Undo>, String> {
+        driver.change(match what {
+            Intervention::Crash(node) => Event::Crash(node),
+            Intervention::Freeze(node) => Event::Freeze(node),
+            Intervention::Restart(node) | Intervention::Thaw(node) => Event::Start(node),
+            Intervention::Isolate(node) => Event::CutOff(vec![node]),
+            Intervention::Reconnect(_) | Intervention::Heal => Event::CutOff(Vec::new()),
+            _ => return Err(t!("ranges.one-group").to_string()),
+        })
+    }
+}
+
+impl Driver<Sharded> {
+    /// Opens a link. Lessons and saved runs start paused.
+    pub fn of_link(link: &Link) -> Self {
+        let start = State::new(link.origin);
+        let history = match &link.run {
+            Some(recording) => History::replayed(start, recording),
+            None => History::starting_at(start),
+        };
+        let model = Sharded {
+            teaches: link.teaches,
+            rejection: None,
+        };
+        Driver {
+            playing: link.run.is_none() && !link.teaches,
+            notch: NOTCH,
+            ..Driver::with(history, model)
+        }
+    }
+
+    pub fn link(&self) -> Link {
+        Link::to(&self.history, self.model.teaches)
+    }
+
+    pub fn state(&self) -> &State {
+        self.history.world()
+    }
+
+    pub fn scene(&self) -> Scene {
+        let tick_ms = TICK as f64 / 1_000.0 / rate(self.notch);
+        let pace = if self.playing { tick_ms as u32 } else { 0 };
+        self.state().scene(pace, self.is_over())
+    }
+
+    /// Describes the last notable event.
+    pub fn caption(&self) -> Option<String> {
+        let note = self.history.note_until(self.history.position());
+        note.map(|note| note.text).or_else(|| self.scene().newest())
+    }
+
+    pub fn take_rejection(&mut self) -> Option<String> {
+        self.model.rejection.take()
+    }
+
+    fn note_rejection(&mut self) {
+        self.model.rejection = self.state().rejection.clone().or(self.take_rejection());
+    }
+
+    fn is_full(&self) -> bool {
+        let branches = self.history.branches().into_iter();
+        branches.map(|it| it.end - it.fork_position).sum::<u64>() >= MAX_RECORDED_TICKS
+    }
+
+    fn is_over(&self) -> bool {
+        self.state().is_final() || self.history.position() == self.history.end() && self.is_full()
+    }
+
+    /// Performs an action. In the past this starts a branch, and returns how to undo it.
+    ///
+    /// # Errors
+    /// Why the action is impossible. The run is unchanged.
+    pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, String> {
+        let branches = self.history.recording_with(()).branches;
+        let actions: u64 = branches.iter().map(|it| it.deeds.len() as u64).sum();
+        if actions >= MAX_ACTIONS || self.is_full() {
+            return Err(t!("ranges.full").to_string());
+        }
+        // A new range takes over the existing keys. In links and lessons, `Add` makes an empty one.
+        if let Event::Change(RangeChange::Add { name, from, to }) = &event
+            && self.task().as_ref() != Some(&event)
+        {
+            event = split_main(name, from, to);
+        }
+        self.state().clone().apply(&event)?;
+        let before = self.here();
+        self.history
+            .act(Operation(event), self.history.now() + TICK)?;
+        self.note_rejection();
+        self.playing |= self.model.teaches;
+        self.settle();
+        Ok((self.history.branch() != before.branch).then_some(before))
+    }
+
+    pub fn lesson_view(&self) -> Option<LessonView> {
+        self.state().lesson_view().filter(|_| self.model.teaches)
+    }
+
+    fn task(&self) -> Option<Event> {
+        self.state().task().filter(|_| self.model.teaches)
+    }
+
+    /// Handles a lesson control.
+    ///
+    /// # Errors
+    /// Why that is impossible.
+    pub fn teach(&mut self, course: &Course) -> Result<(), String> {
+        let progress = self.state().progress;
+        match course {
+            Course::On => {
+                self.play(true);
+                let recorded = self.history.act_at(self.history.position());
+                match self.task() {
+                    Some(task) if recorded.is_some_and(|(_, it)| it.0 == task) => {
+                        _ = self.forward()
+                    }
+                    Some(task) => _ = self.change(task)?,
+                    None => {}
+                }
+            }
+            Course::Skip if progress.done.is_some() => {
+                self.playing = !self.step_until(|_| false);
+                self.settle();
+            }
+            Course::Previous => {
+                self.play(false);
+                if progress.done.is_none() {
+                    self.seek(progress.since.saturating_sub(1));
+                }
+                self.seek(self.state().progress.since);
+            }
+            Course::Return => {
+                if let Some(tick) = progress.aside {
+                    self.seek(tick);
+                    self.history.branch_here()?;
+                    self.play(progress.done.is_some());
+                }
+            }
+            Course::Leave => (self.model.teaches, self.playing) = (false, true),
+            Course::Skip | Course::Begin(_) | Course::Choose(_) | Course::Way(_) => {}
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,118 @@
+//! Tests of seeking, branching and links in the Ranges view.
+
+use super::*;
+
+fn wait(driver: &mut Driver<Sharded>, ticks: u64) {
+    (0..ticks).for_each(|_| assert!(driver.forward()));
+}
+
+fn played() -> Driver<Sharded> {
+    let mut driver = Driver::of_link(&Link::start(""));
+    driver.change(Event::Join).unwrap();
+    wait(&mut driver, 129);
+    driver.change(Event::add("zoo", "x\u{e4} &", "")).unwrap();
+    driver.change(Event::CutOff(vec![1, 4])).unwrap();
+    wait(&mut driver, 118);
+    driver
+}
+
+fn reopened(driver: &Driver<Sharded>) -> Driver<Sharded> {
+    let link = Link::read(&driver.link().word().unwrap()).unwrap();
+    let opened = Driver::of_link(&link);
+    assert_eq!(link.warning(opened.history.hash()), None);
+    assert_eq!(opened.link(), driver.link());
+    assert_eq!(opened.history.timeline(), driver.history.timeline());
+    opened
+}
+
+#[test]
+fn seeking_and_links_reproduce_the_state() {
+    let mut driver = played();
+    let last = driver.history.hash();
+    driver.seek(140);
+    assert!(driver.link().warning(last).is_some());
+    for mut driver in [reopened(&driver), driver] {
+        driver.seek(0);
+        driver.seek_end();
+        assert_eq!(driver.history.hash(), last);
+    }
+}
+
+#[test]
+fn an_action_in_the_past_starts_a_branch_that_links_keep() {
+    let mut driver = played();
+    let original = driver.history.hash();
+    driver.seek(90);
+    assert!(driver.change(Event::Crash(9)).is_err());
+    assert_eq!(driver.history.branches().len(), 1);
+    let undo = driver.change(Event::Crash(2)).unwrap().unwrap();
+    wait(&mut driver, 130);
+    assert!(driver.state().cluster.map().named("zoo").is_none());
+    let mut opened = reopened(&driver);
+    opened.undo(undo);
+    opened.seek_end();
+    assert_eq!(opened.history.hash(), original);
+}
+
+#[test]
+fn landmark_steps_visit_every_mark_in_both_directions() {
+    let mut driver = played();
+    let mut marks = Vec::from_iter(driver.history.timeline().marks.iter().map(|it| it.position));
+    marks.dedup();
+    assert!(marks.len() > 3);
+    driver.seek(0);
+    for position in &marks {
+        assert!(driver.next_landmark());
+        assert_eq!(driver.history.position(), *position);
+    }
+    for position in marks.iter().rev().skip(1) {
+        assert!(driver.previous_landmark());
+        assert_eq!(driver.history.position(), *position);
+    }
+}
+
+#[test]
+fn a_link_replays_splits_merges_and_aborts() {
+    let mut driver = Driver::of_link(&Link::start(""));
+    for action in [
+        "m\titems\tcarts",
+        "p\tcarts\t\tgoods",
+        "r\tusers",
+        "a\ttools\ts\tw",
+        "b",
+    ] {
+        wait(&mut driver, 200);
+        let Operation(event) = action.to_string().try_into().unwrap();
+        driver.change(event).unwrap();
+    }
+    let mut cluster = reopened(&driver).state().cluster.clone();
+    let names = cluster.map().ranges.iter().map(|it| &it.name);
+    assert!(names.eq(["carts", "goods", "orders", "tools"]));
+    cluster.finish().unwrap();
+}
+
+#[test]
+fn a_run_at_the_action_limit_still_has_a_link() {
+    let mut driver = Driver::of_link(&Link::start(""));
+    for _ in 0..MAX_ACTIONS {
+        driver.change(Event::CutOff(Vec::new())).unwrap();
+    }
+    driver.seek(10);
+    assert!(driver.change(Event::Join).unwrap_err().contains("limit"));
+    reopened(&driver);
+}
+
+#[test]
+fn a_lesson_step_can_be_repeated_and_resumed_after_a_detour() {
+    let mut driver = Driver::of_link(&Link::start("scaling"));
+    for course in [Course::On, Course::Skip, Course::Previous, Course::On] {
+        driver.teach(&course).unwrap();
+    }
+    assert_eq!((driver.history.position(), driver.history.branch()), (1, 0));
+    driver.change(Event::Crash(2)).unwrap();
+    assert!(!driver.lesson_view().unwrap().here);
+    driver.teach(&Course::Return).unwrap();
+    driver.teach(&Course::Skip).unwrap();
+    let lesson = reopened(&driver).lesson_view().unwrap();
+    assert_eq!((lesson.here, lesson.place.0), (true, 2));
+}

@@ -1,0 +1,134 @@
+//! The cluster with ranges as a [`Simulation`]. The timeline shows each node's role in `main`, and
+//! marks actions, placement decisions and the elections of ranges.
+
+use super::labels::action_label;
+use super::{Operation, State};
+use crate::text::t;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::LandmarkKind::{Commit, Fault, Leader};
+use raftwerk_sim::ranges::{Cluster, Event, TICK};
+use raftwerk_sim::{Note, Simulation, Subject};
+use raftwerk_wire::view::NodeCondition;
+
+/// A branch ends after five minutes, because opening a link replays all of it.
+pub const MAX_TICKS: u64 = 12_000;
+
+impl Simulation for State {
+    type Action = Operation;
+
+    const SNAPSHOT_INTERVAL: u64 = 64;
+
+    fn events(&self) -> u64 {
+        self.tick
+    }
+
+    fn now(&self) -> u64 {
+        self.tick * TICK
+    }
+
+    fn next_time(&self) -> Option<u64> {
+        Some(self.now() + TICK)
+    }
+
+    fn step(&mut self) -> bool {
+        self.run_tick(None)
+    }
+
+    /// An action from a link may fail in this version. It stays in the run, and its mark says why.
+    fn act_at(&mut self, action: &Operation, _: u64) -> Result<(), String> {
+        let ran = self.run_tick(Some(&action.0));
+        ran.then_some(()).ok_or_else(|| self.status(true))
+    }
+
+    fn hash(&self) -> u64 {
+        self.cluster.groups().fold(self.tick, |hash, group| {
+            hash.rotate_left(7) ^ self.cluster.world(group).hash()
+        })
+    }
+
+    fn memory_estimate(&self) -> u64 {
+        let size = |group| self.cluster.world(group).memory_estimate();
+        self.cluster.groups().map(size).sum()
+    }
+
+    fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
+        self.cluster.nodes().map(|(node, condition)| {
+            let member = self.cluster.world(0).glance(node);
+            (node, member.unwrap_or((Role::Follower, 0, condition)))
+        })
+    }
+
+    fn marks(&self, _: Option<&Operation>) -> Vec<Subject> {
+        self.notes.iter().cloned().map(Subject::Note).collect()
+    }
+}
+
+impl State {
+    /// Whether no further tick can run.
+    pub fn is_final(&self) -> bool {
+        self.tick >= MAX_TICKS || self.cluster.violation().is_some()
+    }
+
+    fn run_tick(&mut self, action: Option<&Event>) -> bool {
+        if self.is_final() {
+            return false;
+        }
+        let before = Counters::of(&self.cluster);
+        let outcome = self.advance(action);
+        self.notes = before.changes(&self.cluster);
+        if let Some(action) = action.cloned() {
+            let text = move || match outcome {
+                Ok(()) => action_label(&action),
+                Err(why) => format!("{}: {why}", action_label(&action)),
+            };
+            self.notes.insert(0, Note::new(Fault, text));
+        }
+        true
+    }
+}
+
+/// The numbers whose growth deserves a mark.
+struct Counters {
+    generation: u64,
+    /// Indexed by group.
+    elections: Vec<u64>,
+    newest_member: u64,
+}
+
+impl Counters {
+    fn of(cluster: &Cluster) -> Counters {
+        let elections = |group| cluster.world(group).counts().elections;
+        Counters {
+            generation: cluster.map().generation,
+            elections: cluster.groups().map(elections).collect(),
+            newest_member: cluster.world(0).members().all().last().map_or(0, |id| id.0),
+        }
+    }
+
+    fn changes(&self, cluster: &Cluster) -> Vec<Note> {
+        let (now, map, mut notes) = (Counters::of(cluster), cluster.map(), Vec::new());
+        // A node asks to join by itself, so the map records no decision about it.
+        let newest = now.newest_member;
+        if newest > self.newest_member {
+            notes.push(Note::new(Commit, move || t!("ranges.joined", newest)));
+        }
+        if now.generation > self.generation
+            && let Some(reason) = cluster.with_reasons(map).reasons.pop()
+        {
+            notes.push(Note::new(Commit, move || {
+                reason.localized().unwrap_or_default()
+            }));
+        }
+        for range in map.groups() {
+            let group = range.group as usize;
+            let leader = cluster.world(range.group).newest_leader();
+            if let Some(node) = leader.and_then(|replica| range.node_of(replica))
+                && now.elections.get(group) > self.elections.get(group)
+            {
+                let range = range.name.clone();
+                notes.push(Note::new(Leader, move || t!("ranges.elected", node, range)));
+            }
+        }
+        notes
+    }
+}
