@@ -11,7 +11,7 @@
 //! | `watchers`  | clients that watch keys; `model`: what they and lists must get          |
 //! | `writers`   | clients that check what becomes of a write that is forwarded            |
 //! | `users`     | a user who writes and watches while its rights come and go              |
-//! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
+//! | `requests`  | the requests in progress of owners, writers and users                   |
 //! | `hints`     | true and false failover hints                                           |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
@@ -22,9 +22,8 @@
 
 mod abandoned;
 mod commands;
-mod connections;
+
 mod cut_off;
-mod forwarding;
 mod hints;
 mod leases;
 mod lock_calls;
@@ -32,6 +31,7 @@ mod lockers;
 mod model;
 pub(crate) mod on_ranges;
 mod owners;
+mod requests;
 #[cfg(test)]
 mod tests;
 mod users;
@@ -41,7 +41,6 @@ mod writers;
 
 use crate::storm::{rage, settle};
 use commands::Commands;
-use forwarding::{Client, Forwarding};
 use hints::Hints;
 use leases::LeaseJudge;
 use lock_calls::FIRST_REQUEST;
@@ -49,6 +48,7 @@ use lockers::Lockers;
 use model::Model;
 use owners::Owner;
 use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
+use requests::{Client, Requests};
 use users::Users;
 use watchers::Watchers;
 use writers::Writers;
@@ -86,7 +86,7 @@ struct Clients {
     writers: Writers,
     users: Users,
     hints: Hints,
-    forwarding: Forwarding,
+    requests: Requests,
     leases: LeaseJudge,
     model: Model,
 }
@@ -102,13 +102,14 @@ impl Clients {
             writers: Writers::new(seed),
             users: Users::new(seed),
             hints: Hints::new(seed),
-            forwarding: Forwarding::new(seed),
+            requests: Requests::default(),
             leases: LeaseJudge::default(),
             model: Model::default(),
         }
     }
 
     fn play(&mut self, world: &mut World, steps: u64) {
+        world.run_processes();
         rage(world, steps, self);
         self.rest(world);
         settle(world, self);
@@ -125,7 +126,7 @@ impl Clients {
     fn rest(&mut self, world: &World) {
         self.commands = None;
         self.hints.stop();
-        self.forwarding.is_calm = true;
+
         self.owners.iter_mut().for_each(Owner::rest);
         self.lockers.rest(world);
     }
@@ -145,8 +146,8 @@ impl Clients {
                     continue;
                 }
                 NodeEvent::Replied(call, reply) => {
-                    self.forwarding
-                        .replied(world, node, *call, reply.clone(), store);
+                    self.requests
+                        .answer(world, *call, node, reply.clone(), store);
                     continue;
                 }
                 NodeEvent::Applied(entry, answer) => {
@@ -157,7 +158,7 @@ impl Clients {
                 }
                 NodeEvent::Started => {
                     self.lockers.calls.lose(node);
-                    self.forwarding.started(node);
+                    self.requests.started(node);
                 }
                 NodeEvent::Installed | NodeEvent::KnowsLeader(_) => {}
             }
@@ -177,12 +178,10 @@ impl Watch for Clients {
         self.observe(world);
         self.watchers.look(world, &self.model, &mut self.users);
         for owner in &mut self.owners {
-            owner.look(world, &mut self.forwarding, &mut self.leases, &self.model);
+            owner.look(world, &mut self.requests, &mut self.leases, &self.model);
         }
-        if self.forwarding.look(world) {
-            self.observe(world);
-        }
-        for (client, response) in std::mem::take(&mut self.forwarding.responses) {
+        self.requests.look(world);
+        for (client, response) in std::mem::take(&mut self.requests.responses) {
             match client {
                 Client::Owner(call) => {
                     self.owners[(call % OWNERS) as usize].responded(world, call, response);
@@ -190,22 +189,20 @@ impl Watch for Clients {
                 Client::Writer(number) => self.writers.responded(world, number, &response),
                 Client::User(number) => {
                     self.users
-                        .responded(world, &mut self.forwarding, number, &response);
+                        .responded(world, &mut self.requests, number, &response);
                 }
                 Client::NoReply => {}
             }
         }
-        self.lockers
-            .calls
-            .take_steps(&mut self.forwarding.lock_steps);
+        self.lockers.calls.take_steps(&mut self.requests.lock_steps);
         self.lockers.look(world, self.leases.newest(), &self.model);
         while self.lockers.calls.deliver(world) {
             self.observe(world);
         }
         if let Some(commands) = &mut self.commands {
             commands.look(world);
-            self.writers.look(world, &mut self.forwarding);
-            self.users.look(world, &mut self.forwarding);
+            self.writers.look(world, &mut self.requests);
+            self.users.look(world, &mut self.requests);
         }
     }
 }

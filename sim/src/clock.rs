@@ -68,6 +68,10 @@ impl Clock {
         self.rate = rate;
     }
 
+    pub fn drifts(&self) -> bool {
+        self.rate != MILLION
+    }
+
     /// It jumps ahead.
     pub fn jump(&mut self, world: u64, by: u64) {
         self.touch(world);

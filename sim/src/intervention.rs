@@ -276,6 +276,22 @@ impl Intervention {
         matches!(self, Intervention::Calm | Intervention::CalmButGone)
     }
 
+    pub(crate) fn changes_links(&self) -> bool {
+        use Intervention as It;
+        self.calms()
+            || matches!(
+                self,
+                It::Isolate(_)
+                    | It::Reconnect(_)
+                    | It::Cut { .. }
+                    | It::Restore { .. }
+                    | It::Partition(_)
+                    | It::Heal
+                    | It::CutOff(_)
+                    | It::Rejoin(_)
+            )
+    }
+
     /// Whether this ends what `other` began.
     #[must_use]
     pub fn ends(&self, other: &Intervention) -> bool {

@@ -21,7 +21,8 @@
 //! | `snapshot`     | a serialized state machine; hosts send it in chunks               |
 //! | `cache`        | writes that a lying disk has only reported                        |
 //! | `clock`        | a node's own time                                                 |
-//! | `node`         | one host: the machine of `raftwerk-node` and its disk             |
+//! | `machine`      | a process and its connections; `group`: one Raft group            |
+//! | `node`         | a replica's host: its disk, snapshots and apply pace              |
 //! | `node_events`  | what replicas do, for the clients of a laboratory                 |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
@@ -35,7 +36,7 @@
 //! | `transact`     | comparisons as transactions                                       |
 //! | `picture`      | the view of a world for a screen; `operations`: its clients       |
 //! | `scenario`     | scripts that serve as lessons and golden tests                    |
-//! | `ranges`       | a partitioned store: many worlds on machines that come and go     |
+//! | `ranges`       | a sharded cluster's operator, writers and cross-group checks      |
 
 mod cache;
 mod checks;
@@ -43,9 +44,11 @@ mod clients;
 mod clock;
 mod disk;
 mod faults;
+mod group;
 mod heal;
 mod history;
 mod intervention;
+mod machine;
 mod network;
 mod node;
 mod node_events;
@@ -76,6 +79,7 @@ pub use checks::statements;
 pub use checks::{HARM, ModelChange, Violation};
 pub use clients::{Ending, FinishedOperation};
 pub use faults::FaultCounts;
+pub use group::{Group, GroupView};
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal, heal_watched};
 pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent, Simulation};
 pub use intervention::{Intervention, Op};
@@ -100,4 +104,4 @@ pub use timeline::{
 };
 pub use trail::{hash_trail, hash_trail_digest};
 pub use watch::{Onlooker, Watch};
-pub use world::{CallNews, Counts, LockInput, SnapshotFiles, World};
+pub use world::{CallNews, Counts, Handshake, LockInput, Platform, SnapshotFiles, World};

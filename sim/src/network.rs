@@ -13,6 +13,7 @@ mod flight;
 mod quality;
 
 use crate::faults::{Class, FaultCounts};
+use crate::machine::Packet;
 use crate::queue::{NEVER, Queue};
 use crate::rng::{Purpose, Stream};
 use crate::setup::NetworkModel;
@@ -51,6 +52,37 @@ impl Luck {
     }
 }
 
+/// The senders of one group. Each has its own random streams, so a group also replays on its own.
+#[derive(Clone, Debug)]
+struct Endpoints {
+    /// The machine of each replica.
+    machines: Vec<u64>,
+    /// Replicas first, then clients.
+    luck: Vec<Luck>,
+}
+
+impl Endpoints {
+    fn luck_of(&mut self, sender: Place) -> &mut Luck {
+        let number = match sender {
+            Place::Node(node) => node as usize,
+            Place::Client(client) => self.machines.len() + client as usize,
+        };
+        &mut self.luck[number - 1]
+    }
+
+    /// Replaces replica IDs by machines, which are what links connect.
+    fn link(&self, from: Place, to: Place) -> (Place, Place) {
+        let locate = |place| match place {
+            Place::Node(id) => Place::Node(*self.machines.get(id as usize - 1).unwrap_or(&id)),
+            client => client,
+        };
+        (locate(from), locate(to))
+    }
+}
+
+/// A group's index, a sender and a receiver.
+pub(crate) type Route = (usize, Place, Place);
+
 /// All messages on the way, and which directions are cut.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
@@ -64,7 +96,7 @@ pub(crate) struct Network {
     flights: Vec<Option<Flight>>,
     free: Vec<u32>,
     last_id: u64,
-    luck: Vec<Luck>,
+    groups: Vec<Endpoints>,
     /// Slots taken in this step, so that the cause can be recorded when the step is over.
     pub fresh: Vec<u32>,
     /// Random faults that messages suffered.
@@ -72,9 +104,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    pub fn new(model: NetworkModel, seed: u64, nodes: u64, clients: u64) -> Network {
-        // Client streams are numbered far above any node, so that another node shifts no draw.
-        let senders = (1..=nodes).chain((1..=clients).map(|client| 1_000 + client));
+    pub fn new(model: NetworkModel, nodes: u64) -> Network {
         Network {
             model,
             qualities: Qualities::default(),
@@ -84,18 +114,33 @@ impl Network {
             flights: Vec::new(),
             free: Vec::new(),
             last_id: 0,
-            luck: senders.map(|sender| Luck::new(seed, sender)).collect(),
+            groups: Vec::new(),
             fresh: Vec::new(),
             struck: FaultCounts::default(),
         }
     }
 
-    /// Adds a node that reaches the same nodes as another one, and that one.
-    pub fn add_node(&mut self, seed: u64, beside: u64) {
-        let old = self.nodes as usize;
+    /// Adds the next group, without replicas.
+    pub fn add_group(&mut self, seed: u64, clients: u64) {
+        // Client streams are numbered far above any node, so that another node shifts no draw.
+        let luck = (1..=clients).map(|client| Luck::new(seed, 1_000 + client));
+        self.groups.push(Endpoints {
+            machines: Vec::new(),
+            luck: luck.collect(),
+        });
+    }
+
+    /// Adds a group's next replica.
+    pub fn add_replica(&mut self, group: usize, seed: u64, machine: u64) {
+        let Endpoints { machines, luck } = &mut self.groups[group];
+        luck.insert(machines.len(), Luck::new(seed, machines.len() as u64 + 1));
+        machines.push(machine);
+    }
+
+    /// Adds a machine that reaches the same machines as another one, and that one.
+    pub fn add_machine(&mut self, beside: u64) {
         self.nodes += 1;
         let node = self.nodes;
-        self.luck.insert(old, Luck::new(seed, node));
         self.cuts.push(self.cuts[beside as usize]);
         for other in 1..node {
             let cut = self.is_cut(Place::Node(other), Place::Node(beside));
@@ -104,10 +149,11 @@ impl Network {
     }
 
     /// Sends a message; it may be lost on the way, or arrive twice.
-    pub fn send(&mut self, queue: &mut Queue, now: u64, from: Place, to: Place, content: Content) {
-        let place = self.luck_of(from);
+    pub fn send(&mut self, queue: &mut Queue, now: u64, route: Route, content: Content) {
+        let (group, sender, receiver) = route;
+        let (from, to) = self.groups[group].link(sender, receiver);
         let model = self.qualities.apply(self.model, from, to);
-        let luck = &mut self.luck[place];
+        let luck = self.groups[group].luck_of(sender);
         let mut delay = luck.delay.within(model.delay_min, model.delay_max);
         let struck = &mut self.struck;
         let lost = struck.if_so(Class::Lost, luck.loss.chance(model.loss_per_million));
@@ -129,29 +175,45 @@ impl Network {
         struck.if_so(Class::Stranger, stray.is_some());
         let lost = lost || self.is_cut(from, to);
         if let Some((delay, stray)) = stray {
-            self.launch(queue, now, now + delay, from, to, lost, stray);
+            self.launch(queue, now, now + delay, route, lost, stray);
         }
         if let Some(delay) = second.filter(|_| !lost) {
-            self.launch(queue, now, now + delay, from, to, false, content.clone());
+            self.launch(queue, now, now + delay, route, false, content.clone());
         }
-        self.launch(queue, now, now + delay, from, to, lost, content);
+        self.launch(queue, now, now + delay, route, lost, content);
     }
 
-    fn luck_of(&self, sender: Place) -> usize {
-        match sender {
-            Place::Node(node) => node as usize - 1,
-            Place::Client(client) => (self.nodes + client) as usize - 1,
-        }
+    /// Sends a packet between two machines, to arrive at the given time.
+    pub fn send_packet(
+        &mut self,
+        queue: &mut Queue,
+        sent: u64,
+        due: u64,
+        (from, to): (u64, u64),
+        packet: Box<Packet>,
+    ) {
+        let route = (0, Place::Node(from), Place::Node(to));
+        self.launch(queue, sent, due, route, false, Content::Packet(packet));
+        self.fresh.pop();
     }
 
-    #[allow(clippy::too_many_arguments)]
+    /// The ends of a message, with machines in place of replicas.
+    pub fn link_of(&self, flight: &Flight) -> (Place, Place) {
+        self.groups[flight.group].link(flight.from, flight.to)
+    }
+
+    /// Whether a message's link is cut.
+    pub fn blocks(&self, flight: &Flight) -> bool {
+        let (from, to) = self.link_of(flight);
+        self.is_cut(from, to)
+    }
+
     fn launch(
         &mut self,
         queue: &mut Queue,
         sent: u64,
         due: u64,
-        from: Place,
-        to: Place,
+        (group, from, to): Route,
         lost: bool,
         content: Content,
     ) {
@@ -168,6 +230,7 @@ impl Network {
         let flight = Flight {
             id,
             seq,
+            group,
             from,
             to,
             sent,
@@ -182,8 +245,8 @@ impl Network {
 
     /// Puts a held-back message on the way again, to arrive now.
     pub fn put_back(&mut self, queue: &mut Queue, now: u64, flight: Flight) {
-        let (from, to, cause) = (flight.from, flight.to, flight.cause);
-        self.launch(queue, flight.sent, now, from, to, false, flight.content);
+        let (route, cause) = ((flight.group, flight.from, flight.to), flight.cause);
+        self.launch(queue, flight.sent, now, route, false, flight.content);
         let place = self.fresh.pop();
         if let Some(flight) = place.and_then(|place| self.flights[place as usize].as_mut()) {
             flight.cause = cause;
@@ -203,7 +266,8 @@ impl Network {
     pub fn arrive(&mut self, place: u32, seq: u64) -> Option<Flight> {
         let flight = self.flights[place as usize].as_mut();
         let flight = flight.filter(|flight| flight.seq == seq)?;
-        if self.clogs.holds_back(flight) {
+        let ends = self.groups[flight.group].link(flight.from, flight.to);
+        if self.clogs.holds_back(flight, ends) {
             self.struck.once(Class::HeldBack);
             (flight.due, flight.seq) = (NEVER, HELD);
             return None;
@@ -277,12 +341,12 @@ impl Network {
         let Some(flight) = self.find(id).cloned() else {
             return;
         };
-        let place = self.luck_of(flight.from);
+
         let model = self.qualities.apply(self.model, flight.from, flight.to);
-        let luck = &mut self.luck[place].duplicate;
+        let luck = &mut self.groups[flight.group].luck_of(flight.from).duplicate;
         let delay = luck.within(model.delay_min, model.delay_max);
-        let (from, to, lost) = (flight.from, flight.to, self.is_cut(flight.from, flight.to));
-        self.launch(queue, now, now + delay, from, to, lost, flight.content);
+        let (route, lost) = ((flight.group, flight.from, flight.to), self.blocks(&flight));
+        self.launch(queue, now, now + delay, route, lost, flight.content);
         self.caused_by(flight.cause);
     }
 
@@ -353,23 +417,20 @@ impl Network {
         self.clogs.all().map(clog).collect()
     }
 
-    /// Cut directions as (from, to), in order.
-    pub fn cuts(&self) -> Vec<(u64, u64)> {
-        let pairs = (1..=self.nodes).flat_map(|a| (1..=self.nodes).map(move |b| (a, b)));
-        pairs
-            .filter(|(a, b)| self.is_cut(Place::Node(*a), Place::Node(*b)))
-            .collect()
-    }
-
     /// Changes messages on the way, which no network with checksums does.
     pub fn forge(&mut self, mut change: impl FnMut(&mut Content)) {
         let flights = self.flights.iter_mut().flatten();
         flights.for_each(|flight| change(&mut flight.content));
     }
 
-    /// All messages on the way, by number.
-    pub fn flights(&self) -> Vec<&Flight> {
-        let mut flights: Vec<&Flight> = self.flights.iter().flatten().collect();
+    /// A group's messages on the way, by number.
+    pub fn flights(&self, group: usize) -> Vec<&Flight> {
+        let mut flights: Vec<&Flight> = self
+            .flights
+            .iter()
+            .flatten()
+            .filter(|it| it.group == group)
+            .collect();
         flights.sort_unstable_by_key(|flight| flight.id);
         flights
     }
@@ -385,7 +446,7 @@ impl Network {
     }
 
     /// Hashes everything that determines the future.
-    pub fn hash(&self, to: &mut impl Hasher) {
+    pub fn hash(&self, group: usize, to: &mut impl Hasher) {
         // Links hold hashes that were made with 16 bits for each set.
         for shift in (0..=self.nodes).step_by(16) {
             let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
@@ -396,9 +457,9 @@ impl Network {
         if !self.qualities.is_default() {
             self.qualities.hash(to);
         }
-        self.luck.hash(to);
+        self.groups[group].luck.hash(to);
         to.write_u64(self.last_id);
-        for flight in self.flights() {
+        for flight in self.flights(group) {
             (
                 flight.id,
                 flight.seq,

@@ -4,6 +4,7 @@
 //! performs writes in order, but it applies entries in batches that take time. A crash leaves only
 //! the disk: the store is rebuilt from the snapshot in force and the log after it.
 
+mod access;
 mod applying;
 mod clients;
 mod snapshots;
@@ -19,18 +20,18 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
-use crate::world::CallNews;
+pub(crate) use access::{NodeMut, NodeRef};
 use clients::SimReplica;
 pub(crate) use clients::{Caller, Process};
 use raftwerk_core::{Durable, Raft, Span, Time};
 use raftwerk_kv::Store;
 use raftwerk_node::node::{Input as NodeInput, MAIN};
-use raftwerk_node::{Input, Options, Replica, Retention};
+use raftwerk_node::{Options, Replica, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
-use std::rc::Rc;
+
 use std::sync::Arc;
 pub(crate) use turns::Turns;
 
@@ -48,7 +49,17 @@ pub(crate) enum Presence {
     Wiped,
 }
 
-/// The host.
+/// How far its machine has got with a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    Planned,
+    /// It has a log but does not run.
+    Created,
+    Started,
+    Destroyed,
+}
+
+/// A replica's simulated surroundings. The replica itself is in its machine's process: see [`NodeRef`].
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub id: u64,
@@ -56,16 +67,11 @@ pub(crate) struct Node {
     pub presence: Presence,
     /// The clock that its core gets its time from.
     pub clock: Clock,
-    /// What a server runs; `None` while crashed. Copies of a world share it until one changes it.
-    pub process: Option<Rc<Process>>,
-    /// The group of its replica there. The host of a range only borrows the process ([`crate::ranges`]).
+    /// The machine that it runs on. In `main`, this equals `id`.
+    pub machine: u64,
+    /// Its group's number.
     pub group: u32,
-    /// The replies that a cluster has yet to send to other machines.
-    pub replies: Vec<(Caller, raftwerk_node::Reply)>,
-    /// What a cluster has left for [`World::advance_calls`](crate::World::advance_calls).
-    pub call_news: Vec<CallNews>,
-    /// A read of the process itself was answered since a cluster has last looked.
-    pub has_read: bool,
+    pub stage: Stage,
     /// Only a node that runs as a server has one.
     pub host_state: Option<Box<HostState>>,
     pub disk: Disk,
@@ -127,11 +133,9 @@ impl Node {
             condition: NodeCondition::Crashed,
             presence,
             clock: Clock::showing(setup.born),
-            process: None,
+            machine: id,
             group: MAIN,
-            replies: Vec::new(),
-            call_news: Vec::new(),
-            has_read: false,
+            stage: Stage::Started,
             host_state: None,
             disk: Disk::new(durable).lying(setup.disk.lies),
             applying: 0,
@@ -162,48 +166,8 @@ impl Node {
         }
     }
 
-    /// Starts from the disk.
-    pub fn start(&mut self, setup: &Setup, now: u64, listen: bool) -> Result<(), String> {
-        let config = setup.config(self.id, self.boot.bits());
-        let durable = self.disk.open();
-        let store = self
-            .disk
-            .snapshot()
-            .map(|snapshot| snapshot.load())
-            .transpose();
-        let store = store.map_err(|why| format!("S{} cannot load its snapshot: {why}", self.id))?;
-        let raft = Raft::boot(config, durable, self.time(now));
-        let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
-        raft.listen(listen);
-        let mut options = self.options(setup, now);
-        if let Some(applied) = self.disk.applied.take() {
-            options.starting &= !raft.recall(applied);
-        }
-        let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
-        replica.keep_settings();
-        let host_state = || Box::new(HostState::new(setup));
-        self.host_state = setup.as_server.then(host_state);
-        self.applying = replica.applied().0;
-        // A world on its own has one group, so each of its nodes takes that for `main`.
-        if self.group == MAIN {
-            let options = crate::ranges::node_options(setup, self.id);
-            self.process = Some(Rc::new(Process::new(options)));
-        }
-        self.condition = NodeCondition::Up;
-        assert!(self.process.is_some(), "a cluster has lent it");
-        self.tell(now, NodeInput::Start(self.group, replica.into()));
-        (self.timer, self.timer_cause) = (Time::NEVER, 0);
-        Ok(())
-    }
-
-    /// Stops at once: only the disk remains, with few or none of the unsynced writes.
-    pub fn crash(&mut self, now: u64, model: &DiskModel) {
-        self.last_ticket = self.last_ticket();
-        match self.group {
-            MAIN => self.process = None,
-            group => self.tell(now, NodeInput::Stop(group)),
-        }
-        self.replies.clear();
+    /// Keeps only the disk, with few or none of the unsynced writes.
+    fn power_off(&mut self, model: &DiskModel) {
         self.condition = NodeCondition::Crashed;
         (self.applying, self.apply_at) = (0, NEVER);
         // The log comes last: a lying disk lies about everything written after a certain point.
@@ -214,6 +178,13 @@ impl Node {
         self.loading = None;
         self.sync_at = NEVER;
         (self.failed, self.spoiled) = (false, false);
+    }
+
+    /// Draws the random numbers of a start and an immediate crash, which is how a range's journal
+    /// represents a replica that has yet to start.
+    pub fn skip_first_start(&mut self, model: &DiskModel) {
+        self.boot.bits();
+        self.power_off(model);
     }
 
     fn options(&self, setup: &Setup, now: u64) -> Options {
@@ -241,52 +212,6 @@ impl Node {
         }
     }
 
-    fn last_ticket(&self) -> u64 {
-        let replica = self.replica();
-        replica.map_or(self.last_ticket, |replica| replica.last_ticket())
-    }
-
-    /// The process, while its replica runs.
-    pub fn process_mut(&mut self) -> Option<&mut Process> {
-        let runs = self.condition != NodeCondition::Crashed;
-        self.process.as_mut().filter(|_| runs).map(Rc::make_mut)
-    }
-
-    /// Its replica, while it runs.
-    pub fn replica(&self) -> Option<&SimReplica> {
-        let runs = self.condition != NodeCondition::Crashed;
-        Some(&self.process.as_ref().filter(|_| runs)?[self.group])
-    }
-
-    /// Passes an input to the process, if it runs. `now` is the world's time.
-    pub fn tell(&mut self, now: u64, input: NodeInput<Caller>) {
-        let now = self.time(now);
-        if let Some(process) = self.process_mut() {
-            process.handle(now, input);
-        }
-    }
-
-    /// Its core, while it runs.
-    pub fn raft(&self) -> Option<&Raft> {
-        self.replica().map(|replica| replica.raft())
-    }
-
-    /// Its store, while it runs.
-    pub fn store(&self) -> Option<&Store> {
-        self.replica().map(|replica| replica.store())
-    }
-
-    /// Passes an input to the replica, if it runs.
-    pub fn input(&mut self, now: u64, input: Input) {
-        self.tell(now, NodeInput::Replica(self.group, input));
-    }
-
-    /// Whether its replica drops the messages of its peers, at a moment of the world.
-    pub fn is_paused(&self, now: u64) -> bool {
-        let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
-        self.replica().is_some_and(is_paused)
-    }
-
     /// The time on its own clock at a moment of the world.
     pub fn time(&self, now: u64) -> Time {
         self.clock.at(now)
@@ -303,19 +228,6 @@ impl Node {
     /// Whether the node exists, running or not.
     pub fn is_here(&self) -> bool {
         self.presence == Presence::Here
-    }
-
-    /// When the core's next deadline is, in the world's time.
-    pub fn deadline(&self) -> u64 {
-        self.clock.when(self.timer_by_its_clock())
-    }
-
-    /// The same on the node's own clock.
-    pub fn timer_by_its_clock(&self) -> Time {
-        match (self.replica(), self.condition) {
-            (Some(replica), NodeCondition::Up) => replica.deadline(),
-            _ => Time::NEVER,
-        }
     }
 
     /// Whether a sync is running.
@@ -378,6 +290,72 @@ impl Node {
             self.busy_until = Some(now + self.busy.within(1, model.busy_max));
         }
         self.busy_until.is_some()
+    }
+}
+
+impl NodeMut<'_> {
+    /// Starts from the disk.
+    pub fn start(&mut self, setup: &Setup, now: u64, listen: bool) -> Result<(), String> {
+        let config = setup.config(self.id, self.boot.bits());
+        let durable = self.disk.open();
+        let store = self
+            .disk
+            .snapshot()
+            .map(|snapshot| snapshot.load())
+            .transpose();
+        let store = store.map_err(|why| format!("S{} cannot load its snapshot: {why}", self.id))?;
+        let raft = Raft::boot(config, durable, self.time(now));
+        let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
+        raft.listen(listen);
+        let mut options = self.options(setup, now);
+        if let Some(applied) = self.disk.applied.take() {
+            options.starting &= !raft.recall(applied);
+        }
+        let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
+        replica.keep_settings();
+        let host_state = || Box::new(HostState::new(setup));
+        self.host_state = setup.as_server.then(host_state);
+        self.applying = replica.applied().0;
+        self.condition = NodeCondition::Up;
+        self.tell(now, NodeInput::Start(self.host.group, replica.into()));
+        (self.timer, self.timer_cause) = (Time::NEVER, 0);
+        Ok(())
+    }
+
+    /// Stops at once. A crash of `main` ends the process.
+    pub fn crash(&mut self, now: u64, model: &DiskModel) {
+        self.last_ticket = self.view().last_ticket();
+        match self.group {
+            MAIN => self.machine.process = None,
+            group => self.tell(now, NodeInput::Stop(group)),
+        }
+        self.power_off(model);
+    }
+}
+
+impl NodeRef<'_> {
+    fn last_ticket(&self) -> u64 {
+        let replica = self.replica();
+        replica.map_or(self.last_ticket, |replica| replica.last_ticket())
+    }
+
+    /// Whether its replica drops the messages of its peers, at a moment of the world.
+    pub fn is_paused(&self, now: u64) -> bool {
+        let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
+        self.replica().is_some_and(is_paused)
+    }
+
+    /// When the core's next deadline is, in the world's time.
+    pub fn deadline(&self) -> u64 {
+        self.clock.when(self.timer_by_its_clock())
+    }
+
+    /// The same on the node's own clock.
+    pub fn timer_by_its_clock(&self) -> Time {
+        match (self.replica(), self.condition) {
+            (Some(replica), NodeCondition::Up) => replica.deadline(),
+            _ => Time::NEVER,
+        }
     }
 
     /// When the host's next own event is due.

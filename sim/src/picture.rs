@@ -5,7 +5,7 @@
 
 use crate::checks::Violation;
 use crate::network::{self, Content, Place};
-use crate::node::Node;
+use crate::node::NodeRef;
 use crate::operations::{self, client, client_outline};
 use crate::world::World;
 use raftwerk_core::{NodeId, Time};
@@ -39,7 +39,7 @@ impl World {
     pub fn view(&self, now: u64) -> ClusterView {
         let (flights, client_flights) = self.flights(0, |_| true);
         ClusterView {
-            nodes: self.nodes.iter().map(|node| card(node, now)).collect(),
+            nodes: self.replicas().map(|node| card(node, now)).collect(),
             flights,
             client_flights,
             clients: self.clients.iter().map(client).collect(),
@@ -54,7 +54,7 @@ impl World {
     pub fn stage(&self, now: u64, message: Option<u64>) -> ClusterView {
         let (flights, client_flights) = self.flights(0, |id| message == Some(id));
         ClusterView {
-            nodes: self.nodes.iter().map(|node| outline(node, now)).collect(),
+            nodes: self.replicas().map(|node| outline(node, now)).collect(),
             flights,
             client_flights,
             clients: self.clients.iter().map(client_outline).collect(),
@@ -65,7 +65,7 @@ impl World {
     /// Messages between nodes that are on the way, oldest first.
     #[must_use]
     pub fn peer_flights(&self) -> Vec<PeerFlight> {
-        let flights = self.network.flights().into_iter();
+        let flights = self.network.flights(self.index).into_iter();
         let peers = flights.filter_map(|flight| match (&flight.content, flight.from) {
             (Content::Peer(message), Place::Node(from)) => Some(PeerFlight {
                 id: flight.id,
@@ -82,7 +82,7 @@ impl World {
     fn common(&self, now: u64) -> ClusterView {
         ClusterView {
             now,
-            cuts: self.network.cuts(),
+            cuts: self.cuts(),
             clogs: self.network.clogged(),
             groups: self.groups(),
             violation: self
@@ -102,7 +102,7 @@ impl World {
         with_fields: impl Fn(u64) -> bool,
     ) -> (Vec<Flight>, Vec<ClientFlight>) {
         let (mut peers, mut clients) = (Vec::new(), Vec::new());
-        let flights = self.network.flights().into_iter();
+        let flights = self.network.flights(self.index).into_iter();
         for flight in flights.filter(|flight| flight.id > after) {
             let with_fields = with_fields(flight.id);
             match (&flight.content, flight.from, flight.to) {
@@ -113,7 +113,7 @@ impl World {
                     sent: flight.sent,
                     due: flight.arrives(),
                     held: flight.is_held(),
-                    lost: flight.lost || self.network.is_cut(flight.from, flight.to),
+                    lost: flight.lost || self.network.blocks(flight),
                     content: if with_fields {
                         MessageView::from(message)
                     } else {
@@ -129,7 +129,7 @@ impl World {
                         sent: flight.sent,
                         due: flight.arrives(),
                         held: flight.is_held(),
-                        lost: flight.lost || self.network.is_cut(flight.from, flight.to),
+                        lost: flight.lost || self.network.blocks(flight),
                         content,
                     }));
                 }
@@ -154,7 +154,7 @@ impl World {
         let runs = |id: &u64| self.nodes[*id as usize - 1].condition == NodeCondition::Up;
         let running: Vec<u64> = nodes.iter().copied().filter(runs).collect();
         let (voters, outgoing) = self.voters();
-        let cuts = self.network.cuts();
+        let cuts = self.cuts();
         let mut found = groups(&nodes, &cuts, &voters, &running);
         if !outgoing.is_empty() {
             // During a joint change a group needs both majorities.
@@ -168,7 +168,7 @@ impl World {
 
     /// The voters and, during a joint change, the old ones, as known by the node with the newest log.
     fn voters(&self) -> (Vec<u64>, Vec<u64>) {
-        let rafts = self.nodes.iter().filter_map(|node| node.raft());
+        let rafts = self.replicas().filter_map(|node| node.raft());
         let newest = rafts.max_by_key(|raft| raft.view().last());
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         match newest.and_then(|raft| raft.view().membership()) {
@@ -196,7 +196,7 @@ fn client_flight(
     }
 }
 
-fn card(node: &Node, now: u64) -> NodeCard {
+fn card(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft().zip(node.store()) {
         Some((raft, store)) => {
             let mut view = NodeView::of(raft, store, now, SHOWN_ENTRIES);
@@ -213,7 +213,7 @@ fn card(node: &Node, now: u64) -> NodeCard {
     card_with(node, view)
 }
 
-fn outline(node: &Node, now: u64) -> NodeCard {
+fn outline(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft() {
         Some(raft) => by_the_world(node, NodeView::outline(raft, now)),
         None => on_disk(node, now, 0),
@@ -221,7 +221,7 @@ fn outline(node: &Node, now: u64) -> NodeCard {
     card_with(node, view)
 }
 
-fn card_with(node: &Node, view: NodeView) -> NodeCard {
+fn card_with(node: NodeRef, view: NodeView) -> NodeCard {
     let (id, condition) = (node.id, node.condition);
     NodeCard {
         id,
@@ -233,7 +233,7 @@ fn card_with(node: &Node, view: NodeView) -> NodeCard {
 }
 
 /// A view uses one time, the world's, whatever the node's clock shows.
-fn by_the_world(node: &Node, mut view: NodeView) -> NodeView {
+fn by_the_world(node: NodeRef, mut view: NodeView) -> NodeView {
     let when = |shown: u64| node.clock.when(Time(shown));
     let timers = [
         &mut view.election,
@@ -250,7 +250,7 @@ fn by_the_world(node: &Node, mut view: NodeView) -> NodeView {
 }
 
 /// What is left of a crashed node.
-fn on_disk(node: &Node, clock: u64, shown: usize) -> NodeView {
+fn on_disk(node: NodeRef, clock: u64, shown: usize) -> NodeView {
     let (disk, device) = (node.disk.hard_state(), node.disk.device());
     let entries = &device.entries;
     let (term, vote) = (disk.term.0, disk.vote.map(|vote| vote.0));

@@ -15,8 +15,10 @@ pub(crate) const NEVER: u64 = u64::MAX;
 /// The next event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// The slot of this number is due.
-    Slot(usize),
+    /// A slot of the group at this index is due.
+    Slot(usize, usize),
+    /// This machine's process is due. It runs after all other events of the same time.
+    Process(u64),
     /// The arrival with this sequence number, at this place in its owner's table.
     Arrival { place: u32, seq: u64 },
 }
@@ -27,35 +29,45 @@ struct Due {
     seq: u64,
 }
 
+const IDLE: Due = Due {
+    time: NEVER,
+    seq: 0,
+};
+
 /// The queue.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     seq: u64,
-    slots: Vec<Due>,
+    /// By group.
+    slots: Vec<Vec<Due>>,
+    /// By machine.
+    processes: Vec<u64>,
     arrivals: BinaryHeap<Reverse<(u64, u64, u32)>>,
 }
 
 impl Queue {
-    /// An empty queue with this many slots.
-    pub fn new(slots: usize) -> Queue {
-        let never = Due {
-            time: NEVER,
-            seq: 0,
-        };
-        Queue {
-            seq: 0,
-            slots: vec![never; slots],
-            arrivals: BinaryHeap::new(),
-        }
+    /// Adds the slots of the next group.
+    pub fn add_group(&mut self, slots: usize) {
+        self.slots.push(vec![IDLE; slots]);
     }
 
     /// Makes room for another slot; the later ones move up.
-    pub fn insert_slot(&mut self, at: usize) {
-        let never = Due {
-            time: NEVER,
-            seq: 0,
-        };
-        self.slots.insert(at, never);
+    pub fn insert_slot(&mut self, group: usize, at: usize) {
+        self.slots[group].insert(at, IDLE);
+    }
+
+    /// Schedules a machine's process, unless it is already due earlier.
+    pub fn wake(&mut self, machine: u64, time: u64) {
+        let at = machine as usize - 1;
+        if self.processes.len() <= at {
+            self.processes.resize(at + 1, NEVER);
+        }
+        self.processes[at] = self.processes[at].min(time);
+    }
+
+    /// Removes the event of a machine's process.
+    pub fn pop_process(&mut self, machine: u64) {
+        self.processes[machine as usize - 1] = NEVER;
     }
 
     fn number(&mut self) -> u64 {
@@ -64,10 +76,10 @@ impl Queue {
     }
 
     /// Moves a slot. If its time does not change, it keeps its place among equals.
-    pub fn set(&mut self, slot: usize, time: u64) {
-        if self.slots[slot].time != time {
+    pub fn set(&mut self, group: usize, slot: usize, time: u64) {
+        if self.slots[group][slot].time != time {
             let seq = self.number();
-            self.slots[slot] = Due { time, seq };
+            self.slots[group][slot] = Due { time, seq };
         }
     }
 
@@ -82,10 +94,12 @@ impl Queue {
     pub fn peek(&self) -> Option<(u64, Next)> {
         let mut best = (NEVER, NEVER);
         let mut next = None;
-        for (slot, due) in self.slots.iter().enumerate() {
-            if due.time != NEVER && (due.time, due.seq) < best {
-                best = (due.time, due.seq);
-                next = Some(Next::Slot(slot));
+        for (group, slots) in self.slots.iter().enumerate() {
+            for (slot, due) in slots.iter().enumerate() {
+                if due.time != NEVER && (due.time, due.seq) < best {
+                    best = (due.time, due.seq);
+                    next = Some(Next::Slot(group, slot));
+                }
             }
         }
         if let Some(Reverse((time, seq, place))) = self.arrivals.peek().copied()
@@ -93,6 +107,11 @@ impl Queue {
         {
             best = (time, seq);
             next = Some(Next::Arrival { place, seq });
+        }
+        for (machine, time) in (1..).zip(&self.processes) {
+            if *time < best.0 {
+                (best.0, next) = (*time, Some(Next::Process(machine)));
+            }
         }
         next.map(|next| (best.0, next))
     }
@@ -113,8 +132,8 @@ impl Queue {
     }
 
     /// Every slot's time and number, for hashing.
-    pub fn slots(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.slots.iter().map(|due| (due.time, due.seq))
+    pub fn slots(&self, group: usize) -> impl Iterator<Item = (u64, u64)> {
+        self.slots[group].iter().map(|due| (due.time, due.seq))
     }
 }
 
@@ -124,28 +143,30 @@ mod tests {
 
     #[test]
     fn time_decides_then_the_order_of_arranging() {
-        let mut queue = Queue::new(2);
-        queue.set(1, 5);
+        let mut queue = Queue::default();
+        queue.add_group(2);
+        queue.set(0, 1, 5);
         let seq = queue.arrive(5, 9);
-        queue.set(0, 5);
-        assert_eq!(queue.peek(), Some((5, Next::Slot(1))));
-        queue.set(1, NEVER);
+        queue.set(0, 0, 5);
+        assert_eq!(queue.peek(), Some((5, Next::Slot(0, 1))));
+        queue.set(0, 1, NEVER);
         assert_eq!(queue.peek(), Some((5, Next::Arrival { place: 9, seq })));
         queue.pop_arrival();
-        assert_eq!(queue.peek(), Some((5, Next::Slot(0))));
+        assert_eq!(queue.peek(), Some((5, Next::Slot(0, 0))));
         queue.arrive(4, 3);
         assert_eq!(queue.peek().map(|next| next.0), Some(4));
         queue.drop_stale(|_, _| false);
-        queue.set(0, NEVER);
+        queue.set(0, 0, NEVER);
         assert_eq!(queue.peek(), None);
     }
 
     #[test]
     fn setting_the_same_time_again_keeps_the_place() {
-        let mut queue = Queue::new(2);
-        queue.set(0, 5);
-        queue.set(1, 5);
-        queue.set(0, 5);
-        assert_eq!(queue.peek(), Some((5, Next::Slot(0))));
+        let mut queue = Queue::default();
+        queue.add_group(2);
+        queue.set(0, 0, 5);
+        queue.set(0, 1, 5);
+        queue.set(0, 0, 5);
+        assert_eq!(queue.peek(), Some((5, Next::Slot(0, 0))));
     }
 }

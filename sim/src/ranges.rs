@@ -1,21 +1,11 @@
-//! A partitioned store: machines that come and go, and one [`World`] for each Raft group on them.
+//! A sharded cluster: a [`World`] with an operator, writers and cross-group checks, which act once per tick.
 //!
-//! Each machine runs the server's own `Node`, its *process*, which has a replica in several of these worlds.
-//! The worlds run in lock step, with all their checks. Between two ticks each process does what is due, by
-//! what it knows itself: its map may be old, and what it sends may be lost or late. A fault of a machine
-//! strikes all its replicas at once. Unlike in the server, each replica has a disk of its own, and a group
-//! has only so many ids in its life ([`Cluster::with_more_ids`]).
+//! Unlike in the server, a group has a limited number of replica IDs ([`Cluster::with_more_ids`]).
 //!
 //! | file       | content                                                  |
 //! |------------|----------------------------------------------------------|
 //! | `event`    | what a person can do to the cluster                      |
-//! | `machine`  | one computer, and the options of its process             |
-//! | `driver`   | the inputs and outputs of that process                   |
-//! | `links`    | what processes send to each other                        |
-//! | `group`    | one world, whose replicas share the fate of machines     |
-//! | `lending`  | how the worlds share a process                           |
 //! | `recovery` | the groups that recoveries replace                       |
-//! | `maps`     | the maps that `main` has committed                       |
 //! | `callers`  | operators and new machines, which ask `main`'s leader    |
 //! | `writers`  | clients, which route by the map of any node              |
 //! | `checks`   | what must hold across groups                             |
@@ -24,28 +14,18 @@
 
 mod callers;
 mod checks;
-mod driver;
 mod event;
-mod group;
-mod lending;
-mod links;
-mod machine;
 mod majority;
-mod maps;
 mod recovery;
 mod start;
 mod writers;
 
 pub use event::Event;
-pub(crate) use machine::node_options;
 pub use start::RANGES;
 pub use writers::{Receipt, Route};
 
-use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
-use group::Group;
-use links::Letter;
-use machine::Machine;
-use maps::Maps;
+use crate::{GroupView, Intervention, Op, Platform, Purpose, Run, Setup, Stream, World};
+use callers::Member;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
 use raftwerk_node::node::Copying;
@@ -53,7 +33,7 @@ use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
 
-/// Machines exchange reports and act on them this often, microseconds.
+/// The interval of placement rounds, the operator and the writers, microseconds.
 pub const TICK: u64 = 25_000;
 /// The cluster does not shrink below this many nodes.
 pub const FLOOR: usize = 3;
@@ -80,18 +60,11 @@ pub struct Totals {
 /// Machines with their groups at one moment.
 #[derive(Clone)]
 pub struct Cluster {
-    /// The model of every group.
-    setup: Setup,
-    /// How many replicas a range can have in its life.
-    ids: u64,
-    now: u64,
+    world: World,
     /// Node 1 first.
-    machines: Vec<Machine>,
-    /// By their numbers: `main` first.
-    groups: Vec<Group>,
-    /// Those that recoveries have replaced, oldest first.
-    lost: Vec<Group>,
-    maps: Maps,
+    machines: Vec<Member>,
+    /// The machines that [`Event::CutOff`] has partitioned from the rest.
+    cut_off: Vec<u64>,
     /// The members of `main` at the last tick.
     members: Members,
     /// What operators wait for, and how often one has asked.
@@ -100,8 +73,6 @@ pub struct Cluster {
     writers: Writers,
     /// The keys of a storm of hand-overs; otherwise none.
     keys: &'static [&'static str],
-    /// What is on its way from one process to another.
-    letters: Vec<Letter>,
     /// The last piece of a hand-over that a process has read.
     copying: Option<Copying>,
     luck: Stream,
@@ -120,42 +91,38 @@ impl Cluster {
     pub fn new(mut setup: Setup, zones: u64) -> Cluster {
         setup.clients = setup.clients.max(OWN_CLIENTS);
         setup.zones = Some(zones);
-        let mut cluster = Cluster {
-            ids: MAX_NODES,
-            now: 0,
-            machines: Vec::new(),
-            groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
-            lost: Vec::new(),
-            maps: Maps::new(),
+        let mut world = World::recorded(&setup, false);
+        world.run_processes();
+        Cluster {
+            world,
+            machines: (1..=setup.nodes).map(Member::new).collect(),
+            cut_off: Vec::new(),
             members: setup.first_members(),
             requests: Vec::new(),
             asked: 0,
             writers: Writers::default(),
             keys: &[],
-            letters: Vec::new(),
+
             copying: None,
             luck: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),
             refusal: None,
             violation: None,
-            setup,
-        };
-        (0..cluster.setup.nodes).for_each(|_| cluster.add_machine());
-        cluster
+        }
     }
 
     /// Prepares a new cluster for a storm of hand-overs. Its load writes these keys, whichever group has
     /// them; a range may be added over them; some steps arrive late; and ranges may be recovered, so their
     /// replicas pause without a confirmed map.
     #[must_use]
-    pub fn with_hand_overs(mut self, keys: &'static [&'static str]) -> Cluster {
-        self.setup.pauses = true;
-        let zones = self.setup.zones.unwrap_or(0);
-        Cluster {
-            keys,
-            ids: self.ids,
-            ..Cluster::new(self.setup, zones)
-        }
+    pub fn with_hand_overs(self, keys: &'static [&'static str]) -> Cluster {
+        let setup = Setup {
+            pauses: true,
+            ..(*self.world.first).clone()
+        };
+        let mut cluster = Cluster::new(setup, self.world.first.zones.unwrap_or(0));
+        (cluster.keys, cluster.world.most_nodes) = (keys, self.world.most_nodes);
+        cluster
     }
 
     /// The keys that [`with_hand_overs`](Self::with_hand_overs) was given.
@@ -168,17 +135,28 @@ impl Cluster {
         !self.keys.is_empty()
     }
 
-    fn add_machine(&mut self) {
-        self.machines
-            .push(Machine::new(self.machines.len() as u64 + 1));
-        self.plan_replicas();
+    /// Stops all machines of a new cluster and puts a platform beneath them. Start them with [`Event::Start`].
+    pub fn install(&mut self, platform: Box<dyn Platform>) {
+        self.world.install(platform);
+        self.take_notices();
+    }
+
+    /// Gives access to an installed platform.
+    ///
+    /// # Panics
+    /// If no platform of this type is installed.
+    pub fn with_platform<P: Platform, T>(
+        &mut self,
+        work: impl FnOnce(&mut P, &mut World) -> T,
+    ) -> T {
+        self.world.with_platform(work)
     }
 
     /// Gives each later range all ids that a world's sets of nodes have bits for. The page cannot show
-    /// or replay a group that has used more than [`MAX_NODES`].
+    /// or replay a group that has used more than [`MAX_NODES`](crate::MAX_NODES).
     #[must_use]
     pub fn with_more_ids(mut self) -> Cluster {
-        self.ids = u64::from(u32::BITS) - 1;
+        self.world.most_nodes = u64::from(u32::BITS) - 1;
         self
     }
 
@@ -187,32 +165,18 @@ impl Cluster {
         if self.violation.is_some() {
             return;
         }
-        self.now += TICK;
-        self.gather();
-        for place in 0..self.places() {
-            let now = self.now;
-            self.lend(place).run_until(now);
-            self.take_back(place);
-        }
-        if self.storms_hand_overs() {
-            self.write_to_lost_groups();
-        }
-        self.follow_maps();
-        self.drive_machines();
+        self.world.run_to(self.now() + TICK);
+        self.take_notices();
+        self.write_to_lost_groups();
+        self.follow_members();
+        self.ask_leaders();
         self.write();
-        self.share();
-        self.violation = self.violation.take().or_else(|| self.check().err());
-    }
-
-    /// Makes the worlds of all maps that a node has applied, before it acts on one.
-    fn follow_maps(&mut self) {
-        if let Err(violation) = self.maps.follow(&self.groups[0].world, &mut self.writers) {
-            self.violation = Some(violation);
-        }
-        if self.storms_hand_overs() {
-            self.replace_lost_groups();
-        }
-        self.plan_replicas();
+        self.violation = self
+            .world
+            .sharding
+            .violation
+            .take()
+            .or_else(|| self.check().err());
     }
 
     /// Plays until a condition holds; false if it does not within a simulated minute.
@@ -226,21 +190,22 @@ impl Cluster {
     /// Microseconds since the start.
     #[must_use]
     pub fn now(&self) -> u64 {
-        self.now
+        self.world.now
     }
 
     /// The newest committed map.
     #[must_use]
     pub fn map(&self) -> &RangeMap {
-        self.maps.at(u64::MAX)
+        self.world.sharding.maps.at(u64::MAX)
     }
 
     /// A copy of a map with its [`RangeMap::reasons`], which simulated nodes do not replicate.
     #[must_use]
     pub fn with_reasons(&self, map: &RangeMap) -> RangeMap {
         let newest_first = map.decisions.iter().rev();
-        let mut reasons =
-            Vec::from_iter(newest_first.map_while(|it| self.maps.reasons.get(it).cloned()));
+        let mut reasons = Vec::from_iter(
+            newest_first.map_while(|it| self.world.sharding.maps.reasons.get(it).cloned()),
+        );
         reasons.reverse();
         RangeMap {
             reasons,
@@ -251,7 +216,7 @@ impl Cluster {
     /// The map of a node that has applied the log of `main` up to an index.
     #[must_use]
     pub fn map_at(&self, index: u64) -> &RangeMap {
-        self.maps.at(index)
+        self.world.sharding.maps.at(index)
     }
 
     /// The cluster as one node sees it.
@@ -260,13 +225,7 @@ impl Cluster {
     /// If there is no such node.
     #[must_use]
     pub fn view_of(&self, node: u64) -> &RangesView {
-        let (machine, host) = (
-            self.machine(node),
-            &self.groups[0].world.nodes[node as usize - 1],
-        );
-        host.process
-            .as_ref()
-            .map_or(&machine.last_view, |it| it.view())
+        self.world.machines[node as usize - 1].view()
     }
 
     /// A client asks a replica; false if it is busy. Callers use those after the [`OWN_CLIENTS`].
@@ -274,17 +233,16 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     pub fn ask(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
-        self.gather();
-        let has_asked = self.act_in(group as usize, &Intervention::Ask { client, node, op });
-        self.share();
-        has_asked
+        self.in_world(group, |world| {
+            world.act(&Intervention::Ask { client, node, op }).is_ok()
+        })
     }
 
     /// The store of a group after an index, as far as [`Store::check_keys`] goes. `None` if there is nothing
     /// to check yet.
     #[must_use]
     pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
-        self.world(group).checks.store_after_step(index)
+        self.world(group).group.checks.store_after_step(index)
     }
 
     /// The piece that the hand-over in progress has read last.
@@ -297,16 +255,22 @@ impl Cluster {
     /// The numbers of all groups that there have been.
     #[must_use]
     pub fn groups(&self) -> std::ops::Range<u32> {
-        0..self.groups.len() as u32
+        0..self
+            .world
+            .group
+            .all
+            .iter()
+            .filter(|it| it.lost_at.is_none())
+            .count() as u32
     }
 
     /// The cluster as the last leader of `main` sees it or, while that one is down, another node.
     #[must_use]
     pub fn view(&self) -> &RangesView {
-        let leader = self.groups[0].world.newest_leader();
-        let rank = |one: &&Machine| {
+        let leader = self.world.newest_leader();
+        let rank = |one: &&Member| {
             let generation = self.view_of(one.id).map.generation;
-            (one.is_up(), Some(one.id) == leader, generation)
+            (self.is_up(one.id), Some(one.id) == leader, generation)
         };
         self.view_of(self.machines.iter().max_by_key(rank).map_or(1, |it| it.id))
     }
@@ -314,28 +278,26 @@ impl Cluster {
     /// The nodes that have not left, and whether they run.
     pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
         let here = self.machines.iter().filter(|machine| !machine.is_gone);
-        here.map(|machine| (machine.id, machine.condition))
+        here.map(|machine| (machine.id, self.world.main_host(machine.id).condition))
     }
 
-    /// The world of a group. Its nodes are the replicas.
+    /// The current group with this number. Its nodes are the replicas.
     ///
     /// # Panics
     /// If there is no such group.
     #[must_use]
-    pub fn world(&self, group: u32) -> &World {
-        &self.groups[group as usize].world
+    pub fn world(&self, group: u32) -> GroupView<'_> {
+        self.world
+            .group_at(self.world.group.current(group).expect("the group exists"))
     }
 
-    /// Lets a laboratory that has clients of its own there change the world of a group.
+    /// Gives a workload the world, with a group selected.
     ///
     /// # Panics
     /// If there is no such group.
     pub fn in_world<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
-        self.gather();
-        let result = change(&mut self.lend(group as usize).world);
-        self.take_back(group as usize);
-        self.share();
-        result
+        let index = self.world(group).index;
+        self.world.in_group(index, change)
     }
 
     /// All that has happened to a group, as a run of its own.
@@ -344,16 +306,16 @@ impl Cluster {
     /// If there is no such group.
     #[must_use]
     pub fn run_of(&self, group: u32) -> Run {
-        Run::of(self.world(group))
+        Run::of_group(self.world(group))
     }
 
     /// Totals so far.
     #[must_use]
     pub fn totals(&self) -> Totals {
         Totals {
-            moves: self.maps.moves,
-            switches: self.maps.switches,
-            aborts: self.maps.aborts,
+            moves: self.world.sharding.maps.moves,
+            switches: self.world.sharding.maps.switches,
+            aborts: self.world.sharding.maps.aborts,
             ..self.totals
         }
     }
@@ -369,7 +331,16 @@ impl Cluster {
         self.violation.as_deref()
     }
 
-    fn machine(&self, node: u64) -> &Machine {
+    fn is_up(&self, node: u64) -> bool {
+        self.world.main_host(node).condition == NodeCondition::Up
+    }
+
+    fn machine(&self, node: u64) -> &Member {
         &self.machines[node as usize - 1]
     }
+}
+
+/// Whether no range of a map needs more than this many replica IDs.
+pub(crate) fn has_ids_for(map: &RangeMap, ids: u64) -> bool {
+    map.ranges.iter().all(|range| range.last_replica <= ids)
 }

@@ -61,6 +61,8 @@ pub enum Purpose {
     Clog = 25,
     /// What happens between the groups of a partitioned store.
     Ranges = 26,
+    /// Delays and losses of packets between processes.
+    Peers = 27,
     /// The path of a random walk through a scope of the explorer.
     Walk = 40,
     /// What a client watches, where, and when it reads.

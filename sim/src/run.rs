@@ -4,6 +4,7 @@
 //! An intervention at a time happens after all events up to that time; others at the same time
 //! follow at once. Interventions that are not possible then are skipped.
 
+use crate::group::GroupView;
 use crate::intervention::Intervention;
 use crate::recording::Recording;
 use crate::setup::{FaultPlan, Setup, Workload};
@@ -53,6 +54,10 @@ impl Run {
     /// are repeated as interventions, without randomness.
     #[must_use]
     pub fn of(world: &World) -> Run {
+        Run::of_group(world.selected())
+    }
+
+    pub(crate) fn of_group(world: GroupView) -> Run {
         let plan = &world.first.faults;
         // Healing must know which node dies for good, and when.
         let lasts = !plan.churn.changes();
@@ -75,7 +80,7 @@ impl Run {
         Run {
             setup,
             acts: world.journal().to_vec(),
-            until: world.now(),
+            until: world.world.now() - world.born,
             claim,
         }
     }

@@ -1,4 +1,7 @@
-//! A deterministic cluster: nodes, network, disks, clients, faults and checks around one queue.
+//! A deterministic cluster: machines, Raft groups, one network and one event queue.
+//!
+//! A classic run has one group, whose clients call replicas directly. Otherwise each machine also runs
+//! the rest of its node (`process`), forwards requests (`peers`) and hosts ranges (`sharding`).
 //!
 //! One step takes one event from the queue, feeds it to one core (or everything that waits there,
 //! see `host`), drains that core completely, schedules the consequences, and runs the checks. The
@@ -15,51 +18,59 @@ mod inflict;
 mod inside;
 mod journal;
 mod look;
+mod maps;
 mod may;
+mod peers;
+mod platform;
+mod process;
 mod real_files;
 mod settings;
+mod sharding;
 mod snapshots;
 mod survive;
 mod wipe;
 
-use crate::checks::{Check, Checks};
-use crate::clients::{Client, Env};
+use crate::checks::Check;
 use crate::faults::{FaultCounts, Faults};
+use crate::group::{Group, GroupView, Groups};
 use crate::intervention::Intervention;
+use crate::machine::Machine;
 use crate::network::{ClientRequest, Content, Flight, Network, Place};
-use crate::node::Node;
+use crate::node::{Node, NodeMut, NodeRef};
 use crate::queue::{NEVER, Next, Queue};
-use crate::run::Act;
 use crate::setup::{HostModel, MAX_NODES, Setup};
-use crate::watch::Onlooker;
+use platform::Platforms;
 use raftwerk_wire::view::EventView;
-use std::sync::Arc;
+use sharding::Sharding;
+use std::ops::{Deref, DerefMut};
 
-pub(crate) use calls::lock_news;
 pub use calls::{CallNews, LockInput};
 pub use look::Counts;
+pub use platform::{Handshake, Platform};
 pub use real_files::SnapshotFiles;
+pub(crate) use sharding::Notice;
 
 /// A cluster at one moment, able to go one event further. Cheap to clone.
+///
+/// Its methods address the *selected* [`Group`], to which it dereferences. That is `main` by default. An
+/// intervention at a node of `main` affects the whole machine.
 #[derive(Clone, Debug)]
 pub struct World {
-    /// As it is by now.
-    pub(crate) setup: Arc<Setup>,
-    /// As the run began.
-    pub(crate) first: Arc<Setup>,
     pub(crate) now: u64,
-    /// Events so far, interventions included.
-    pub(crate) events: u64,
-    pub(crate) nodes: Vec<Node>,
-    /// No node joins beyond this number.
+    /// Machine `n` runs node `n` of `main`.
+    pub(crate) machines: Vec<Machine>,
+    pub(crate) group: Groups,
+    pub(crate) sharding: Sharding,
+    platforms: Platforms,
+    /// The highest replica ID of any group.
     pub(crate) most_nodes: u64,
     pub(crate) network: Network,
     /// The setup's model, until [`Intervention::Calm`].
     pub(crate) host: HostModel,
     pub(crate) queue: Queue,
-    pub(crate) clients: Vec<Client>,
+
     pub(crate) faults: Faults,
-    pub(crate) checks: Checks,
+
     /// Whether cores trace why they act.
     listening: bool,
     /// Trace events of the last step, and their number in the whole run.
@@ -67,10 +78,22 @@ pub struct World {
     pub(crate) traced: u64,
     /// How often each class of faults has struck, except for those counted by network and nodes.
     struck: FaultCounts,
-    /// The interventions so far, if they are recorded.
-    journal: Option<Vec<Act>>,
-    /// Called after every event. A trait object, because `raftwerk-lab` supplies the checkers.
-    pub(crate) onlooker: Option<Box<dyn Onlooker>>,
+}
+
+impl Deref for World {
+    type Target = Group;
+
+    #[inline]
+    fn deref(&self) -> &Group {
+        &self.group
+    }
+}
+
+impl DerefMut for World {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Group {
+        &mut self.group
+    }
 }
 
 impl World {
@@ -93,29 +116,26 @@ impl World {
         if let Err(wrong) = setup.validate() {
             panic!("a world needs a valid setup: {}", wrong.join("; "));
         }
-        let (nodes, clients) = (setup.nodes, setup.clients);
-        let slots = (nodes + clients + 1) as usize;
-        let first = Arc::new(setup.clone());
         let mut world = World {
-            setup: first.clone(),
-            first,
             now: 0,
-            events: 0,
-            nodes: (1..=nodes).map(|id| Node::new(setup, id)).collect(),
+            machines: (1..=setup.nodes)
+                .map(|id| Machine::new(setup, id))
+                .collect(),
+            group: Groups::default(),
+            sharding: Sharding::default(),
+            platforms: Platforms::default(),
             most_nodes: MAX_NODES,
-            network: Network::new(setup.network, setup.seed, nodes, clients),
+            network: Network::new(setup.network, setup.nodes),
             host: setup.host,
-            queue: Queue::new(slots),
-            clients: (1..=clients).map(|id| Client::new(setup, id)).collect(),
+            queue: Queue::default(),
             faults: Faults::new(setup),
-            checks: Checks::of(setup),
             listening,
             fresh: Vec::new(),
             traced: 0,
             struck: FaultCounts::default(),
-            journal: None,
-            onlooker: None,
         };
+        world.add_group(setup);
+        (1..=setup.nodes).for_each(|id| world.add_host(Node::new(setup, id)));
         for at in 0..world.nodes.len() {
             if world.nodes[at].is_here() {
                 world.boot(at);
@@ -126,25 +146,132 @@ impl World {
         world
     }
 
+    /// Adds a group without replicas, and returns its index.
+    fn add_group(&mut self, setup: &Setup) -> usize {
+        let index = self.group.all.len();
+        self.group.all.push(Group::new(index, setup, self.now));
+        self.queue.add_group(setup.clients as usize + 1);
+        self.network.add_group(setup.seed, setup.clients);
+        index
+    }
+
+    fn add_host(&mut self, node: Node) {
+        let group = &mut *self.group;
+        self.queue.insert_slot(group.index, group.nodes.len());
+        self.network
+            .add_replica(group.index, group.setup.seed, node.machine);
+        group.nodes.push(node);
+    }
+
+    /// Runs `work` with the group at this index selected.
+    pub(crate) fn in_group<T>(&mut self, index: usize, work: impl FnOnce(&mut World) -> T) -> T {
+        let before = std::mem::replace(&mut self.group.selected, index);
+        let result = work(self);
+        self.group.selected = before;
+        result
+    }
+
+    pub(crate) fn group_at(&self, index: usize) -> GroupView<'_> {
+        GroupView {
+            world: self,
+            group: &self.group.all[index],
+        }
+    }
+
+    /// The selected group.
+    #[must_use]
+    pub fn selected(&self) -> GroupView<'_> {
+        self.group_at(self.group.selected)
+    }
+
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = NodeRef<'_>> {
+        self.selected().replicas()
+    }
+
+    pub(crate) fn node(&self, at: usize) -> NodeRef<'_> {
+        self.nodes[at].on(&self.machines)
+    }
+
+    pub(crate) fn node_mut(&mut self, at: usize) -> NodeMut<'_> {
+        self.group.host(at, &mut self.machines)
+    }
+
+    pub(crate) fn transmit(&mut self, from: Place, to: Place, content: Content) {
+        let route = (self.index, from, to);
+        self.network.send(&mut self.queue, self.now, route, content);
+    }
+
     // ------------------------------------------------------------------ playing
 
     /// Plays exactly one event; false if there are no more.
     pub fn step(&mut self) -> bool {
-        let Some((time, next)) = self.queue.peek() else {
+        self.step_until(NEVER)
+    }
+
+    /// Plays all events up to a time, and moves on to that time.
+    pub(crate) fn run_to(&mut self, time: u64) {
+        while self.step_until(time) {}
+        self.now = time;
+        self.follow_maps();
+    }
+
+    fn step_until(&mut self, limit: u64) -> bool {
+        let Some((time, next)) = self.queue.peek().filter(|(time, _)| *time <= limit) else {
             return false;
         };
-        self.begin(time);
-        match next {
+        self.now = self.now.max(time);
+        self.fresh.clear();
+        let machine = match next {
             Next::Arrival { place, seq } => {
                 self.queue.pop_arrival();
-                if let Some(flight) = self.network.arrive(place, seq) {
-                    self.arrive(flight);
-                }
+                let flight = self.network.arrive(place, seq);
+                self.deliver(flight)
             }
-            Next::Slot(slot) => self.fire(slot),
+            Next::Slot(group, slot) => {
+                self.event_in(group, |world| world.fire(slot));
+                self.group.all[group]
+                    .nodes
+                    .get(slot)
+                    .map(|node| node.machine)
+            }
+            Next::Process(machine) => {
+                self.queue.pop_process(machine);
+                self.in_group(0, |world| world.run_process(machine));
+                Some(machine)
+            }
+        };
+        if let Some(machine) = machine {
+            self.after_event(machine);
         }
-        self.settle();
         true
+    }
+
+    /// Handles an arrival, or `None` if a clog holds it back. Returns the machine that it was for.
+    fn deliver(&mut self, flight: Option<Flight>) -> Option<u64> {
+        let Some(flight) = flight else {
+            self.event_in(0, |_| {});
+            return None;
+        };
+        let (_, to) = self.network.link_of(&flight);
+        match flight.content {
+            Content::Packet(_) => {
+                self.in_group(0, |world| world.packet_arrives(flight));
+                self.drop_stale();
+            }
+            _ => self.event_in(flight.group, |world| world.arrive(flight)),
+        }
+        match to {
+            Place::Node(machine) => Some(machine),
+            Place::Client(_) => None,
+        }
+    }
+
+    fn event_in(&mut self, group: usize, event: impl FnOnce(&mut World)) {
+        self.in_group(group, |world| {
+            world.begin(world.now);
+            event(world);
+            world.settle();
+        });
     }
 
     /// A new event begins at this time.
@@ -155,11 +282,16 @@ impl World {
         self.fresh.clear();
     }
 
-    /// Removes cancelled events from the front of the queue; then the onlooker has its turn.
-    fn settle(&mut self) {
+    /// Removes cancelled events from the front of the queue.
+    fn drop_stale(&mut self) {
         let network = &self.network;
         self.queue
             .drop_stale(|place, seq| network.is_on_the_way(place, seq));
+    }
+
+    /// Ends an event, and calls the onlooker.
+    fn settle(&mut self) {
+        self.drop_stale();
         if let Some(mut onlooker) = self.onlooker.take() {
             onlooker.look(self);
             self.onlooker = Some(onlooker);
@@ -170,7 +302,7 @@ impl World {
         let (nodes, clients) = (self.nodes.len(), self.clients.len());
         if slot < nodes {
             // The slot is moved only when it is due again, or it would fire for ever.
-            self.queue.set(slot, NEVER);
+            self.queue.set(self.group.selected, slot, NEVER);
             self.node_due(slot);
         } else if slot < nodes + clients {
             self.client_due(slot - nodes);
@@ -185,25 +317,17 @@ impl World {
         let Content::Reply(reply) = flight.content else {
             return;
         };
-        let mut env = Env {
-            now: self.now,
-            setup: &self.setup,
-            checks: &mut self.checks,
-        };
-        if let Some((node, request)) = self.clients[at].hear(&mut env, reply) {
+        let (client, mut env) = self.group.client_at(at, self.now);
+        if let Some((node, request)) = client.hear(&mut env, reply) {
             self.send_request(at, node, request);
         }
         self.arrange_client(at);
     }
 
     fn client_due(&mut self, at: usize) {
-        let mut env = Env {
-            now: self.now,
-            setup: &self.setup,
-            checks: &mut self.checks,
-        };
-        let begins = self.clients[at].current.is_none();
-        let asked = self.clients[at].wake(&mut env);
+        let (client, mut env) = self.group.client_at(at, self.now);
+        let begins = client.current.is_none();
+        let asked = client.wake(&mut env);
         if begins
             && self.journal.is_some()
             && let Some(current) = self.clients[at].current.as_ref()
@@ -219,31 +343,27 @@ impl World {
 
     fn send_request(&mut self, at: usize, node: u64, request: ClientRequest) {
         let (from, to) = (Place::Client(at as u64 + 1), Place::Node(node));
-        self.network.send(
-            &mut self.queue,
-            self.now,
-            from,
-            to,
-            Content::Request(request),
-        );
+        self.transmit(from, to, Content::Request(request));
         self.network.caused_by(0);
     }
 
     pub(crate) fn arrange_client(&mut self, at: usize) {
         let slot = self.nodes.len() + at;
-        self.queue.set(slot, self.clients[at].due());
+        let due = self.clients[at].due();
+        self.queue.set(self.group.selected, slot, due);
     }
 
     pub(crate) fn arrange_faults(&mut self) {
         let slot = self.nodes.len() + self.clients.len();
-        self.queue.set(slot, self.faults.due());
+        self.queue.set(self.group.selected, slot, self.faults.due());
     }
 
     // ------------------------------------------------------------------ ending
 
     /// Checks every log and disk again, from the start; for the end of a run.
     pub fn check_everything(&mut self) {
-        self.checks.everything(&self.nodes);
+        let group = &mut *self.group;
+        group.checks.everything(&group.nodes, &self.machines);
     }
 
     /// Reports requests that are still open although everything is quiet.

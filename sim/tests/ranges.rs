@@ -72,6 +72,7 @@ fn a_replica_that_does_not_exist_yet_is_addressed() {
     cluster.after_rest(vec![move_to_4(), Event::Freeze(4)]);
     until(&mut cluster, |it| {
         it.world(1)
+            .to_world()
             .peer_flights()
             .iter()
             .any(|flight| flight.to == 4)
@@ -125,10 +126,14 @@ fn vote_and_term_survive_a_power_cut_at_any_moment_of_a_change_of_ranges() {
 fn a_replica_is_destroyed_while_a_snapshot_for_it_arrives() {
     let mut cluster = loaded();
     cluster.after_rest(vec![move_to_4()]);
-    until(&mut cluster, |it| !it.world(1).chunks().is_empty());
+    until(&mut cluster, |it| {
+        !it.world(1).to_world().chunks().is_empty()
+    });
     ticks(&mut cluster, 3);
     // Chunks wait in the frozen node while the move is called off, and arrive when it goes on.
-    until(&mut cluster, |it| !it.world(1).chunks().is_empty());
+    until(&mut cluster, |it| {
+        !it.world(1).to_world().chunks().is_empty()
+    });
     act(&mut cluster, Event::Freeze(4));
     until(&mut cluster, |it| it.map().ranges[0].has_retired(4));
     act(&mut cluster, Event::Start(4));
@@ -249,7 +254,10 @@ fn a_range_without_its_majority_waits_for_it() {
 #[test]
 fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
     let cluster = loaded();
-    let (mut world, mut view) = (cluster.world(1).clone(), cluster.view().clone());
+    let (mut world, mut view) = (
+        History::of_run(&cluster.run_of(1)).world().clone(),
+        cluster.view().clone(),
+    );
     view.map.ranges[0].preferred = 2;
     world
         .act(&Intervention::Transfer {
@@ -298,10 +306,7 @@ fn each_group_replays_as_a_run_of_its_own() {
     cluster.after_rest(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
     cluster.finish().unwrap();
     for group in [0, 1, 2] {
-        assert_eq!(
-            History::of_run(&cluster.run_of(group)).hash(),
-            cluster.world(group).hash()
-        );
+        assert_replays(&cluster.run_of(group), &cluster, group);
     }
 }
 
@@ -321,5 +326,48 @@ fn the_run_of_main_fits_into_a_link_after_many_changes_of_the_map() {
         word.len()
     );
     let read = raftwerk_sim::Run::from_word(&word).unwrap();
-    assert_eq!(History::of_run(&read).hash(), cluster.world(0).hash());
+    assert_replays(&read, &cluster, 0);
+}
+
+#[track_caller]
+fn assert_replays(run: &raftwerk_sim::Run, cluster: &Cluster, group: u32) {
+    let state = |group: raftwerk_sim::GroupView| {
+        let replica = |id| {
+            Some((
+                group.glance(id),
+                group.raft(id)?.view().last(),
+                group.store(id)?.digest(),
+            ))
+        };
+        (
+            Vec::from_iter((1..=group.setup().nodes).map(replica)),
+            group.members(),
+            group.last_operation(1).map(|it| it.ended - it.started),
+        )
+    };
+    assert_eq!(
+        state(History::of_run(run).world().selected()),
+        state(cluster.world(group)),
+        "group {group}"
+    );
+}
+
+#[test]
+fn a_stalled_disk_or_a_cut_link_affects_every_group_on_the_machine() {
+    let stalls = [1, 2].map(Intervention::StallDisk).to_vec();
+    let cuts = [(1, 2), (2, 3), (3, 1)]
+        .map(|(from, to)| Intervention::Cut { from, to })
+        .to_vec();
+    for faults in [stalls, cuts] {
+        let mut cluster = Cluster::playground(3, 2);
+        for fault in faults {
+            act(&mut cluster, Event::Machine(fault));
+        }
+        ticks(&mut cluster, 10);
+        let committed = |it: &Cluster| [0, 1, 2].map(|group| it.world(group).committed());
+        let before = committed(&cluster);
+        ticks(&mut cluster, 200);
+        assert_eq!(committed(&cluster), before);
+        cluster.finish().unwrap();
+    }
 }

@@ -188,9 +188,13 @@ fn import(cluster: &Cluster, range: &KeyRange, content: &Content) -> Vec<Command
 }
 
 fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
-    let changes = |world| (0..).map_while(move |at| World::model_change(world, at));
+    let changes = |group: raftwerk_sim::GroupView| {
+        (0..)
+            .map_while(|at| Some(group.model_change(at)?.revision))
+            .max()
+    };
     let lost = cluster.lost_worlds(group).flat_map(changes);
-    let seen = lost.map(|change| change.revision).max().unwrap_or(0);
+    let seen = lost.max().unwrap_or(0);
     match cluster.store_at(group, u64::MAX).map_or(0, Store::revision) {
         new if new <= seen => Err(format!(
             "group {group} goes on at revision {new}, but clients have seen {seen}"

@@ -11,7 +11,7 @@ use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_disk::recover::plan::{Planner, Role, complete_keys, owned_keys};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store};
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_sim::World;
+use raftwerk_sim::GroupView;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{HandOver, KeyRange, without};
 
@@ -228,7 +228,7 @@ fn best_of(cluster: &Cluster, range: &KeyRange) -> Result<Option<Store>, String>
 }
 
 /// The last committed entry in the log of a replica, whether or not that knows of the commit.
-fn committed_in(world: &World, raft: &Raft) -> u64 {
+fn committed_in(world: GroupView, raft: &Raft) -> u64 {
     let view = raft.view();
     let term_at = |index| view.term_at(Index(index)).map(|term| term.0);
     let mut unknown = view.commit().0 + 1..=view.last().index.0;

@@ -7,7 +7,7 @@
 use super::Clients;
 use crate::runner::{Context, Phase, Plugin};
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_sim::{Onlooker, World};
+use raftwerk_sim::{GroupView, Onlooker, World};
 use std::any::Any;
 
 impl Onlooker for Clients {
@@ -83,7 +83,7 @@ fn rest(cluster: &mut Cluster) {
 
 /// In a healed cluster: plays until the abandoned leases have ended.
 pub(crate) fn await_expiry(cluster: &mut Cluster) -> Result<(), String> {
-    let has_leases = |world: &World| {
+    let has_leases = |world: GroupView| {
         let stores = world.leaders().filter_map(|leader| world.store(leader.0));
         stores.flat_map(|store| store.leases()).next().is_some()
     };

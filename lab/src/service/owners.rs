@@ -5,9 +5,9 @@
 //! lost as the world's are, but never doubled.
 
 use super::OWNERS;
-use super::forwarding::{Asked, Client, Forwarding, Response};
 use super::leases::LeaseJudge;
 use super::model::Model;
+use super::requests::{Asked, Client, Requests, Response};
 use crate::linear::UNRECORDED;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
@@ -131,7 +131,7 @@ impl Owner {
     pub fn look(
         &mut self,
         world: &mut World,
-        nodes: &mut Forwarding,
+        nodes: &mut Requests,
         judge: &mut LeaseJudge,
         model: &Model,
     ) {

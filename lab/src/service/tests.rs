@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
-    let mut totals = [0; 25];
+    let mut totals = [0; 24];
     // Leaders compact only in one seed of five.
     for seed in (0..20).chain((22..60).step_by(5)) {
         let mut world = World::new(&setup(seed));
@@ -13,10 +13,9 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
         assert_eq!(world.violation(), None, "seed {seed}");
         let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
         let struck = |class| world.struck().each().find(|one| one.0 == class).unwrap().1;
-        let forwards = clients.forwarding.counts;
+        let forwards = clients.requests.counts;
         let counts = [
             forwards.forwarded,
-            forwards.batches,
             forwards.refused,
             forwards.unknown,
             forwards.stale_settings,

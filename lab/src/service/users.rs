@@ -6,7 +6,7 @@
 //! The judge only counts: the administrator grants everything in each
 //! odd revision of the settings, and revokes something that is needed in each even one.
 
-use super::forwarding::{Asked, Client, Forwarding, Response};
+use super::requests::{Asked, Client, Requests, Response};
 use crate::linear::UNRECORDED;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Store};
@@ -59,13 +59,13 @@ impl Users {
     }
 
     /// Now and then, the administrator or the user sends a request to any node.
-    pub fn look(&mut self, world: &mut World, forwarding: &mut Forwarding) {
+    pub fn look(&mut self, world: &mut World, requests: &mut Requests) {
         if world.now() >= self.next_change {
             self.next_change = world.now() + self.draw.within(20_000, 600_000);
             let node = self.draw.within(1, world.setup().nodes);
             if let Some(store) = world.store(node) {
                 let request = write(self.change(Settings::of(store)));
-                ask(world, forwarding, Client::NoReply, node, request);
+                ask(world, requests, Client::NoReply, node, request);
             }
         }
         if world.now() >= self.next_write && !self.changes.is_empty() {
@@ -76,9 +76,8 @@ impl Users {
                 Client::User(self.writes.len()),
                 Request::Read { path, subject },
             );
-            if self.draw.below(2) == 0 || self.write_without_read(world, forwarding, node).is_none()
-            {
-                ask(world, forwarding, client, node, read);
+            if self.draw.below(2) == 0 || self.write_without_read(world, requests, node).is_none() {
+                ask(world, requests, client, node, read);
             }
             self.writes.push(self.revision());
         }
@@ -88,7 +87,7 @@ impl Users {
     fn write_without_read(
         &mut self,
         world: &mut World,
-        forwarding: &mut Forwarding,
+        requests: &mut Requests,
         node: u64,
     ) -> Option<()> {
         let (put, store) = (
@@ -108,7 +107,7 @@ impl Users {
             give_up: u64::MAX,
             settings: Some(world.settings_of(node)?.revision),
         };
-        forwarding.ask(world, asked).then_some(())
+        requests.ask(world, asked).then_some(())
     }
 
     /// The command that makes the next revision of these settings. It fails if they are outdated.
@@ -133,7 +132,7 @@ impl Users {
     pub fn responded(
         &mut self,
         world: &mut World,
-        forwarding: &mut Forwarding,
+        requests: &mut Requests,
         number: usize,
         response: &Response,
     ) {
@@ -146,7 +145,7 @@ impl Users {
         }
         let (put, sent) = (Command::put(key(), number.to_string()), self.writes[number]);
         if may(world, *node, |rights| rights.command(&put, store)) {
-            return ask(world, forwarding, Client::NoReply, *node, write(put));
+            return ask(world, requests, Client::NoReply, *node, write(put));
         }
         self.counts.denied += 1;
         if is_granted(sent) && sent == self.revision() {
@@ -245,13 +244,7 @@ fn may(world: &World, node: u64, check: impl Fn(Permissions) -> Result<(), Acces
     rights.and_then(check).is_ok()
 }
 
-fn ask(
-    world: &mut World,
-    forwarding: &mut Forwarding,
-    client: Client,
-    node: u64,
-    request: Request,
-) {
+fn ask(world: &mut World, requests: &mut Requests, client: Client, node: u64, request: Request) {
     let asked = Asked {
         client,
         node,
@@ -265,7 +258,7 @@ fn ask(
         give_up: u64::MAX,
         settings: None,
     };
-    forwarding.ask(world, asked);
+    requests.ask(world, asked);
 }
 
 fn write(command: Command) -> Request {

@@ -1,7 +1,7 @@
 //! Clients that write through any node and never repeat a write, so that they can tell what the nodes
 //! have made of it: at most one entry, none after "nothing was done", and the answer of that entry.
 
-use super::forwarding::{Asked, Client, Forwarding, Response};
+use super::requests::{Asked, Client, Requests, Response};
 use crate::linear::UNRECORDED;
 use raftwerk_kv::{Answer, Command};
 use raftwerk_node::forward::{Effect, RetryWindow};
@@ -47,7 +47,7 @@ impl Writers {
     }
 
     /// Now and then, a few of them write through the same node.
-    pub fn look(&mut self, world: &mut World, forwarding: &mut Forwarding) {
+    pub fn look(&mut self, world: &mut World, requests: &mut Requests) {
         if world.now() < self.wake {
             return;
         }
@@ -72,7 +72,7 @@ impl Writers {
                 give_up: u64::MAX,
                 settings: None,
             };
-            forwarding.ask(world, asked);
+            requests.ask(world, asked);
             self.writes.push(Write {
                 effect,
                 revisions: Vec::new(),

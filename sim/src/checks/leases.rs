@@ -2,16 +2,17 @@
 //! only while its lease lasts.
 
 use super::{Check, Checks};
+use crate::machine::Machine;
 use crate::node::Node;
 use raftwerk_core::Time;
 
 impl Checks {
     /// A node was drained. If it has a lease now, no other node may have one.
-    pub(super) fn one_lease(&mut self, nodes: &[Node], at: usize) {
+    pub(super) fn one_lease(&mut self, nodes: &[Node], machines: &[Machine], at: usize) {
         let now = self.now;
         // Each by its own clock: this compares what the nodes believe.
         let lease = |node: &Node| {
-            let end = node.raft()?.view().lease()?;
+            let end = node.on(machines).raft()?.view().lease()?;
             (end > node.time(now)).then(|| node.clock.when(end))
         };
         let Some(own) = lease(&nodes[at]) else {

@@ -4,7 +4,8 @@ use super::halves::Halves;
 use super::ledger::{CommitRecord, EntryRecord, hash_of};
 use super::members::holds;
 use super::{Check, Checks};
-use crate::node::Node;
+use crate::machine::Machine;
+use crate::node::{Node, NodeRef};
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, LogId, NodeId, Raft};
@@ -39,7 +40,7 @@ impl NodeSummary {
 
 impl Checks {
     /// A node has started: its term is at least the disk's, and its log is what the disk holds.
-    pub fn on_boot(&mut self, node: &Node) -> NodeSummary {
+    pub fn on_boot(&mut self, node: NodeRef) -> NodeSummary {
         let Some((raft, store)) = node.raft().zip(node.store()) else {
             return NodeSummary::default();
         };
@@ -67,28 +68,29 @@ impl Checks {
     }
 
     /// A node was drained: its own numbers must be consistent now.
-    pub fn on_drained(&mut self, nodes: &[Node], at: usize) -> NodeSummary {
-        if let Some(raft) = nodes[at].raft() {
+    pub fn on_drained(&mut self, nodes: &[Node], machines: &[Machine], at: usize) -> NodeSummary {
+        let node = nodes[at].on(machines);
+        if let Some(raft) = node.raft() {
             if let Err(broken) = raft.check() {
                 self.fail(Check::Node, broken.to_string());
             }
-            self.open_for_a_reason(&nodes[at], raft);
-            self.fit_to_lead(raft, nodes[at].time(self.now));
-            self.in_touch_to_lead(raft, nodes[at].time(self.now));
-            if nodes[at].is_at_work() {
-                self.at_work_on(nodes[at].applied(), raft);
+            self.open_for_a_reason(&node, raft);
+            self.fit_to_lead(raft, node.time(self.now));
+            self.in_touch_to_lead(raft, node.time(self.now));
+            if node.is_at_work() {
+                self.at_work_on(node.applied(), raft);
             }
             if raft.view().config().switches.lease_reads {
-                self.one_lease(nodes, at);
+                self.one_lease(nodes, machines, at);
             }
         }
-        self.on_input(nodes, at)
+        self.on_input(nodes, machines, at)
     }
 
     /// A node has handled an input; others may follow before the drain. Returns the summary to
     /// compare with next time.
-    pub fn on_input(&mut self, nodes: &[Node], at: usize) -> NodeSummary {
-        let node = &nodes[at];
+    pub fn on_input(&mut self, nodes: &[Node], machines: &[Machine], at: usize) -> NodeSummary {
+        let node = nodes[at].on(machines);
         let Some(raft) = node.raft() else {
             return node.summary;
         };
@@ -314,15 +316,15 @@ impl Checks {
     }
 
     /// Checks every log, every disk and every digest again, from the start.
-    pub fn everything(&mut self, nodes: &[Node]) {
+    pub fn everything(&mut self, nodes: &[Node], machines: &[Machine]) {
         // Violations are kept, other results are not: the world stays as it was.
         let mut all = self.clone();
-        all.look_at_everything(nodes);
+        all.look_at_everything(nodes, machines);
         (self.violation, self.broken) = (all.violation, all.broken);
     }
 
-    fn look_at_everything(&mut self, nodes: &[Node]) {
-        for node in nodes {
+    fn look_at_everything(&mut self, nodes: &[Node], machines: &[Machine]) {
+        for node in nodes.iter().map(|node| node.on(machines)) {
             if let Some((raft, store)) = node.raft().zip(node.store()) {
                 self.note_entries(node.id, raft, 1, raft.view().last().index.0);
                 let commit = raft.view().commit().0;

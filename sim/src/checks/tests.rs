@@ -176,7 +176,7 @@ fn a_state_machine_that_differs_is_seen() {
     let node = leader % 3 + 1;
     world.act(&Intervention::Crash(node)).unwrap();
     world.act(&Intervention::Restart(node)).unwrap();
-    let replica = world.nodes[node as usize - 1].replica().unwrap();
+    let replica = world.node(node as usize - 1).replica().unwrap();
     let mut store = replica.store().clone();
     store.apply(1, 0, b"junk");
     let options = raftwerk_node::Options::default();
@@ -185,7 +185,7 @@ fn a_state_machine_that_differs_is_seen() {
         world.now(),
         raftwerk_node::node::Input::Start(0, replica.into()),
     );
-    world.nodes[node as usize - 1].tell(now, start);
+    world.node_mut(node as usize - 1).tell(now, start);
     let found = failing_checks(&mut world, 1_000_000);
     assert!(found.contains(name(Check::SameState)), "{found:?}");
 }
@@ -206,7 +206,7 @@ fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
     // As if the leader, in a later term than its entries, had just moved its commit index.
     let (mut world, leader) = settled();
     let seen = world.nodes[leader as usize - 1].summary;
-    let raft = world.nodes[leader as usize - 1].raft().cloned().unwrap();
+    let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
     let later = super::NodeSummary {
         term: seen.term + 1,
         ..seen
@@ -215,9 +215,10 @@ fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
         commit: seen.commit - 1,
         ..later
     };
-    world
+    let group = &mut *world;
+    group
         .checks
-        .committed_more(&world.nodes, leader, &raft, &before, &later);
+        .committed_more(&group.nodes, leader, &raft, &before, &later);
     assert_eq!(
         world.violation().map(|v| v.check),
         Some(name(Check::CommitRule))
@@ -232,7 +233,7 @@ fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
 #[test]
 fn a_promise_the_disk_does_not_hold_is_seen() {
     let (world, leader) = settled();
-    let node = &world.nodes[leader as usize - 1];
+    let node = world.node(leader as usize - 1);
     let raft = node.raft().cloned().unwrap();
     let send = |body| Message {
         cluster: ClusterId(1),
@@ -281,7 +282,7 @@ fn a_promise_the_disk_does_not_hold_is_seen() {
 #[test]
 fn a_vote_forgotten_in_a_crash_is_seen() {
     let (world, leader) = settled();
-    let node = &world.nodes[leader as usize - 1];
+    let node = world.node(leader as usize - 1);
     let (raft, mut disk) = (node.raft().cloned().unwrap(), node.disk.clone());
     let mut checks = Checks::default();
     let mut vote = |to: u64, term: u64| {

@@ -21,7 +21,9 @@ pub(super) fn failure(mut world: World) -> Option<String> {
     let mut down = Vec::new();
     for node in nodes {
         down.push(node);
-        if !world.has_quorum_without(&down) || world.act(&Intervention::Crash(node)).is_err() {
+        if !world.selected().has_quorum_without(&down)
+            || world.act(&Intervention::Crash(node)).is_err()
+        {
             down.pop();
         }
     }
@@ -30,8 +32,8 @@ pub(super) fn failure(mut world: World) -> Option<String> {
     }
     let violation = world.violation()?;
     // The autopilot may have promoted a node that it had not yet seen fail.
-    let is_excused =
-        Check::named(violation.check) == Check::Progress && !world.has_quorum_without(&down);
+    let is_excused = Check::named(violation.check) == Check::Progress
+        && !world.selected().has_quorum_without(&down);
     let (check, detail) = (violation.check, &violation.detail);
     (!is_excused).then(|| format!("if nodes {down:?} stay down, \"{check}\" fails: {detail}"))
 }

@@ -7,7 +7,7 @@
 //! whose log rotted, which asks no other node.
 
 use super::{play_until, stuck};
-use crate::node::Node;
+use crate::node::NodeRef;
 use crate::watch::Watch;
 use crate::world::World;
 use raftwerk_core::NodeId;
@@ -33,10 +33,10 @@ fn untold(world: &World) -> Option<NodeId> {
     }
     let leader = world.leaders().next();
     let term = leader.and_then(|leader| {
-        let leader = world.nodes.iter().find(|node| node.id == leader.0)?;
+        let leader = world.replicas().find(|node| node.id == leader.0)?;
         Some(leader.raft()?.view().term())
     });
-    let waits = |node: &&Node| {
+    let waits = |node: &NodeRef| {
         let Some(raft) = node.raft().filter(|_| node.condition == NodeCondition::Up) else {
             return false;
         };
@@ -50,7 +50,7 @@ fn untold(world: &World) -> Option<NodeId> {
         let silent = view.suspect().is_some();
         (votes || view.role() != Role::Follower) && asks && behind && !silent
     };
-    let outside = world.nodes.iter();
+    let outside = world.replicas();
     let mut outside = outside.filter(|node| !members.contains(NodeId(node.id)));
     outside.find(waits).map(|node| NodeId(node.id))
 }

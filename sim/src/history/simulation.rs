@@ -64,7 +64,7 @@ impl Simulation for World {
     const SNAPSHOT_INTERVAL: u64 = 256;
 
     fn events(&self) -> u64 {
-        self.events()
+        self.events
     }
 
     fn now(&self) -> u64 {

@@ -52,8 +52,8 @@ impl Clogs {
 
     /// Whether a message that would arrive now is held back. Without room for it, it is lost
     /// instead: it arrives, marked.
-    pub fn holds_back(&mut self, flight: &mut Flight) -> bool {
-        let (Place::Node(from), Place::Node(to)) = (flight.from, flight.to) else {
+    pub fn holds_back(&mut self, flight: &mut Flight, ends: (Place, Place)) -> bool {
+        let (Place::Node(from), Place::Node(to)) = ends else {
             return false;
         };
         let Some(held) = self.0.get_mut(&(from, to)).filter(|_| !flight.lost) else {

@@ -1,5 +1,6 @@
 //! The content of messages, and their end points.
 
+use crate::machine::Packet;
 use raftwerk_core::{Lane, LogId, Message, Payload, Refusal, SnapshotMeta};
 use raftwerk_kv::{Answer, KeyValue};
 use raftwerk_wire::client::ReadMode;
@@ -12,7 +13,7 @@ pub(crate) enum Place {
 }
 
 /// The content of a message.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Hash)]
 pub(crate) enum Content {
     /// Between nodes.
     Peer(Message),
@@ -24,6 +25,8 @@ pub(crate) enum Content {
     Request(ClientRequest),
     /// From a node to a client.
     Reply(Reply),
+    /// Between processes, outside any group.
+    Packet(Box<Packet>),
 }
 
 /// A chunk of a snapshot.

@@ -8,6 +8,8 @@ use raftwerk_core::{Body, Message};
 pub(crate) struct Flight {
     pub id: u64,
     pub seq: u64,
+    /// The index of the group that `from` and `to` belong to.
+    pub group: usize,
     pub from: Place,
     pub to: Place,
     pub sent: u64,

@@ -1,7 +1,6 @@
 //! The pace of the state machine: it applies entries in batches that take time, and loads snapshots.
 
-use super::Node;
-use crate::checks::Checks;
+use super::{Node, NodeMut, NodeRef};
 use crate::node_events::NodeEvent;
 use crate::queue::NEVER;
 use crate::setup::HostModel;
@@ -10,25 +9,9 @@ use raftwerk_node::Host;
 use raftwerk_node::node::Step;
 
 impl Node {
-    /// The last entry applied in this life.
-    pub fn applied(&self) -> u64 {
-        self.replica().map_or(0, |one| one.applied().0)
-    }
-
-    /// The last entry that the core has handed out in this life.
-    pub fn given(&self) -> u64 {
-        self.replica().map_or(0, |one| one.applicable().0)
-    }
-
     /// When the current batch is done.
     pub fn apply_due(&self) -> u64 {
         self.apply_at
-    }
-
-    /// Whether the state machine has entries to apply, and no snapshot to load.
-    pub fn is_at_work(&self) -> bool {
-        let installing = self.replica().is_some_and(|one| one.is_installing());
-        self.given() > self.applied() && !installing
     }
 
     /// The core hands out a snapshot that is in force on disk. False if it is not there.
@@ -39,17 +22,39 @@ impl Node {
         self.spoiled |= self.loading.take_if(|one| !one.is_whole()).is_some();
         self.loading.is_some()
     }
+}
 
+impl NodeRef<'_> {
+    /// The last entry applied in this life.
+    pub fn applied(&self) -> u64 {
+        self.replica().map_or(0, |one| one.applied().0)
+    }
+
+    /// The last entry that the core has handed out in this life.
+    pub fn given(&self) -> u64 {
+        self.replica().map_or(0, |one| one.applicable().0)
+    }
+
+    /// Whether the state machine has entries to apply, and no snapshot to load.
+    pub fn is_at_work(&self) -> bool {
+        let installing = self.replica().is_some_and(|one| one.is_installing());
+        self.given() > self.applied() && !installing
+    }
+}
+
+impl NodeMut<'_> {
     /// Starts the next batch if the state machine is idle and has work. True if the batch takes no
     /// time: then it is already done.
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
-        let applied = self.applied();
+        let applied = self.view().applied();
         if self.applying > applied || self.spoiled {
             return false;
         }
         self.applying = match &self.loading {
             Some(snapshot) => snapshot.meta.last.index.0,
-            None if self.is_at_work() => self.given().min(applied + model.apply_entries),
+            None if self.view().is_at_work() => {
+                self.view().given().min(applied + model.apply_entries)
+            }
             None => return false,
         };
         let takes = self.pace.within(model.apply_min, model.apply_max);
@@ -58,13 +63,13 @@ impl Node {
     }
 
     /// The batch is done.
-    pub fn apply(&mut self, now: u64, checks: &mut Checks) {
+    pub fn apply(&mut self, now: u64) {
         #[cfg(feature = "sabotage")]
         let _mutant = self.careless.map(crate::HostRule::activate);
         self.apply_at = NEVER;
         let (node, now, to) = (self.id, self.time(now), Index(self.applying));
         let loading = self.loading.take();
-        let Some((process, mut host)) = self.hosted(checks) else {
+        let Some((process, mut host)) = self.hosted() else {
             return;
         };
         let replica = &process[host.group];
@@ -77,7 +82,7 @@ impl Node {
                 process.step(now, host.group, Step::Apply(to), &mut host);
                 // What the host has put off belongs to the next batch.
                 if host.is_executing() {
-                    self.applying = self.applied();
+                    self.applying = self.view().applied();
                 }
             }
             return;

@@ -1,19 +1,19 @@
 //! Translates between simulated clients and the replica, and lets the checks see what it does.
 
-use super::{Node, Turns};
+use super::{NodeMut, NodeRef, Turns};
 use crate::checks::{Check, Checks, TicketKind};
+use crate::machine::{RequestId, Served};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::node::{self, AttemptId, Call, Input, Recipient, ReplicaOutput, Step};
+use raftwerk_node::node::{self, Call, Input, Recipient, ReplicaOutput, Step};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadError, Replica};
 use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
-use std::rc::Rc;
 
 /// Most waiting client attempts of a node; more are refused as overload.
 const MAX_WAITING: usize = 1_024;
@@ -33,16 +33,14 @@ pub(crate) enum Caller {
     Client(Attempt),
     /// The call of a laboratory, whose client waits until this time of the node.
     Laboratory {
-        group: u32,
+        group: usize,
         number: u64,
         until: Time,
     },
-    /// Another machine of a cluster, which has forwarded an attempt in this one of its lives.
-    Forwarded {
-        from: u64,
-        life: u64,
-        attempt: AttemptId,
-    },
+    /// A peer that has forwarded this request.
+    Forwarded(RequestId),
+    /// The numbered call of a [`Platform`](crate::Platform).
+    Platform(u64),
     /// The request with this number of a cluster's operator.
     Operator(u64),
     /// Whoever has told a machine to leave its cluster.
@@ -162,27 +160,24 @@ impl Host for CheckedHost<'_> {
     }
 }
 
-impl Node {
-    /// The process with the host of its replica, while the node runs.
-    pub fn hosted<'a>(
-        &'a mut self,
-        checks: &'a mut Checks,
-    ) -> Option<(&'a mut Process, CheckedHost<'a>)> {
+impl NodeMut<'_> {
+    /// The process and the replica's host interface, while the replica runs.
+    pub fn hosted(&mut self) -> Option<(&mut Process, CheckedHost<'_>)> {
+        let runs = self.condition != NodeCondition::Crashed;
         let host = CheckedHost {
             node: self.id,
             group: self.group,
             disk_full: self.disk.is_low(),
-            state: &mut self.host_state,
-            checks,
+            state: &mut self.host.host_state,
+            checks: self.checks,
         };
-        let runs = self.condition != NodeCondition::Crashed;
-        Some((Rc::make_mut(self.process.as_mut().filter(|_| runs)?), host))
+        Some((self.machine.process_mut().filter(|_| runs)?, host))
     }
 
     /// Passes a client's request to the replica. Returns the reply if no wait is needed.
-    pub fn ask(&mut self, now: Time, request: ClientRequest, checks: &mut Checks) -> Option<Reply> {
+    pub fn ask(&mut self, now: Time, request: ClientRequest) -> Option<Reply> {
         let (client, attempt, node) = (request.client, request.attempt, self.id);
-        if self.replica()?.waiting_count() >= MAX_WAITING {
+        if self.view().replica()?.waiting_count() >= MAX_WAITING {
             return Some(Reply {
                 client,
                 attempt,
@@ -202,39 +197,33 @@ impl Node {
             attempt,
             key,
         };
-        self.submit(now, request, Caller::Client(caller), checks)?;
-        self.next_reply(now, checks)
+        self.submit(now, request, Caller::Client(caller))?;
+        self.next_reply(now)
     }
 
     /// Makes a direct call, and lets the replica take it. `None` if the replica does not run.
-    pub fn submit(
-        &mut self,
-        now: Time,
-        request: Request,
-        caller: Caller,
-        checks: &mut Checks,
-    ) -> Option<()> {
-        let is_server = self.host_state.is_some();
-        let (process, mut host) = self.hosted(checks)?;
+    pub fn submit(&mut self, now: Time, request: Request, caller: Caller) -> Option<()> {
+        let is_driven = self.machine.is_driven;
+        let (process, mut host) = self.hosted()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
-        // Only servers have other outputs pending than the request for this turn.
-        while !is_server && process.poll().is_some() {}
+        // A classic run has no process turns that would take the resulting output.
+        while !is_driven && process.poll().is_some() {}
         process.step(now, host.group, Step::Queued, &mut host);
         Some(())
     }
 
     /// The replica's next output, if it runs.
-    pub fn poll(&mut self, now: Time, checks: &mut Checks) -> Option<ReplicaOutput<Caller>> {
+    pub fn poll(&mut self, now: Time) -> Option<ReplicaOutput<Caller>> {
         #[cfg(feature = "sabotage")]
         let _mutant = self.careless.map(crate::HostRule::activate);
-        let (process, mut host) = self.hosted(checks)?;
+        let (process, mut host) = self.hosted()?;
         process.poll_replica(now, host.group, &mut host)
     }
 
     /// Between two drains: the next immediate reply for a client.
-    pub fn next_reply(&mut self, now: Time, checks: &mut Checks) -> Option<Reply> {
-        while let Some(ReplicaOutput::Reply(caller, reply)) = self.poll(now, checks) {
-            if let Some(reply) = self.route_reply(now, caller, reply, checks) {
+    pub fn next_reply(&mut self, now: Time) -> Option<Reply> {
+        while let Some(ReplicaOutput::Reply(caller, reply)) = self.poll(now) {
+            if let Some(reply) = self.route_reply(now, caller, reply) {
                 return Some(reply);
             }
         }
@@ -247,30 +236,40 @@ impl Node {
         now: Time,
         caller: Option<Caller>,
         reply: machine::Reply,
-        checks: &mut Checks,
     ) -> Option<Reply> {
         let caller = match caller {
             Some(Caller::Client(attempt)) => attempt,
             Some(Caller::Laboratory { number, .. }) => {
                 let replied = || NodeEvent::Replied(number, reply);
-                checks.node_events.add(self.id, self.store()?, replied);
+                let store = self.view().store()?.clone();
+                self.checks.node_events.add(self.host.id, &store, replied);
                 return None;
             }
-            Some(caller @ Caller::Forwarded { .. }) => {
-                self.replies.push((caller, reply));
+            Some(caller @ (Caller::Forwarded(_) | Caller::Platform(_))) => {
+                let (replica, store) = (self.id, self.view().store()?.clone());
+                self.machine.replies.push((
+                    caller,
+                    Served {
+                        replica,
+                        reply,
+                        store,
+                    },
+                ));
                 return None;
             }
             Some(_) => return None,
             None => {
-                self.has_read |= matches!(reply, machine::Reply::Read(Ok(_)));
+                self.machine.has_read |=
+                    self.host.group == node::MAIN && matches!(reply, machine::Reply::Read(Ok(_)));
                 return None;
             }
         };
-        let replica = self.replica()?;
+
         let result = match reply {
             machine::Reply::Write(outcome) => written(outcome),
             machine::Reply::Read(Ok(permit)) => {
-                checks.on_served(self.id, now, permit.lease);
+                self.checks.on_served(self.host.id, now, permit.lease);
+                let replica = self.view().replica()?;
                 let key = caller.key.as_deref().unwrap_or_default();
                 ReplyBody::Read {
                     item: replica.store().get(key),
@@ -290,13 +289,15 @@ impl Node {
             result,
         })
     }
+}
 
+impl NodeRef<'_> {
     /// Hashes the clients that wait. Links hold hashes of runs, so this form must not change.
     pub(super) fn hash_waiting(&self, to: &mut impl Hasher) {
         let clients = || {
             let all = self.replica().into_iter().flat_map(Replica::waiting);
             all.filter_map(|(ticket, recipient, state)| match recipient {
-                Recipient::Attempt(id) => match self.process.as_ref()?.caller(*id)? {
+                Recipient::Attempt(id) => match self.process?.caller(*id)? {
                     Caller::Client(attempt) => Some((ticket, attempt, state)),
                     _ => None,
                 },

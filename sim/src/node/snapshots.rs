@@ -8,8 +8,7 @@
 
 mod sending;
 
-use super::Node;
-use crate::checks::Checks;
+use super::NodeMut;
 use crate::disk::Disk;
 use crate::network::{Chunk, ChunkAck};
 use crate::queue::NEVER;
@@ -166,14 +165,14 @@ impl Incoming {
     }
 }
 
-impl Node {
+impl NodeMut<'_> {
     // ------------------------------------------------------------------ taking
 
     /// Starts to write the store to disk.
     pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
         #[cfg(feature = "sabotage")]
         let _mutant = self.careless.map(crate::HostRule::activate);
-        if let Some(store) = self.store() {
+        if let Some(store) = self.view().store() {
             let snapshot = Arc::new(Snapshot::of(store, meta));
             let takes = self.snapshots.pace.within(model.take_min, model.take_max);
             self.snapshots.taking = Some((snapshot, now + takes));
@@ -181,10 +180,10 @@ impl Node {
     }
 
     /// The node's own snapshot is on disk.
-    pub fn snapshot_taken(&mut self, checks: &mut Checks) -> Option<SnapshotMeta> {
+    pub fn snapshot_taken(&mut self) -> Option<SnapshotMeta> {
         let (snapshot, _) = self.snapshots.taking.take()?;
         let meta = snapshot.meta.clone();
-        checks.on_snapshot(self.id, &snapshot);
+        self.checks.on_snapshot(self.host.id, &snapshot);
         self.disk.keep(snapshot);
         Some(meta)
     }
@@ -200,7 +199,7 @@ impl Node {
         setup: &Setup,
     ) -> ChunkOutcome {
         let (lane, meta) = (chunk.lane, &chunk.meta);
-        let commit = self.raft().map(|raft| raft.view().commit());
+        let commit = self.view().raft().map(|raft| raft.view().commit());
         let got = |upto, staged| ChunkAck {
             lane,
             last: meta.last,
@@ -225,10 +224,7 @@ impl Node {
     }
 
     /// A received snapshot is staged on disk: returns the reports for its sender and for the core.
-    pub fn snapshot_synced(
-        &mut self,
-        checks: &mut Checks,
-    ) -> Option<(u64, ChunkAck, Lane, SnapshotMeta)> {
+    pub fn snapshot_synced(&mut self) -> Option<(u64, ChunkAck, Lane, SnapshotMeta)> {
         let Syncing {
             from,
             lane,
@@ -236,7 +232,7 @@ impl Node {
             ..
         } = self.snapshots.syncing.take()?;
         let meta = snapshot.meta.clone();
-        checks.on_snapshot(self.id, &snapshot);
+        self.checks.on_snapshot(self.host.id, &snapshot);
         self.disk.stage(snapshot);
         let got = ChunkAck {
             lane,

@@ -1,20 +1,91 @@
 //! Those who ask the leader of `main` for something: operators, and machines that want to join.
 
-use super::Cluster;
-use super::driver::has_ids_for;
+use super::{Cluster, has_ids_for};
+use crate::Intervention;
 use crate::node::Caller;
-use raftwerk_core::Time;
+use crate::world::Notice;
+use raftwerk_core::NodeId;
 use raftwerk_node::node::{ChangeError, Input, MAIN};
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ranges::LeaderReport;
 
+/// What the operator knows about a machine.
+#[derive(Clone, Default)]
+pub(super) struct Member {
+    pub id: u64,
+    /// The number of the operator's request in progress there.
+    request: Option<u64>,
+    /// It is adding a new machine.
+    is_adding: bool,
+    pub is_stopping: bool,
+    /// It has been a member of `main`.
+    has_joined: bool,
+    /// It was removed from `main`, and never runs again.
+    pub is_gone: bool,
+}
+
+impl Member {
+    pub fn new(id: u64) -> Member {
+        Member {
+            id,
+            ..Member::default()
+        }
+    }
+}
+
 impl Cluster {
+    pub(super) fn take_notices(&mut self) {
+        for notice in std::mem::take(&mut self.world.sharding.notices) {
+            match notice {
+                Notice::Crashed(node) => {
+                    let machine = &mut self.machines[node as usize - 1];
+                    (machine.request, machine.is_adding, machine.is_stopping) =
+                        (None, false, false);
+                }
+                Notice::MembersChanged(node) => self.machines[node as usize - 1].is_adding = false,
+                Notice::RangesChanged(node, Caller::Operator(number), outcome) => {
+                    self.answer_operator(node as usize - 1, number, outcome)
+                }
+                Notice::RangesChanged(node, Caller::Leaver, Err(ChangeError::Impossible(why))) => {
+                    self.refusal = Some(format!("node {node} stops, but stays a member: {why}"));
+                    self.intervene(Intervention::Crash(node));
+                }
+                Notice::RangesChanged(..) => {}
+                Notice::Copying(copying) => self.copying = Some(copying),
+                Notice::Switched {
+                    source,
+                    target,
+                    index,
+                } => self
+                    .writers
+                    .follow(source, target, self.world.sharding.maps.at(index)),
+                Notice::Recovered(group) => self.writers.forget(group),
+            }
+        }
+    }
+
+    /// Switches a machine off when its removal is committed.
+    pub(super) fn follow_members(&mut self) {
+        let members = self.world.members();
+        for id in 1..=self.machines.len() as u64 {
+            let machine = &mut self.machines[id as usize - 1];
+            if members.contains(NodeId(id)) {
+                machine.has_joined = true;
+            } else if machine.has_joined && !std::mem::replace(&mut machine.is_gone, true) {
+                self.intervene(Intervention::Crash(id));
+            }
+        }
+        self.totals.scalings += u64::from(members != self.members);
+        self.members = members;
+    }
+
     /// A deposed leader is asked too, as long as no other one was elected.
     pub(super) fn ask_leaders(&mut self) {
         // A frozen node gives no answer, so the operator asks another one.
         let mut is_waiting = false;
-        for machine in &mut self.machines {
-            machine.request = machine.request.filter(|_| machine.is_up());
+        for at in 0..self.machines.len() {
+            let (is_up, machine) = (self.is_up(at as u64 + 1), &mut self.machines[at]);
+            machine.request = machine.request.filter(|_| is_up);
             is_waiting |= machine.request.is_some();
         }
         let newest = self.world(MAIN).newest_leader();
@@ -22,24 +93,24 @@ impl Cluster {
             return;
         };
         let mut others = self.machines.iter();
-        let joining = others.find(|one| !one.has_joined && one.reaches(self.machine(leader)));
-        let (joining, now) = (joining.map(|machine| machine.id), Time(self.now));
+        let joining = others.find(|one| {
+            !one.has_joined && self.is_up(one.id) && self.world.reaches(one.id, leader)
+        });
+        let joining = joining.map(|machine| machine.id);
         let machine = &mut self.machines[leader as usize - 1];
-        let process = self.groups[0].world.nodes[leader as usize - 1].process_mut();
-        let process = process.expect("it leads");
         if let Some(id) = joining.filter(|_| !machine.is_adding) {
             let (url, force) = (String::new(), false);
             let change = MemberChange::Add { id, url };
-            process.handle(
-                now,
+            self.world.tell(
+                leader,
                 Input::ChangeMembers(ChangeRequest { change, force }.into(), Caller::Nobody),
             );
             machine.is_adding = true;
         }
         if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
             self.asked += 1;
-            process.handle(
-                now,
+            self.world.tell(
+                leader,
                 Input::ChangeRanges(change.clone().into(), Caller::Operator(self.asked)),
             );
             machine.request = Some(self.asked);
@@ -77,7 +148,7 @@ impl Cluster {
         self.view().place().is_some_and(|decision| {
             let mut map = self.view().map.clone();
             map.apply(&decision);
-            !has_ids_for(&map, self.ids)
+            !has_ids_for(&map, self.world.most_nodes)
         })
     }
 
@@ -89,6 +160,6 @@ impl Cluster {
         };
         let is_free = raft.view().change().is_none() && raft.view().transfer().is_none();
         let is_settled = LeaderReport::of(MAIN, 0, raft, store).is_some_and(|it| it.settled);
-        self.machine(node).is_up() && is_free && is_settled
+        self.is_up(node) && is_free && is_settled
     }
 }

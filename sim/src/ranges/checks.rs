@@ -2,27 +2,32 @@
 //!
 //! Always: an acknowledged write is in the group to which the newest map sends its readers, no voter is
 //! destroyed before its range is retired, and no range is steered by a map that has long been replaced
-//! (`driver`). At rest: every hand-over has ended, every replica has every acknowledged write, those of
+//! (`world::process`). At rest: every hand-over has ended, every replica has every acknowledged write, those of
 //! retired ranges are destroyed, and placement has reached its goals.
 
-use super::group::{Seat, Stage};
 use super::writers::Receipt;
-use super::{Cluster, Event, FLOOR, Machine};
+use super::{Cluster, Event, FLOOR, Member};
+use crate::node::{Node, Stage};
 use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
     pub(super) fn check(&self) -> Result<(), String> {
         self.check_lost_groups()?;
-        for group in &self.groups {
+        for group in &self.world.group.all {
             let number = group.number;
-            group.check()?;
-            if self.map().is_retired(number) {
+            if let Some(found) = group.violation() {
+                return Err(format!(
+                    "{} in group {number}: {}",
+                    found.check, found.detail
+                ));
+            }
+            if group.lost_at.is_some() || self.map().is_retired(number) {
                 continue;
             }
-            let members = group.world.members();
+            let members = group.members();
             for id in members.voters.iter().chain(&members.outgoing) {
-                if group.seats[id.0 as usize - 1].stage == Stage::Destroyed {
+                if group.nodes[id.0 as usize - 1].stage == Stage::Destroyed {
                     return Err(format!("{id} votes in group {number}, but was destroyed"));
                 }
             }
@@ -42,15 +47,15 @@ impl Cluster {
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         let view = self.view();
-        let is_known = |machine: &Machine| {
-            let health = if machine.is_up() {
+        let is_known = |machine: &Member| {
+            let health = if self.is_up(machine.id) {
                 Health::Steady
             } else {
                 Health::Dead
             };
-            let process = &self.groups[0].world.nodes[machine.id as usize - 1].process;
+            let process = &self.world.machines[machine.id as usize - 1].process;
             let is_idle = process.as_ref().is_none_or(|it| it.is_idle());
-            let is_busy = machine.is_stopping || (machine.is_up() && !is_idle);
+            let is_busy = machine.is_stopping || (self.is_up(machine.id) && !is_idle);
             view.health(machine.id) == health && !is_busy
         };
         let rests = |range: &KeyRange| {
@@ -59,7 +64,7 @@ impl Cluster {
         };
         self.requests.is_empty()
             && view.map.hand_over.is_none()
-            && !self.has_letters()
+            && !self.world.is_forwarding()
             && view
                 .leader
                 .is_some_and(|leader| self.is_free_leader(leader))
@@ -102,9 +107,8 @@ impl Cluster {
                 return Err(format!("range {} accepts no write", range.name));
             }
         }
-        self.groups
-            .iter_mut()
-            .for_each(|group| group.world.check_everything());
+        self.groups()
+            .for_each(|group| self.in_world(group, crate::World::check_everything));
         self.check()?;
         self.check_placement()
     }
@@ -134,12 +138,17 @@ impl Cluster {
             let known = &self.view_of(node).map;
             known.hand_overs == map.hand_overs && known.hand_over.is_none()
         };
-        let is_gone = |seat: &Seat| {
-            matches!(seat.stage, Stage::Planned | Stage::Destroyed)
-                || self.machine(seat.node).is_gone
+        let is_gone = |host: &Node| {
+            matches!(host.stage, Stage::Planned | Stage::Destroyed)
+                || self.machine(host.machine).is_gone
         };
-        let retired = self.groups.iter().filter(|it| map.is_retired(it.number));
-        self.nodes().all(knows) && retired.flat_map(|it| &it.seats).all(is_gone)
+        let retired = self
+            .world
+            .group
+            .all
+            .iter()
+            .filter(|it| it.lost_at.is_none() && map.is_retired(it.number));
+        self.nodes().all(knows) && retired.flat_map(|it| &it.nodes).all(is_gone)
     }
 
     fn has_all_writes(&self) -> bool {
@@ -179,7 +188,7 @@ impl Cluster {
         };
         let loads = || serving.iter().map(|node| map.held_by(*node).count());
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
-        let is_free = self.setup.zones == Some(0) && map.ranges.iter().all(may_move);
+        let is_free = self.world.first.zones == Some(0) && map.ranges.iter().all(may_move);
         let voters = self.world(0).members().voters.len();
         let wrong = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
@@ -187,7 +196,7 @@ impl Cluster {
             "the replicas are not spread evenly"
         } else if nodes >= FLOOR && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
             "the voters do not follow the nodes"
-        } else if nodes < FLOOR.min(self.setup.nodes as usize) {
+        } else if nodes < FLOOR.min(self.world.first.nodes as usize) {
             "too few nodes are left"
         } else {
             return Ok(());
@@ -214,7 +223,8 @@ mod tests {
         assert!(verdict(|it| it.writers.receipts[0].group = 0).contains("is hidden"));
         assert!(verdict(|it| it.writers.receipts[0].revision += 1).contains("is lost"));
         assert!(
-            verdict(|it| it.groups[1].seats[0].stage = Stage::Destroyed).contains("was destroyed")
+            verdict(|it| it.world.group.all[1].nodes[0].stage = Stage::Destroyed)
+                .contains("was destroyed")
         );
     }
 }

@@ -1,12 +1,13 @@
 //! What a person can do to a cluster with ranges.
 
-use super::{Cluster, Machine};
-use crate::MAX_NODES;
+use super::{Cluster, Member};
+use crate::Intervention;
 use crate::node::Caller;
-use raftwerk_core::Time;
+use crate::setup::MILLION;
+
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
-use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
+use raftwerk_wire::view::NodeCondition::{Crashed, Frozen};
 
 /// One thing that is done to a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -34,6 +35,8 @@ pub enum Event {
     },
     /// Clients write to all groups, in so many of a million ticks.
     Load(u32),
+    /// A link, disk stall or clock intervention. It names machines, and affects all their replicas.
+    Machine(Intervention),
 }
 
 impl Event {
@@ -63,40 +66,61 @@ impl Cluster {
             let why = crate::text::t!("error.too_few_keys");
             *at = Some(self.middle(name).ok_or(why)?);
         }
-        self.gather();
-        let outcome = self.happen(event);
-        self.share();
-        outcome
-    }
-
-    fn happen(&mut self, event: Event) -> Result<(), &'static str> {
         match event {
             Event::Change(change) => self.requests.push(change),
             Event::Join => {
-                if self.machines.len() as u64 == MAX_NODES {
+                if self.machines.len() as u64 == self.world.most_nodes {
                     return Err("The simulator has no more ids for nodes. Start again.");
                 }
-                self.add_machine();
+                let id = self.machines.len() as u64 + 1;
+                self.machines.push(Member::new(id));
+                self.intervene(Intervention::Join(id));
+                if !self.cut_off.is_empty() {
+                    self.partition();
+                }
             }
             Event::Stop(node) => {
-                let now = Time(self.now);
                 let machine = self.running(node)?;
                 if !std::mem::replace(&mut machine.is_stopping, true) {
-                    let process = self.process(node as usize - 1);
-                    process
-                        .expect("it runs")
-                        .handle(now, Input::Leave(Caller::Leaver));
+                    self.world.tell(node, Input::Leave(Caller::Leaver));
                 }
             }
             Event::Crash(node) => {
                 self.existing(node)?;
-                self.crash(node as usize - 1);
+                self.intervene(Intervention::Crash(node));
             }
-            Event::Freeze(node) => self.running(node)?.condition = Frozen,
-            Event::Start(node) => self.existing(node)?.condition = Up,
+            Event::Freeze(node) => {
+                self.running(node)?;
+                self.intervene(Intervention::Freeze(node));
+            }
+            Event::Start(node) => {
+                self.existing(node)?;
+                self.start(node);
+            }
             Event::CutOff(nodes) => {
-                for machine in &mut self.machines {
-                    machine.is_cut_off = nodes.contains(&machine.id);
+                let nodes = Vec::from_iter(
+                    (1..=self.machines.len() as u64).filter(|id| nodes.contains(id)),
+                );
+                if nodes != self.cut_off {
+                    self.cut_off = nodes;
+                    self.partition();
+                }
+            }
+            Event::Machine(what) => {
+                use Intervention as It;
+                let is_supported = matches!(
+                    what,
+                    It::Cut { .. }
+                        | It::Restore { .. }
+                        | It::Clog { .. }
+                        | It::Unclog { .. }
+                        | It::StallDisk(_)
+                        | It::ResumeDisk(_)
+                        | It::RunClock { .. }
+                        | It::JumpClock { .. }
+                );
+                if !is_supported || !self.intervene(what) {
+                    return Err("This fault cannot be injected now.");
                 }
             }
             Event::Write { node, key } => {
@@ -104,27 +128,53 @@ impl Cluster {
                 self.begin_write(node, key)
                     .ok_or("No client is free, or the key is not valid.")?;
             }
-            Event::Load(rate) => {
-                self.writers.rate = rate;
-                return Ok(());
-            }
+            Event::Load(rate) => self.writers.rate = rate,
         }
-        self.arrange_replicas();
         Ok(())
+    }
+
+    /// Returns false if the intervention is not possible now.
+    pub(super) fn intervene(&mut self, what: Intervention) -> bool {
+        let has_acted = self.world.act(&what).is_ok();
+        self.take_notices();
+        has_acted
+    }
+
+    fn start(&mut self, node: u64) {
+        self.intervene(match self.world.main_host(node).condition {
+            Crashed => Intervention::Restart(node),
+            Frozen => Intervention::Thaw(node),
+            _ => return,
+        });
+    }
+
+    fn partition(&mut self) {
+        self.intervene(match self.cut_off[..] {
+            [] => Intervention::Heal,
+            _ => Intervention::Partition(vec![self.cut_off.clone()]),
+        });
     }
 
     /// Ends all faults and the load: every node that has not left runs, and no message is lost or held up.
     pub fn heal(&mut self) {
-        for machine in &mut self.machines {
-            machine.is_cut_off = false;
-            machine.condition = if machine.is_gone { Crashed } else { Up };
-        }
         self.writers.rate = 0;
-        self.setup.network.loss_per_million = 0;
-        self.groups.iter_mut().for_each(super::Group::end_losses);
-        self.gather();
-        self.arrange_replicas();
-        self.share();
+        // `Intervention::Calm` would also start the machines that were removed.
+        let model = &mut self.world.network.model;
+        (model.loss_per_million, model.reorder_per_million) = (0, 0);
+        self.cut_off.clear();
+        if !self.world.cuts().is_empty() || !self.world.network.clogged().is_empty() {
+            self.partition();
+        }
+        for (node, _) in Vec::from_iter(self.nodes()) {
+            self.intervene(Intervention::ResumeDisk(node));
+            if self.world.main_host(node).clock.drifts() {
+                self.intervene(Intervention::RunClock {
+                    node,
+                    rate: MILLION,
+                });
+            }
+            self.start(node);
+        }
     }
 
     /// Where a range is split if the operator names no key: at its middle key or, if that is possible, at
@@ -137,7 +187,7 @@ impl Cluster {
         Some(border.unwrap_or(key).to_string()).filter(|at| *at > range.from)
     }
 
-    fn existing(&mut self, node: u64) -> Result<&mut Machine, &'static str> {
+    fn existing(&mut self, node: u64) -> Result<&mut Member, &'static str> {
         let found = self
             .machines
             .iter_mut()
@@ -145,9 +195,10 @@ impl Cluster {
         found.ok_or("There is no such node.")
     }
 
-    fn running(&mut self, node: u64) -> Result<&mut Machine, &'static str> {
-        Some(self.existing(node)?)
-            .filter(|machine| machine.is_up())
+    fn running(&mut self, node: u64) -> Result<&mut Member, &'static str> {
+        self.existing(node)?;
+        self.is_up(node)
+            .then(|| &mut self.machines[node as usize - 1])
             .ok_or("The node is not running.")
     }
 }

@@ -8,7 +8,7 @@ impl Cluster {
     pub fn heal_majority(&mut self) -> Vec<u64> {
         let mut nodes = Vec::from_iter(self.nodes().map(|(id, _)| id));
         let leader = self.world(0).newest_leader();
-        nodes.sort_by_key(|id| (self.machine(*id).is_up(), leader != Some(*id)));
+        nodes.sort_by_key(|id| (self.is_up(*id), leader != Some(*id)));
         self.heal();
         let mut down = Vec::new();
         for node in nodes {
@@ -25,16 +25,14 @@ impl Cluster {
     pub fn has_quorums_without(&self, down: &[u64]) -> bool {
         let is_down = |node| down.contains(&node) || self.machine(node).is_gone;
         let mut groups = self
-            .groups
-            .iter()
+            .groups()
+            .map(|it| self.world(it))
             .filter(|it| !self.map().is_retired(it.number));
         groups.all(|group| {
             let lost = (1..)
-                .zip(&group.seats)
-                .filter(|(_, seat)| is_down(seat.node));
-            group
-                .world
-                .has_quorum_without(&Vec::from_iter(lost.map(|(id, _)| id)))
+                .zip(&group.nodes)
+                .filter(|(_, host)| is_down(host.machine));
+            group.has_quorum_without(&Vec::from_iter(lost.map(|(id, _)| id)))
         })
     }
 }

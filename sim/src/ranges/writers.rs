@@ -4,7 +4,7 @@
 //! when its own has refused it.
 
 use super::Cluster;
-use crate::{Ending, Intervention, Op};
+use crate::{Ending, Op};
 use raftwerk_kv::{Answer, Keys};
 use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
@@ -110,7 +110,7 @@ impl Cluster {
         if self.luck.chance(self.writers.rate) {
             let node = self.luck.within(1, self.machines.len() as u64);
             let key = self.random_key();
-            if self.machine(node).is_up() {
+            if self.is_up(node) {
                 self.begin_write(node, key);
             }
         }
@@ -120,7 +120,7 @@ impl Cluster {
         if self.storms_hand_overs() {
             return self.keys[self.luck.below(self.keys.len() as u64) as usize].to_string();
         }
-        let group = self.luck.below(self.groups.len() as u64) as u32;
+        let group = self.luck.below(self.groups().len() as u64) as u32;
         let number = self.luck.below(8);
         // Other keys of `main` would stand in the way of later ranges.
         let first = self
@@ -138,7 +138,7 @@ impl Cluster {
     fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
         let at = self.writers.waiting.iter().position(Option::is_none)?;
         // A storm of hand-overs knows each write by its value.
-        let number = self.now / 1_000 + u64::from(self.storms_hand_overs()) * at as u64;
+        let number = self.world.now / 1_000 + u64::from(self.storms_hand_overs()) * at as u64;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
         let (group, revision) = (route.group, 0);
@@ -152,7 +152,7 @@ impl Cluster {
             revision,
         };
         let (client, node) = (at as u64 + 1, route.leader);
-        let asked = self.act_in(group as usize, &Intervention::Ask { client, node, op });
+        let asked = self.ask(group, client, node, op);
         asked.then(|| {
             self.writers.waiting[at] = Some(Write {
                 group,
@@ -164,7 +164,7 @@ impl Cluster {
 
     fn end_write(&mut self, at: usize) -> Option<()> {
         let (client, group) = (at as u64 + 1, self.writers.waiting[at].as_ref()?.group);
-        let world = &self.groups[group as usize].world;
+        let world = self.world.group_at(self.world(group).index);
         // A range that has given all its keys away stays sealed until it is retired.
         let has_keys = || group == 0 || self.map().ranges.iter().any(|range| range.group == group);
         let is_shut_out = world.is_held(client) && !has_keys();

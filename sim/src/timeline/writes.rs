@@ -27,7 +27,7 @@ impl Writes {
     /// Call after each event.
     pub fn record(&mut self, world: &World) {
         for event in world.fresh_events().iter().map(|view| &view.event) {
-            let Some(raft) = world.nodes[event.node.0 as usize - 1].raft() else {
+            let Some(raft) = world.node(event.node.0 as usize - 1).raft() else {
                 continue;
             };
             let entry_at = |index| {

@@ -5,7 +5,7 @@
 //! faults have the same effects, but follow a plan (`inflict`).
 
 use super::World;
-use crate::clients::Env;
+
 use crate::disk::NextWrite;
 use crate::faults::Fault;
 use crate::intervention::{self, Intervention};
@@ -34,6 +34,9 @@ impl World {
         self.begin_at(at);
         self.note(what.clone());
         self.carry_out(what);
+        if what.changes_links() {
+            self.record_cuts();
+        }
         self.settle();
         Ok(())
     }
@@ -164,12 +167,8 @@ impl World {
             }
             Intervention::Ask { client, node, op } => {
                 let at = *client as usize - 1;
-                let mut env = Env {
-                    now: self.now,
-                    setup: &self.setup,
-                    checks: &mut self.checks,
-                };
-                if let Some((node, asked)) = self.clients[at].start(&mut env, *node, op.clone()) {
+                let (client, mut env) = self.group.client_at(at, self.now);
+                if let Some((node, asked)) = client.start(&mut env, *node, op.clone()) {
                     self.send_request(at, node, asked);
                 }
                 self.arrange_client(at);
@@ -179,7 +178,11 @@ impl World {
 
     pub(super) fn crash(&mut self, node: u64) {
         let at = node as usize - 1;
-        self.nodes[at].crash(self.now, &self.setup.disk);
+        if self.index == 0 {
+            self.end_process(node);
+        }
+        let (now, model) = (self.now, self.setup.disk);
+        self.node_mut(at).crash(now, &model);
         self.checks.on_crash(node);
         self.arrange_node(at);
     }
@@ -187,6 +190,7 @@ impl World {
     pub(super) fn freeze(&mut self, node: u64) {
         let at = node as usize - 1;
         self.nodes[at].condition = Frozen;
+        self.spread(node, Intervention::Freeze);
         self.arrange_node(at);
     }
 
@@ -195,6 +199,7 @@ impl World {
     fn thaw(&mut self, node: u64) {
         let at = node as usize - 1;
         self.nodes[at].condition = Up;
+        self.spread(node, Intervention::Thaw);
         for flight in std::mem::take(&mut self.nodes[at].inbox) {
             self.network.put_back(&mut self.queue, self.now, flight);
         }
@@ -209,18 +214,28 @@ impl World {
     pub(super) fn stall(&mut self, node: u64, stalled: bool) {
         let at = node as usize - 1;
         self.nodes[at].stalled = stalled;
+        self.spread(
+            node,
+            if stalled {
+                Intervention::StallDisk
+            } else {
+                Intervention::ResumeDisk
+            },
+        );
         self.arrange_node(at);
     }
 
     pub(super) fn run_clock(&mut self, node: u64, rate: u32) {
         let at = node as usize - 1;
-        self.nodes[at].clock.run_at(self.now, rate);
+        self.group.nodes[at].clock.run_at(self.now, rate);
+        self.spread(node, |node| Intervention::RunClock { node, rate });
         self.arrange_node(at);
     }
 
     pub(super) fn jump_clock(&mut self, node: u64, by: u64) {
         let at = node as usize - 1;
-        self.nodes[at].clock.jump(self.now, by);
+        self.group.nodes[at].clock.jump(self.now, by);
+        self.spread(node, |node| Intervention::JumpClock { node, by });
         self.arrange_node(at);
     }
 

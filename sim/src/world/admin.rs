@@ -8,11 +8,10 @@ use super::World;
 use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
 use crate::text::t;
-use raftwerk_core::trace::Role;
-use raftwerk_core::{Members, NodeId, Raft, Refusal, Ticket, Time};
+
+use raftwerk_core::{Members, Raft, Refusal, Ticket, Time};
 use raftwerk_node::{self as machine, Request};
 use raftwerk_wire::explain;
-use raftwerk_wire::view::NodeCondition::Up;
 
 impl World {
     /// Asks a node to transfer leadership.
@@ -33,7 +32,7 @@ impl World {
             self.ask_transfer(request.at, to);
             return true;
         }
-        let raft = self.nodes[request.at as usize - 1].raft();
+        let raft = self.node(request.at as usize - 1).raft();
         let now = raft.and_then(|raft| raft.view().membership());
         let target = now.and_then(|now| request.what.members(&now.members));
         let Some(target) = target.filter(|target| self.may_become(target)) else {
@@ -44,29 +43,13 @@ impl World {
         true
     }
 
-    /// The running nodes that believe they lead.
-    pub fn leaders(&self) -> impl Iterator<Item = NodeId> {
-        let bits = self.leads();
-        let nodes = (1..=self.setup.nodes).filter(move |node| bits & (1 << node) != 0);
-        nodes.map(NodeId)
-    }
-
-    /// The same, as bits.
-    pub(super) fn leads(&self) -> u32 {
-        let leads = self
-            .nodes
-            .iter()
-            .filter(|node| node.condition == Up && node.summary.role == Role::Leader);
-        leads.fold(0, |bits, node| bits | 1 << node.id)
-    }
-
     /// Whether a node would accept this now.
     pub(super) fn would(
         &self,
         node: u64,
         order: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
     ) -> Result<(), String> {
-        let mut raft = self.nodes[node as usize - 1].raft().cloned();
+        let mut raft = self.node(node as usize - 1).raft().cloned();
         let ticket = Ticket(u64::MAX);
         let now = self.nodes[node as usize - 1].time(self.now);
         let taken = raft.as_mut().map(|raft| order(raft, now, ticket));

@@ -21,16 +21,24 @@ impl World {
         if self.nodes[at].disk.damage.hard_state {
             return self.refuse_start(at);
         }
-        let started = self.nodes[at].start(&self.setup, self.now, self.listening);
+        if !self.prepare_start(at) {
+            return;
+        }
+        let (setup, now, listening) = (self.setup.clone(), self.now, self.listening);
+        let started = self.node_mut(at).start(&setup, now, listening);
         if let Err(why) = started {
             self.checks.fail(Check::Node, why);
             return;
         }
-        if let Some(store) = self.nodes[at].store() {
-            let events = &mut self.checks.node_events;
-            events.add(self.nodes[at].id, store, || NodeEvent::Started);
+        let group = &mut *self.group;
+        let node = group.nodes[at].on(&self.machines);
+        if let Some(store) = node.store() {
+            group
+                .checks
+                .node_events
+                .add(node.id, store, || NodeEvent::Started);
         }
-        self.nodes[at].summary = self.checks.on_boot(&self.nodes[at]);
+        group.nodes[at].summary = group.checks.on_boot(node);
         self.drain(at, 0);
     }
 
@@ -39,15 +47,15 @@ impl World {
         let writes = self.nodes[at].disk.waiting();
         let (group, now) = (self.nodes[at].group, self.nodes[at].time(self.now));
 
-        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks)
+        if let Some((process, mut host)) = self.node_mut(at).hosted()
             && process.step(now, group, Step::Flush, &mut host)
         {
             self.input_given(at, cause);
         }
         let (id, mut reached) = (self.nodes[at].id, 0);
         loop {
-            let given = self.nodes[at].given();
-            match self.nodes[at].poll(now, &mut self.checks) {
+            let given = self.node(at).given();
+            match self.node_mut(at).poll(now) {
                 None => break,
                 Some(ReplicaOutput::Raft(output)) => {
                     self.check_polled(at);
@@ -56,28 +64,33 @@ impl World {
                 }
                 Some(ReplicaOutput::Drained) => {
                     reached = 0;
-                    if self.check_polled(at) && self.nodes[at].begin_apply(self.now, &self.host) {
+                    if self.check_polled(at)
+                        && self
+                            .group
+                            .host(at, &mut self.machines)
+                            .begin_apply(self.now, &self.host)
+                    {
                         self.apply(at, cause);
                     }
                 }
                 Some(ReplicaOutput::Reply(caller, reply)) => {
-                    if let Some(reply) =
-                        self.nodes[at].route_reply(now, caller, reply, &mut self.checks)
-                    {
+                    if let Some(reply) = self.node_mut(at).route_reply(now, caller, reply) {
                         self.reply(reply);
                     }
                 }
                 Some(ReplicaOutput::Snapshot(meta)) => {
-                    self.nodes[at].begin_snapshot(self.now, *meta, &self.setup.snapshots)
+                    let (now, model) = (self.now, self.setup.snapshots);
+                    self.node_mut(at).begin_snapshot(now, *meta, &model);
                 }
             }
         }
-        self.nodes[at].end_old_streams();
+        self.node_mut(at).end_old_streams();
         self.name_causes(at, cause, writes);
         self.arrange_node(at);
-        self.nodes[at].summary = self.checks.on_drained(&self.nodes, at);
+        let group = &mut *self.group;
+        group.nodes[at].summary = group.checks.on_drained(&group.nodes, &self.machines, at);
         let fenced = |raft: &Raft| raft.view().fenced().is_some();
-        if self.nodes[at].failed && self.nodes[at].raft().is_some_and(fenced) {
+        if self.nodes[at].failed && self.node(at).raft().is_some_and(fenced) {
             // A server that has stopped for good ends its process.
             self.crash(self.nodes[at].id);
         }
@@ -90,7 +103,7 @@ impl World {
 
     /// Checks a replica whose core was just polled. Returns false if it has halted.
     fn check_polled(&mut self, at: usize) -> bool {
-        let node = &self.nodes[at];
+        let node = self.node(at);
         let replica = node.replica().expect("it was just polled");
         if replica.halted().is_some() {
             // No memory rots in this world, and all nodes run one version.
@@ -101,51 +114,52 @@ impl World {
         if replica.raft().view().commit().0 > node.summary.commit {
             // A membership change has committed more entries: the checks must know before any
             // client is answered.
-            self.nodes[at].summary = self.checks.on_input(&self.nodes, at);
+            self.group.check_input(at, &self.machines);
         }
         true
     }
 
     fn take(&mut self, at: usize, output: Output) {
-        let node = &mut self.nodes[at];
+        let group = &mut *self.group;
+        let node = group.nodes[at].on(&self.machines);
         let raft = node.raft().expect("it has just handed out this output");
         match output {
-            Output::Write(write) => node.disk.submit(write, 0),
+            Output::Write(write) => group.nodes[at].disk.submit(write, 0),
             Output::Send(message) => {
-                self.checks.on_send(raft, &node.disk, &message);
+                group.checks.on_send(raft, &node.disk, &message);
                 let (from, to) = (Place::Node(node.id), Place::Node(message.to.0));
-                if (1..=self.setup.nodes).contains(&message.to.0) {
+                if (1..=group.setup.nodes).contains(&message.to.0) {
                     let content = Content::Peer(message);
-                    self.network
-                        .send(&mut self.queue, self.now, from, to, content);
+                    self.transmit(from, to, content);
                 }
             }
-            Output::ReadAt { index, .. } => self.checks.on_serve(node.id, node.given(), index.0),
-            Output::Removed => self.checks.on_removed(raft),
+            Output::ReadAt { index, .. } => group.checks.on_serve(node.id, node.given(), index.0),
+            Output::Removed => group.checks.on_removed(raft),
             Output::Trusted => {
-                if let Some(from) = node.disk.trusted() {
-                    self.checks.on_disk_cut(&self.nodes, from.0);
+                if let Some(from) = group.nodes[at].disk.trusted() {
+                    group.check_disks_from(from.0);
                 }
             }
             Output::Fenced(Fence::Storage) if node.failed => {}
             Output::Fenced(why) => {
                 // Only its disk should ever stop a node.
                 let detail = format!("S{} stopped for good: {why:?}", node.id);
-                self.checks.fail(Check::Node, detail);
+                group.checks.fail(Check::Node, detail);
             }
             Output::Stream { to, meta, lane } => self.open_stream(at, to, lane, &meta),
             Output::Install { meta } => {
+                let node = &mut group.nodes[at];
                 if !node.hand_out_snapshot(&meta) && !node.spoiled {
                     let (id, last) = (node.id, meta.last);
                     let detail = format!("S{id} is to load a snapshot up to {last} not in force");
-                    self.checks.fail(Check::DurableFirst, detail);
+                    group.checks.fail(Check::DurableFirst, detail);
                 }
             }
-            Output::Discard { meta } => node.disk.discard(&meta),
+            Output::Discard { meta } => group.nodes[at].disk.discard(&meta),
             Output::Leader { id, .. } => {
                 if let Some(store) = node.store() {
                     let knows = || NodeEvent::KnowsLeader(id.is_some());
-                    self.checks.node_events.add(node.id, store, knows);
+                    group.checks.node_events.add(node.id, store, knows);
                 }
             }
             Output::Apply { .. }
@@ -158,8 +172,7 @@ impl World {
 
     pub(super) fn reply(&mut self, reply: Reply) {
         let (from, to) = (Place::Node(reply.node), Place::Client(reply.client));
-        self.network
-            .send(&mut self.queue, self.now, from, to, Content::Reply(reply));
+        self.transmit(from, to, Content::Reply(reply));
     }
 
     /// Links the outputs of this step to the node's last event in it, or to `cause`.
@@ -169,7 +182,8 @@ impl World {
             self.network.fresh.clear();
             return;
         }
-        let node = &mut self.nodes[at];
+        let timer = self.node(at).timer_by_its_clock();
+        let node = &mut self.group.nodes[at];
         let newest = self.fresh.last();
         let own = newest.filter(|event| event.event.node.0 == node.id);
         let last = own.map_or(cause, |event| event.id);
@@ -178,8 +192,8 @@ impl World {
         if node.apply_cause == 0 {
             node.apply_cause = last;
         }
-        if node.timer != node.timer_by_its_clock() {
-            (node.timer, node.timer_cause) = (node.timer_by_its_clock(), last);
+        if node.timer != timer {
+            (node.timer, node.timer_cause) = (timer, last);
         }
     }
 
@@ -188,14 +202,15 @@ impl World {
         if !self.listening {
             return;
         }
-        let node = &mut self.nodes[at];
+        let step = self.events;
+        let mut node = self.group.host(at, &mut self.machines);
         let group = node.group;
         while let Some(mut event) = node.process_mut().and_then(|it| it.poll_event(group)) {
             // A trace of many nodes uses their common time, the world's.
             event.at = Time(self.now);
             self.traced += 1;
             node.last_event = self.traced;
-            let (id, step, cause) = (self.traced, self.events, (cause > 0).then_some(cause));
+            let (id, cause) = (self.traced, (cause > 0).then_some(cause));
             self.fresh.push(EventView {
                 id,
                 step,

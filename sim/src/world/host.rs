@@ -35,7 +35,7 @@ impl World {
     /// A message arrives: it was lost, is for a client, or is for a node that processes it now or
     /// later.
     pub(super) fn arrive(&mut self, flight: Flight) {
-        if flight.lost || self.network.is_cut(flight.from, flight.to) {
+        if flight.lost || self.network.blocks(&flight) || !self.is_accepted(&flight) {
             return;
         }
         let at = match flight.to {
@@ -43,7 +43,7 @@ impl World {
             Place::Client(client) => return self.client_hears(client as usize - 1, flight),
         };
         let now = self.now;
-        let node = &mut self.nodes[at];
+        let node = &mut self.group.nodes[at];
         let keep = match node.condition {
             NodeCondition::Up => node.is_busy(now, &self.host),
             NodeCondition::Frozen => true,
@@ -61,8 +61,15 @@ impl World {
 
     /// An internal event of a node is due.
     pub(super) fn node_due(&mut self, at: usize) {
+        let machine = self.nodes[at].machine;
+        if self.nodes[at].sync_due() <= self.now
+            && !self.survives_hook(machine, |it, world| it.before_sync(world, machine))
+        {
+            return;
+        }
+
         let now = self.now;
-        let node = &mut self.nodes[at];
+        let node = &mut self.group.nodes[at];
         if node.busy_until.is_some_and(|until| until <= now) {
             return self.take_up_all(at);
         }
@@ -77,7 +84,7 @@ impl World {
     /// A busy host is free again: it processes all waiting inputs, then drains once.
     fn take_up_all(&mut self, at: usize) {
         let (now, own) = (self.now, self.own(at));
-        let node = &mut self.nodes[at];
+        let node = &mut self.group.nodes[at];
         node.busy_until = None;
         let mut first = std::mem::take(&mut node.inbox);
         // A host may process its messages or its disk events first.
@@ -97,7 +104,7 @@ impl World {
 
     /// The internal events of a node with their times, earliest first.
     fn own(&self, at: usize) -> [(u64, Own); 6] {
-        let node = &self.nodes[at];
+        let node = self.node(at);
         let mut own = [
             (node.sync_due(), Own::Sync),
             (node.apply_due(), Own::Apply),
@@ -120,22 +127,24 @@ impl World {
         };
         match flight.content {
             Content::Peer(message) => {
-                let node = &self.nodes[at];
+                let node = self.node(at);
                 let raft = node.raft().filter(|_| !node.is_paused(self.now));
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 arrival
                     .iter()
                     .for_each(|arrival| self.checks.on_arrival(arrival));
                 self.give(at, flight.cause, Input::Message(message));
-                if let (Some(arrival), Some(raft)) = (arrival, self.nodes[at].raft()) {
-                    let now = self.nodes[at].time(self.now);
-                    self.checks.on_handled(raft, now, arrival);
+                let group = &mut *self.group;
+                let node = group.nodes[at].on(&self.machines);
+                if let (Some(arrival), Some(raft)) = (arrival, node.raft()) {
+                    let now = node.time(self.now);
+                    group.checks.on_handled(raft, now, arrival);
                 }
                 flight.cause
             }
             Content::Chunk(chunk) => self.chunk_arrives(at, from, &chunk, flight.cause),
             Content::ChunkAck(got) => self.got_arrives(at, from, &got, flight.cause),
-            Content::Request(_) | Content::Reply(_) => 0,
+            Content::Request(_) | Content::Reply(_) | Content::Packet(_) => 0,
         }
     }
 
@@ -157,15 +166,16 @@ impl World {
 
     /// Feeds one input to a replica, if it runs; `cause` is the event that led to it.
     pub(super) fn give(&mut self, at: usize, cause: u64, input: Input) {
-        if self.nodes[at].replica().is_some() {
-            self.nodes[at].input(self.now, input);
+        if self.node(at).replica().is_some() {
+            let now = self.now;
+            self.node_mut(at).input(now, input);
             self.input_given(at, cause);
         }
     }
 
     pub(super) fn input_given(&mut self, at: usize, cause: u64) {
         self.hear_events(at, cause);
-        self.nodes[at].summary = self.checks.on_input(&self.nodes, at);
+        self.group.check_input(at, &self.machines);
     }
 
     /// Completes the running write now, whenever it would have been done.
@@ -185,9 +195,10 @@ impl World {
         if synced.failed {
             return self.report_failed(at, synced);
         }
-        self.checks.on_persisted(self.nodes[at].id, seq);
+        let id = self.nodes[at].id;
+        self.checks.on_persisted(id, seq);
         if let Some(cut) = synced.cut {
-            self.checks.on_disk_cut(&self.nodes, cut.0);
+            self.check_disks_from(cut.0);
         }
         self.give(at, cause, Input::Persisted(seq));
         cause
@@ -202,7 +213,7 @@ impl World {
     fn report_failed(&mut self, at: usize, failed: SyncResult) -> u64 {
         let (seq, cause) = (failed.seq, failed.cause);
         if let Some(cut) = failed.cut {
-            self.checks.on_disk_cut(&self.nodes, cut.0);
+            self.check_disks_from(cut.0);
         }
         self.give(at, cause, Input::PersistFailed(seq));
         cause
@@ -216,13 +227,14 @@ impl World {
 
     /// The state machine is done with its batch.
     pub(super) fn apply(&mut self, at: usize, cause: u64) {
-        self.nodes[at].apply(self.now, &mut self.checks);
+        let now = self.now;
+        self.node_mut(at).apply(now);
         self.input_given(at, cause);
     }
 
     fn node_asked(&mut self, at: usize, request: ClientRequest) -> u64 {
         let now = self.nodes[at].time(self.now);
-        if let Some(reply) = self.nodes[at].ask(now, request, &mut self.checks) {
+        if let Some(reply) = self.node_mut(at).ask(now, request) {
             if let ReplyBody::Read { applied, age, .. } = &reply.result {
                 let drift = self.setup.faults.clocks.drift_ppm;
                 self.checks.on_stale(reply.node, *applied, *age, drift);
@@ -236,13 +248,14 @@ impl World {
     /// Schedules the node's next event, after starting the pending work of its disk and state
     /// machine.
     pub(super) fn arrange_node(&mut self, at: usize) {
-        let (now, model) = (self.now, &self.setup);
-        let node = &mut self.nodes[at];
+        let (now, model) = (self.now, self.setup.disk);
+        let node = &mut self.group.nodes[at];
         if node.condition == NodeCondition::Up {
-            node.start_sync(now, &model.disk);
+            node.start_sync(now, &model);
         }
-        let due = node.due();
+        let due = self.node(at).due();
         let due = if due == NEVER { NEVER } else { due.max(now) };
-        self.queue.set(at, due);
+        self.queue.set(self.group.selected, at, due);
+        self.arrange_process(self.nodes[at].machine);
     }
 }

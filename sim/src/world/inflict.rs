@@ -37,7 +37,7 @@ impl World {
                 stalled: count(|node| node.stalled) as u64,
                 leads: self.leads(),
             };
-            if let Some(fault) = self.faults.draw(self.now, &self.setup.faults, state) {
+            if let Some(fault) = self.faults.draw(self.now, &self.group.setup.faults, state) {
                 self.inflict(fault);
             }
         }

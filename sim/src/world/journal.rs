@@ -19,14 +19,8 @@ impl World {
         world
     }
 
-    /// The record so far; empty unless the world is recorded.
-    #[must_use]
-    pub fn journal(&self) -> &[Act] {
-        self.journal.as_deref().unwrap_or_default()
-    }
-
     pub(super) fn note(&mut self, what: Intervention) {
-        let at = self.now;
+        let at = self.now - self.born;
         self.journal.iter_mut().for_each(|journal| {
             let what = what.clone();
             journal.push(Act { at, what });

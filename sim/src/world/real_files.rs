@@ -75,7 +75,21 @@ impl World {
         disk.applied = applied;
         let restarted = self.act_at(&Intervention::Restart(node), at);
         restarted.expect("the node has crashed");
-        self.checks.on_disk_cut(&self.nodes, 1);
+        self.check_disks_from(1);
+    }
+
+    /// Replaces the simulated disk of a replica that is about to start.
+    pub fn restore_disk(
+        &mut self,
+        node: u64,
+        durable: Durable,
+        store: &Store,
+        applied: Option<LogId>,
+    ) {
+        let disk = &mut self.nodes[node as usize - 1].disk;
+        disk.restore(durable, store);
+        disk.applied = applied;
+        self.check_disks_from(1);
     }
 
     /// The log of a node has begun to use its reserve, or has restored it.

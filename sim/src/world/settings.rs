@@ -4,6 +4,7 @@
 //! A setup says how a run begins; here the world's own copy of it changes.
 
 use super::World;
+use crate::machine::Machine;
 use crate::node::{Node, Presence};
 use crate::setup::MILLION;
 use crate::text::t;
@@ -126,11 +127,16 @@ impl World {
         let setup = Arc::make_mut(&mut self.setup);
         (setup.nodes, setup.newcomers) = (node, setup.newcomers + 1);
         let at = self.nodes.len();
-        self.nodes.push(Node::new(&self.setup, node));
+        let is_driven = self.machines[0].is_driven;
+        let machine = Machine {
+            is_driven,
+            ..Machine::new(&self.setup, node)
+        };
+        self.machines.push(machine);
+        self.add_host(Node::new(&self.setup, node));
         self.nodes[at].presence = Presence::Here;
-        self.queue.insert_slot(at);
         let beside = self.newest_leader().unwrap_or(1);
-        self.network.add_node(self.setup.seed, beside);
+        self.network.add_machine(beside);
         self.boot(at);
     }
 }

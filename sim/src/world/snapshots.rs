@@ -11,7 +11,7 @@ impl World {
     /// The core wants a snapshot sent.
     pub(super) fn open_stream(&mut self, at: usize, to: NodeId, lane: Lane, meta: &SnapshotMeta) {
         let (now, model) = (self.now, self.setup.snapshots);
-        match self.nodes[at].open_stream(now, to, lane, meta, &model) {
+        match self.node_mut(at).open_stream(now, to, lane, meta, &model) {
             StreamStart::Chunk(chunk) => self.post(at, to.0, Content::Chunk(Box::new(chunk))),
             StreamStart::Rotten => {}
             StreamStart::Missing => {
@@ -24,9 +24,9 @@ impl World {
 
     /// A chunk arrives. Returns the event that caused it.
     pub(super) fn chunk_arrives(&mut self, at: usize, from: u64, chunk: &Chunk, cause: u64) -> u64 {
-        let setup = self.setup.clone();
+        let (now, setup) = (self.now, self.setup.clone());
         let ChunkOutcome { answer, staged } =
-            self.nodes[at].hear_chunk(self.now, from, chunk, &setup);
+            self.node_mut(at).hear_chunk(now, from, chunk, &setup);
         if let Some(got) = answer {
             self.post(at, from, Content::ChunkAck(got));
         }
@@ -39,7 +39,7 @@ impl World {
     /// The answer to a chunk arrives. Returns the event that caused it.
     pub(super) fn got_arrives(&mut self, at: usize, from: u64, got: &ChunkAck, cause: u64) -> u64 {
         let (now, model) = (self.now, self.setup.snapshots);
-        if let Some(sending) = self.nodes[at].hear_got(now, from, got, &model) {
+        if let Some(sending) = self.node_mut(at).hear_got(now, from, got, &model) {
             self.go_on(at, from, sending, cause);
         }
         cause
@@ -48,7 +48,7 @@ impl World {
     /// Chunks were not answered.
     pub(super) fn resend(&mut self, at: usize) -> u64 {
         let (now, model) = (self.now, self.setup.snapshots);
-        while let Some((to, sending)) = self.nodes[at].resend(now, &model) {
+        while let Some((to, sending)) = self.node_mut(at).resend(now, &model) {
             self.go_on(at, to, sending, 0);
         }
         0
@@ -65,7 +65,7 @@ impl World {
 
     /// The node's own snapshot is on disk.
     pub(super) fn snapshot_taken(&mut self, at: usize) -> u64 {
-        if let Some(meta) = self.nodes[at].snapshot_taken(&mut self.checks) {
+        if let Some(meta) = self.node_mut(at).snapshot_taken() {
             self.give(at, 0, Input::SnapshotTaken(meta));
         }
         0
@@ -73,7 +73,7 @@ impl World {
 
     /// A received snapshot is staged on disk.
     pub(super) fn snapshot_synced(&mut self, at: usize) -> u64 {
-        if let Some((from, got, lane, meta)) = self.nodes[at].snapshot_synced(&mut self.checks) {
+        if let Some((from, got, lane, meta)) = self.node_mut(at).snapshot_synced() {
             self.post(at, from, Content::ChunkAck(got));
             self.give(at, 0, Input::Staged(lane, meta));
         }
@@ -82,7 +82,6 @@ impl World {
 
     fn post(&mut self, at: usize, to: u64, content: Content) {
         let (from, to) = (Place::Node(self.nodes[at].id), Place::Node(to));
-        self.network
-            .send(&mut self.queue, self.now, from, to, content);
+        self.transmit(from, to, content);
     }
 }

@@ -72,15 +72,6 @@ impl World {
         self.survives(PlannedChange::Members(members))
     }
 
-    /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in force.
-    pub(crate) fn has_quorum_without(&self, down: &[u64]) -> bool {
-        let is_unfit =
-            |node: &Node| !node.is_here() || node.disk.damage.hard_state || node.disk.is_damaged();
-        let lost =
-            |NodeId(id)| down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unfit);
-        survives_without(self.members_in_force(), lost, 0)
-    }
-
     fn survives(&self, coming: PlannedChange) -> bool {
         let (mut wiped, mut harmed, mut target) = (None, None, None);
         match coming {
@@ -90,7 +81,7 @@ impl World {
         }
         let on_disk = self.members_on_disks();
         let everybody = self.everybody();
-        let all: Vec<&Members> = (self.members_in_force().chain(&on_disk))
+        let all: Vec<&Members> = (self.selected().members_in_force().chain(&on_disk))
             .chain(everybody.as_ref())
             .chain(target)
             .collect();
@@ -105,21 +96,9 @@ impl World {
         survives_without(all.iter().copied(), lost, weak) && self.few_survive(&all, lost, weak)
     }
 
-    /// Every membership that may be in force without a new request, except for those known only to
-    /// nodes that are down.
-    fn members_in_force(&self) -> impl Iterator<Item = &Members> {
-        let rafts = self.nodes.iter().filter_map(|node| node.raft());
-        let known = rafts.clone().filter_map(|raft| raft.view().membership());
-        let known = known.map(|membership| &membership.members);
-        let taken_on = rafts.filter_map(|raft| raft.view().change());
-        let taken_on = taken_on.map(|change| change.target);
-        let committed = self.checks.members().into_iter();
-        (known.chain(taken_on).chain(committed)).chain(self.checks.members_to_come())
-    }
-
     /// The memberships that crashed nodes go by are on their disks.
     fn members_on_disks(&self) -> Vec<Members> {
-        let down = self.nodes.iter().filter(|node| node.raft().is_none());
+        let down = self.replicas().filter(|node| node.raft().is_none());
         down.filter_map(|node| node.disk.device().members())
             .collect()
     }

@@ -315,7 +315,7 @@ fn a_deposed_leader_that_serves_reads_is_seen() {
         while !world.is_idle(1) {
             assert!(world.step());
         }
-        let old = &world.nodes[leader as usize - 1];
+        let old = world.node(leader as usize - 1);
         let (item, applied) = (old.store().unwrap().get(b"x"), old.applied());
         assert!(item.as_ref().is_some_and(|item| *item.value == *b"2"));
         get(&mut world, others[1], mode);
@@ -333,7 +333,7 @@ fn a_deposed_leader_that_serves_reads_is_seen() {
         let (now, from, to) = (world.now(), Place::Node(leader), Place::Client(1));
         let content = Content::Reply(reply);
         world.network.model.delay_max = world.network.model.delay_min;
-        world.network.send(&mut world.queue, now, from, to, content);
+        world.transmit(from, to, content);
         while !world.is_idle(1) {
             assert!(world.step());
         }

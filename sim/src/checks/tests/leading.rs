@@ -17,7 +17,7 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
 
 fn leading() -> (World, Raft, NodeId) {
     let (world, leader) = settled();
-    let raft = world.nodes[leader as usize - 1].raft().cloned().unwrap();
+    let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
     let peer = NodeId(others(leader).next().unwrap());
     (world, raft, peer)
 }
@@ -133,7 +133,7 @@ fn a_new_voter_that_does_not_keep_up_is_seen() {
         learners,
     };
     world.act(&change).unwrap();
-    let raft = world.nodes[node as usize - 1].raft().unwrap();
+    let raft = world.node(node as usize - 1).raft().unwrap();
     let (view, now) = (raft.view(), Time(world.now()));
     let peers = view.peers();
     let fourth = peers.iter().find(|peer| peer.id == NodeId(4)).unwrap();
@@ -168,7 +168,7 @@ fn a_log_that_loses_what_the_state_machine_is_at_is_seen() {
     };
     world.act(&ask).unwrap();
     run(&mut world, 1_000_000);
-    let node = &world.nodes[node as usize - 1];
+    let node = world.node(node as usize - 1);
     let raft = node.raft().cloned().unwrap();
     assert!(raft.view().first() > Index(1), "it took a snapshot");
     let judge = |applied| {

@@ -39,7 +39,7 @@ fn who_knows_no_members_and_takes_part_in_an_election_is_seen() {
 #[test]
 fn members_that_the_log_does_not_name_are_seen() {
     let (mut world, leader) = settled();
-    let raft = world.nodes[leader as usize - 1].raft().unwrap();
+    let raft = world.node(leader as usize - 1).raft().unwrap();
     let entry = raft.entries(Index(2), Index(2)).next();
     let id = entry.expect("it is in the log").id;
     let body = EntryBody::Membership(Members::of_voters([NodeId(leader)]).into());
@@ -67,7 +67,7 @@ fn members_appended_at_the_wrong_time_are_seen() {
         let mut world = world.clone();
         change(&mut world, leader).unwrap();
         assert_eq!(world.violation(), None);
-        let raft = world.nodes[leader as usize - 1].raft().cloned().unwrap();
+        let raft = world.node(leader as usize - 1).raft().cloned().unwrap();
         let now = world.nodes[leader as usize - 1].summary;
         let mut was = now;
         was.last.index = Index(now.last.index.0 - 1);

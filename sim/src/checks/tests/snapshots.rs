@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// The checks that fail when the leader's next snapshot is changed before it is checked.
 fn failing_checks(change: impl FnOnce(&mut Snapshot, &mut World)) -> BTreeSet<&'static str> {
     let (mut world, leader) = settled();
-    let node = &world.nodes[leader as usize - 1];
+    let node = world.node(leader as usize - 1);
     let raft = node.raft().expect("it leads");
     let meta = raft.snapshot_meta(Index(node.applied())).expect("applied");
     let mut snapshot = Snapshot::of(node.store().expect("it runs"), meta);

@@ -98,7 +98,7 @@ fn an_entry_that_was_called_lost_must_stay_lost() {
 #[test]
 fn a_ticket_that_is_forgotten_is_seen_in_the_next_step_of_its_node() {
     let (world, leader) = settled();
-    let raft = world.nodes[leader as usize - 1].raft().unwrap();
+    let raft = world.node(leader as usize - 1).raft().unwrap();
     let last = raft.view().last();
     let next = |term| TicketKind::Entry(LogId::new(term, last.index.0 + 1));
     let cases = [

@@ -41,7 +41,7 @@ fn append(raft: &Raft, from: u64) -> Message {
 #[test]
 fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
     let (world, leader) = settled();
-    let raft = |node: u64| world.nodes[node as usize - 1].raft().cloned().unwrap();
+    let raft = |node: u64| world.node(node as usize - 1).raft().cloned().unwrap();
     let mut voters = others(leader).map(raft);
     let before = voters.find(|raft| raft.view().vote() == Some(NodeId(leader)));
     let before = before.unwrap();
@@ -109,7 +109,7 @@ fn a_promise_of_silence_that_is_broken_is_seen() {
     let mut setup = Setup::playground(3, 1);
     setup.switches.lease_reads = true;
     let world = World::new(&setup);
-    let raft = world.nodes[0].raft().unwrap();
+    let raft = world.node(0).raft().unwrap();
     let (was, start) = (NodeSummary::of(raft), Time(1_000_000));
     let over = start + setup.timing.election_min;
     let votes = NodeSummary {
@@ -140,7 +140,7 @@ fn a_promise_of_silence_that_is_broken_is_seen() {
 #[test]
 fn a_leader_that_keeps_the_crown_while_its_disk_hangs_is_seen() {
     let (world, leader) = settled();
-    let raft = world.nodes[leader as usize - 1].raft().unwrap();
+    let raft = world.node(leader as usize - 1).raft().unwrap();
     let mut checks = Checks::default();
     let now = raftwerk_core::Time(world.now());
     for seq in [1, 2] {
@@ -162,7 +162,7 @@ fn a_bad_hand_over_is_seen() {
     let (mut world, leader) = settled();
     let to = others(leader).next().unwrap();
     let verdicts = |world: &crate::World, behind: u64| {
-        let raft = world.nodes[leader as usize - 1].raft().unwrap();
+        let raft = world.node(leader as usize - 1).raft().unwrap();
         let mut last = raft.view().last();
         last.index.0 += behind;
         let (mut offered, mut taken) = (Checks::default(), Checks::default());

@@ -4,9 +4,9 @@
 //! snapshot is not sent; the node still has its state and takes another one. If bytes rot on the
 //! way, the receiver drops them and asks from the start, where the sender verifies again.
 
-use super::Node;
 use crate::faults::Class;
 use crate::network::{Chunk, ChunkAck};
+use crate::node::{Node, NodeMut};
 use crate::queue::NEVER;
 use crate::setup::SnapshotModel;
 use crate::snapshot::Snapshot;
@@ -66,7 +66,7 @@ impl Outgoing {
     }
 }
 
-impl Node {
+impl NodeMut<'_> {
     /// Starts a stream.
     pub fn open_stream(
         &mut self,
@@ -114,17 +114,6 @@ impl Node {
         Sending::End(lane, Streamed::Failed)
     }
 
-    /// A byte of the snapshot rots, also in the copy that is being sent.
-    pub fn rot_snapshot(&mut self) {
-        self.disk.rot_snapshot();
-        let rotten = self.disk.snapshot().filter(|one| one.rotten);
-        for outgoing in &mut self.snapshots.outgoing {
-            if let Some(rotten) = rotten.filter(|one| one.meta == outgoing.snapshot.meta) {
-                outgoing.snapshot = rotten.clone();
-            }
-        }
-    }
-
     /// A peer answered how much it has.
     pub fn hear_got(
         &mut self,
@@ -167,10 +156,23 @@ impl Node {
         if self.snapshots.outgoing.is_empty() {
             return;
         }
-        let view = self.raft().map(|raft| raft.view());
+        let view = self.view().raft().map(|raft| raft.view());
         let leads = view.filter(|view| view.role() == Role::Leader);
         let term = leads.map(|view| view.term());
         let outgoing = &mut self.snapshots.outgoing;
         outgoing.retain(|one| Some(one.lane.term) == term);
+    }
+}
+
+impl Node {
+    /// A byte of the snapshot rots, also in the copy that is being sent.
+    pub fn rot_snapshot(&mut self) {
+        self.disk.rot_snapshot();
+        let rotten = self.disk.snapshot().filter(|one| one.rotten);
+        for outgoing in &mut self.snapshots.outgoing {
+            if let Some(rotten) = rotten.filter(|one| one.meta == outgoing.snapshot.meta) {
+                outgoing.snapshot = rotten.clone();
+            }
+        }
     }
 }

@@ -1,0 +1,123 @@
+//! One Raft group of a world: the hosts of its replicas, its clients, its checks and its journal.
+
+mod queries;
+mod view;
+
+use crate::checks::Checks;
+use crate::clients::{Client, Env};
+use crate::machine::Machine;
+use crate::node::{Node, NodeMut};
+use crate::{Act, CallNews, Onlooker, Setup};
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+pub use view::GroupView;
+
+/// A Raft group. A recovery gives a range a new group, and the old one lives on beside it.
+#[derive(Clone, Debug)]
+pub struct Group {
+    /// Its position in the world.
+    pub(crate) index: usize,
+    /// Its number in the range map; 0 for `main`.
+    pub(crate) number: u32,
+    /// How often its range was recovered before it was created.
+    pub(crate) recoveries: u64,
+    /// When it was created. Its journal counts from here.
+    pub(crate) born: u64,
+    /// When a recovery replaced it.
+    pub(crate) lost_at: Option<u64>,
+    /// The current setup.
+    pub(crate) setup: Arc<Setup>,
+    /// The initial setup.
+    pub(crate) first: Arc<Setup>,
+    /// Events so far, interventions included.
+    pub(crate) events: u64,
+    /// Replica 1 first.
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) clients: Vec<Client>,
+    pub(crate) checks: Checks,
+    /// The interventions so far, if they are recorded.
+    pub(crate) journal: Option<Vec<Act>>,
+    /// For a range: the cut links that its journal has recorded.
+    pub(crate) recorded_cuts: Vec<(u64, u64)>,
+    pub(crate) call_news: Vec<CallNews>,
+    /// Called after every event. A trait object, because `raftwerk-lab` supplies the checkers.
+    pub(crate) onlooker: Option<Box<dyn Onlooker>>,
+}
+
+impl Group {
+    /// A group without replicas.
+    pub(crate) fn new(index: usize, setup: &Setup, born: u64) -> Group {
+        let first = Arc::new(setup.clone());
+        Group {
+            index,
+            number: 0,
+            recoveries: 0,
+            born,
+            lost_at: None,
+            setup: first.clone(),
+            first,
+            events: 0,
+            nodes: Vec::new(),
+            clients: (1..=setup.clients)
+                .map(|id| Client::new(setup, id))
+                .collect(),
+            checks: Checks::of(setup),
+            journal: None,
+            recorded_cuts: Vec::new(),
+            call_news: Vec::new(),
+            onlooker: None,
+        }
+    }
+
+    pub(crate) fn host<'a>(&'a mut self, at: usize, machines: &'a mut [Machine]) -> NodeMut<'a> {
+        let host = &mut self.nodes[at];
+        NodeMut {
+            machine: &mut machines[host.machine as usize - 1],
+            host,
+            checks: &mut self.checks,
+        }
+    }
+
+    pub(crate) fn client_at(&mut self, at: usize, now: u64) -> (&mut Client, Env<'_>) {
+        let (setup, checks) = (&*self.setup, &mut self.checks);
+        (&mut self.clients[at], Env { now, setup, checks })
+    }
+
+    pub(crate) fn check_input(&mut self, at: usize, machines: &[Machine]) {
+        self.nodes[at].summary = self.checks.on_input(&self.nodes, machines, at);
+    }
+
+    pub(crate) fn check_disks_from(&mut self, index: u64) {
+        self.checks.on_disk_cut(&self.nodes, index);
+    }
+}
+
+/// All groups of a world, in order of creation. Dereferences to the selected one.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Groups {
+    pub all: Vec<Group>,
+    pub selected: usize,
+}
+
+impl Groups {
+    /// The index of the newest group with this number.
+    pub fn current(&self, number: u32) -> Option<usize> {
+        self.all.iter().rposition(|group| group.number == number)
+    }
+}
+
+impl Deref for Groups {
+    type Target = Group;
+
+    #[inline]
+    fn deref(&self) -> &Group {
+        &self.all[self.selected]
+    }
+}
+
+impl DerefMut for Groups {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Group {
+        &mut self.all[self.selected]
+    }
+}

@@ -1,0 +1,188 @@
+//! Read-only queries that need no replica: totals, members, leaders and clients.
+
+use super::Group;
+use crate::checks::{ModelChange, Violation};
+use crate::clients::{Client, Ending, FinishedOperation};
+use crate::{Act, Counts, Op, Setup};
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Members, NodeId, Time};
+use raftwerk_wire::view::NodeCondition::{self, Up};
+
+impl Group {
+    /// Events played so far, interventions included.
+    #[must_use]
+    pub fn events(&self) -> u64 {
+        self.events
+    }
+
+    /// The setup with what was changed since the start: nodes and timing.
+    #[must_use]
+    pub fn setup(&self) -> &Setup {
+        &self.setup
+    }
+
+    /// The first violation, if any.
+    #[must_use]
+    pub fn violation(&self) -> Option<&Violation> {
+        self.checks.violation()
+    }
+
+    /// The names of all checks that have failed so far, in order.
+    #[must_use]
+    pub fn broken_checks(&self) -> Vec<&'static str> {
+        self.checks.broken()
+    }
+
+    /// Totals of the run so far.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        let (snapshots, installs) = self.checks.snapshots();
+        Counts {
+            events: self.events,
+            elections: self.checks.elections(),
+            commits: self.checks.committed(),
+            answered: self.clients.iter().map(|client| client.answered).sum(),
+            unknown: self.clients.iter().map(|client| client.unknown).sum(),
+            snapshots,
+            installs,
+        }
+    }
+
+    /// The leader of the highest term so far.
+    #[must_use]
+    pub fn newest_leader(&self) -> Option<u64> {
+        self.checks.newest_leader()
+    }
+
+    /// Highest index that any node knows to be committed.
+    #[must_use]
+    pub fn committed(&self) -> u64 {
+        self.checks.committed()
+    }
+
+    /// Role, term and process state of a node; for a crashed one, its last role and term.
+    #[must_use]
+    pub fn glance(&self, node: u64) -> Option<(Role, u64, NodeCondition)> {
+        let node = self
+            .nodes
+            .get(usize::try_from(node.checked_sub(1)?).ok()?)?;
+        Some((node.summary.role, node.summary.term, node.condition))
+    }
+
+    /// The nodes that exist, running or not: without newcomers that have not arrived yet and nodes
+    /// whose disk was wiped.
+    pub(crate) fn present(&self) -> impl Iterator<Item = u64> {
+        let here = self.nodes.iter().filter(|node| node.is_here());
+        here.map(|node| node.id)
+    }
+
+    /// The newest committed members; empty before anything is committed.
+    #[must_use]
+    pub fn members(&self) -> Members {
+        self.checks.members().cloned().unwrap_or_default()
+    }
+
+    /// Whether a client is idle.
+    #[must_use]
+    pub fn is_idle(&self, client: u64) -> bool {
+        self.client(client)
+            .is_some_and(|client| client.current.is_none())
+    }
+
+    /// The node that answered the last operation of a client; `None` if none did.
+    #[must_use]
+    pub fn answered_by(&self, client: u64) -> Option<u64> {
+        let last = self.client(client)?.done.back()?;
+        let answered = matches!(last.ending, Ending::Written(_) | Ending::Read { .. });
+        answered.then_some(last.node)
+    }
+
+    /// Whether the last operation of a client ended without an answer.
+    #[must_use]
+    pub fn last_was_unanswered(&self, client: u64) -> bool {
+        let last = self.client(client).and_then(|client| client.done.back());
+        last.is_some_and(|last| matches!(last.ending, Ending::Failed(_) | Ending::Unknown(_)))
+    }
+
+    pub(crate) fn client(&self, client: u64) -> Option<&Client> {
+        self.clients
+            .get(usize::try_from(client.checked_sub(1)?).ok()?)
+    }
+
+    /// Whether no client waits and no node has an open request.
+    #[must_use]
+    pub fn is_quiet(&self) -> bool {
+        self.clients.iter().all(|client| client.current.is_none())
+            && self.checks.open_tickets() == 0
+    }
+
+    /// The change that the plain state machine made after so many others.
+    #[must_use]
+    pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
+        self.checks.model_change(number)
+    }
+
+    /// The term of the entry that is committed at an index.
+    #[must_use]
+    pub fn committed_term(&self, index: u64) -> Option<u64> {
+        self.checks.committed_term(index)
+    }
+
+    /// The last operation that a client finished.
+    #[must_use]
+    pub fn last_operation(&self, client: u64) -> Option<&FinishedOperation> {
+        self.client(client)?.done.back()
+    }
+
+    /// The index that the node had applied when it served the last read of a client.
+    #[must_use]
+    pub fn read_at(&self, client: u64) -> u64 {
+        self.client(client).map_or(0, |client| client.read_at)
+    }
+
+    /// Whether the newest hand-over has turned away the write of a client. An older refusal proves nothing:
+    /// another attempt may have been executed since.
+    pub(crate) fn is_held(&self, client: u64) -> bool {
+        let began = self.checks.hand_over_began();
+        self.client(client)
+            .is_some_and(|client| client.held_at > began)
+    }
+
+    /// The operation that a client waits for, and when it began.
+    #[must_use]
+    pub fn open_operation(&self, client: u64) -> Option<(&Op, u64)> {
+        let current = self.client(client)?.current.as_ref()?;
+        Some((&current.op, current.started))
+    }
+
+    /// What a node's own clock shows at a moment of the world.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    #[must_use]
+    pub fn own_time(&self, node: u64, at: Time) -> Time {
+        self.nodes[node as usize - 1].time(at.0)
+    }
+
+    /// The record so far; empty unless the world is recorded.
+    #[must_use]
+    pub fn journal(&self) -> &[Act] {
+        self.journal.as_deref().unwrap_or_default()
+    }
+
+    /// The running nodes that believe they lead.
+    pub fn leaders(&self) -> impl Iterator<Item = NodeId> {
+        let bits = self.leads();
+        let nodes = (1..=self.setup.nodes).filter(move |node| bits & (1 << node) != 0);
+        nodes.map(NodeId)
+    }
+
+    /// The same, as bits.
+    pub(crate) fn leads(&self) -> u32 {
+        let leads = self
+            .nodes
+            .iter()
+            .filter(|node| node.condition == Up && node.summary.role == Role::Leader);
+        leads.fold(0, |bits, node| bits | 1 << node.id)
+    }
+}

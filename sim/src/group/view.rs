@@ -1,0 +1,136 @@
+//! Read-only access to one group of a world, including its replicas.
+
+use super::Group;
+use crate::World;
+use crate::clients::Client;
+use crate::faults::survives_without;
+use crate::node::{Node, NodeRef};
+use raftwerk_core::{Members, NodeId, Raft, StableHasher};
+use raftwerk_kv::Store;
+use raftwerk_wire::view::ClusterView;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+
+/// One group of a world. Nodes are named by their replica IDs.
+#[derive(Clone, Copy)]
+pub struct GroupView<'a> {
+    pub(crate) world: &'a World,
+    pub(crate) group: &'a Group,
+}
+
+impl Deref for GroupView<'_> {
+    type Target = Group;
+
+    fn deref(&self) -> &Group {
+        self.group
+    }
+}
+
+impl<'a> GroupView<'a> {
+    pub(crate) fn replicas(self) -> impl Iterator<Item = NodeRef<'a>> + Clone {
+        self.group
+            .nodes
+            .iter()
+            .map(move |node| node.on(&self.world.machines))
+    }
+
+    pub(crate) fn replica(self, id: u64) -> Option<NodeRef<'a>> {
+        let node = self
+            .group
+            .nodes
+            .get(usize::try_from(id.checked_sub(1)?).ok()?)?;
+        Some(node.on(&self.world.machines))
+    }
+
+    /// The core of a replica, while it runs.
+    #[must_use]
+    pub fn raft(self, id: u64) -> Option<&'a Raft> {
+        self.replica(id)?.raft()
+    }
+
+    /// The store of a replica, while it runs.
+    #[must_use]
+    pub fn store(self, id: u64) -> Option<&'a Store> {
+        self.replica(id)?.store()
+    }
+
+    /// A copy of the world in which this group is selected.
+    #[must_use]
+    pub fn to_world(self) -> World {
+        let mut world = self.world.clone();
+        world.group.selected = self.index;
+        world
+    }
+
+    /// The view for a screen; `now` is the time of the playhead.
+    #[must_use]
+    pub fn view(self, now: u64) -> ClusterView {
+        self.to_world().view(now)
+    }
+
+    /// The first keys in the store of the node that has applied most.
+    #[must_use]
+    pub fn keys(&self, most: usize) -> Vec<String> {
+        let newest = self.replicas().max_by_key(|node| node.applied());
+        let page = newest
+            .and_then(NodeRef::store)
+            .map(|store| store.range(b"", None, most));
+        let items = page.map(|page| page.items).unwrap_or_default();
+        let text = |item: &raftwerk_kv::KeyValue| String::from_utf8_lossy(&item.key).into_owned();
+        items.iter().map(text).collect()
+    }
+
+    /// Hash over everything that determines the future; equal on every platform.
+    #[must_use]
+    pub fn hash(&self) -> u64 {
+        let mut hasher = StableHasher::new();
+        hasher.write_u64(self.world.now);
+        hasher.write_u64(self.events);
+        self.world
+            .queue
+            .slots(self.index)
+            .for_each(|slot| slot.hash(&mut hasher));
+        self.world.network.hash(self.index, &mut hasher);
+        self.replicas().for_each(|node| node.hash(&mut hasher));
+        self.clients
+            .iter()
+            .for_each(|client| client.hash(&mut hasher));
+        self.world.faults.hash(&mut hasher);
+        // Links hold hashes of runs in which nothing was set.
+        if self.setup.timing != self.first.timing {
+            self.setup.timing.hash(&mut hasher);
+        }
+        hasher.write_u64(self.checks.committed());
+        hasher.finish()
+    }
+
+    /// Approximate bytes of memory of another copy.
+    #[must_use]
+    pub fn memory_estimate(&self) -> u64 {
+        let nodes: u64 = self.replicas().map(|node| node.memory()).sum();
+        let clients: u64 = self.clients.iter().map(Client::memory).sum();
+        // Copies share the ledger; each pays only for its list of chunks.
+        nodes + clients + self.world.network.memory() + self.checks.memory() / 16 + 4_096
+    }
+
+    /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in force.
+    pub(crate) fn has_quorum_without(&self, down: &[u64]) -> bool {
+        let is_unfit =
+            |node: &Node| !node.is_here() || node.disk.damage.hard_state || node.disk.is_damaged();
+        let lost =
+            |NodeId(id)| down.contains(&id) || self.nodes.get(id as usize - 1).is_none_or(is_unfit);
+        survives_without(self.members_in_force(), lost, 0)
+    }
+
+    /// Every membership that may be in force without a new request, except for those known only to
+    /// nodes that are down.
+    pub(crate) fn members_in_force(self) -> impl Iterator<Item = &'a Members> {
+        let rafts = self.replicas().filter_map(|node| node.raft());
+        let known = rafts.clone().filter_map(|raft| raft.view().membership());
+        let known = known.map(|membership| &membership.members);
+        let taken_on = rafts.filter_map(|raft| raft.view().change());
+        let taken_on = taken_on.map(|change| change.target);
+        let committed = self.group.checks.members().into_iter();
+        (known.chain(taken_on).chain(committed)).chain(self.group.checks.members_to_come())
+    }
+}

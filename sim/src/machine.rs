@@ -1,0 +1,156 @@
+//! One computer: the server's `Node`, its options, and its connections to peers.
+//!
+//! Its power state and clock are those of its replica of `main`.
+
+use crate::node::{Caller, Process};
+use crate::ranges::{FLOOR, TICK};
+use crate::{Purpose, Setup, Stream};
+use raftwerk_core::Span;
+use raftwerk_kv::Store;
+use raftwerk_node::forward::{Outcome, Pending};
+use raftwerk_node::node::{AttemptId, Options};
+use raftwerk_node::placement::Timing;
+use raftwerk_node::{Reply, Request};
+use raftwerk_wire::ranges::{LeaderReport, RangesView};
+use raftwerk_wire::record::Replica;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
+use std::rc::Rc;
+
+/// A confirmation of the map counts for this long, microseconds.
+pub(crate) const CONFIRMED: u64 = 1_000_000;
+/// A sign of life or a report counts for this long, microseconds.
+pub(crate) const LATELY: u64 = 250_000;
+
+/// Quicker than a server, so that a person can watch.
+const TIMING: Timing = Timing {
+    round: Span(TICK),
+    report_lifetime: Span(LATELY),
+    stable_after: Span::millis(750),
+    dead_after: Span::millis(2_000),
+    return_after: Span::millis(100),
+    retry: Span::millis(2_000),
+    // Longer than a check waits, which would otherwise miss a move that never ends.
+    leave: Span::millis(120_000),
+    leave_blocked: Span::millis(3_000),
+};
+
+/// The options of a node's process. Outside a cluster, it places nothing.
+pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
+    let mut options = Options::default();
+    let placement = &mut options.placement;
+    placement.id = id;
+    if let Some(zones) = setup.zones {
+        let zone = id.checked_rem(zones).map(|zone| zone.to_string());
+        placement.zone = zone.unwrap_or_default();
+        (placement.floor, placement.timing) = (Some(FLOOR), TIMING);
+    }
+    // Otherwise a hand-over copies one key at a time, so that a person can watch.
+    if setup.pauses {
+        placement.is_server = true;
+        options.confirmed_for = Some(Span(CONFIRMED));
+        options.piece_bytes = setup.snapshots.chunk_bytes;
+    }
+    options
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Machine {
+    /// `None` while crashed. Copies of a world share it until one changes it.
+    pub process: Option<Rc<Process>>,
+    /// False in a classic run, which never calls `Node::advance`.
+    pub is_driven: bool,
+    /// What its disk says about range replicas, oldest first.
+    pub log: Vec<(u32, Replica)>,
+    pub peers: BTreeMap<u64, Peer>,
+    /// Numbers its connections, across restarts.
+    pub connections: u64,
+    /// Packets and their senders, until the process's next turn.
+    pub inbox: Vec<(u64, Packet)>,
+    /// Replies to send in that turn.
+    pub replies: Vec<(Caller, Served)>,
+    /// Whether `main` has served one of the node's own reads since the last turn.
+    pub has_read: bool,
+    pub next_heartbeat: u64,
+    /// What the web UI shows while it is crashed.
+    pub last_view: Rc<RangesView>,
+    pub rng: Stream,
+}
+
+/// What a process knows about another machine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Peer {
+    pub reachable_until: u64,
+    /// When the last packet to it arrives. Later packets do not overtake it.
+    pub last_arrival: u64,
+    /// The number of the open connection, and the requests that await a response on it.
+    pub connection: Option<(u64, Pending<AttemptId>)>,
+}
+
+/// Identifies a forwarded request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RequestId {
+    pub sender: u64,
+    pub connection: u64,
+    pub id: u64,
+}
+
+/// A reply, with the replica that gave it and the store that a read is answered from.
+#[derive(Clone, Debug)]
+pub(crate) struct Served {
+    pub replica: u64,
+    pub reply: Reply,
+    pub store: Store,
+}
+
+/// A message between processes.
+#[derive(Clone, Debug)]
+pub(crate) enum Packet {
+    /// Also serves as a heartbeat.
+    Reports(Vec<LeaderReport>),
+    /// For the leader of this group.
+    Request(RequestId, u32, Request),
+    Response(RequestId, Result<Box<Served>, Outcome>),
+    Platform(Rc<dyn Any>),
+}
+
+impl Packet {
+    pub fn is_forwarding(&self) -> bool {
+        matches!(self, Packet::Request(..) | Packet::Response(..))
+    }
+}
+
+impl Hash for Packet {
+    fn hash<H: Hasher>(&self, to: &mut H) {
+        self.is_forwarding().hash(to);
+    }
+}
+
+impl Machine {
+    pub fn new(setup: &Setup, id: u64) -> Machine {
+        Machine {
+            process: None,
+            is_driven: false,
+            log: Vec::new(),
+            peers: BTreeMap::new(),
+            connections: 0,
+            inbox: Vec::new(),
+            replies: Vec::new(),
+            has_read: false,
+            next_heartbeat: 0,
+            last_view: Rc::default(),
+            rng: Stream::new(setup.seed, Purpose::Peers, id),
+        }
+    }
+
+    pub fn process_mut(&mut self) -> Option<&mut Process> {
+        self.process.as_mut().map(Rc::make_mut)
+    }
+
+    pub fn view(&self) -> &RangesView {
+        self.process
+            .as_ref()
+            .map_or(&self.last_view, |it| it.view())
+    }
+}

@@ -1,0 +1,101 @@
+//! Pairs a replica's host with the machine whose process contains the replica.
+
+use super::{Caller, Node, Process, SimReplica};
+use crate::checks::Checks;
+use crate::machine::Machine;
+use raftwerk_core::Raft;
+use raftwerk_kv::Store;
+use raftwerk_node::node::Input;
+use raftwerk_wire::view::NodeCondition::Crashed;
+use std::ops::{Deref, DerefMut};
+
+/// Read access to a replica and its host.
+#[derive(Clone, Copy)]
+pub(crate) struct NodeRef<'a> {
+    host: &'a Node,
+    /// `None` unless the replica runs.
+    pub process: Option<&'a Process>,
+}
+
+/// Write access to a replica, its host and its group's checks.
+pub(crate) struct NodeMut<'a> {
+    pub host: &'a mut Node,
+    pub machine: &'a mut Machine,
+    pub checks: &'a mut Checks,
+}
+
+impl Node {
+    pub fn on<'a>(&'a self, machines: &'a [Machine]) -> NodeRef<'a> {
+        NodeRef::new(self, &machines[self.machine as usize - 1])
+    }
+}
+
+impl<'a> NodeRef<'a> {
+    fn new(host: &'a Node, machine: &'a Machine) -> NodeRef<'a> {
+        let process = machine
+            .process
+            .as_deref()
+            .filter(|_| host.condition != Crashed);
+        NodeRef { host, process }
+    }
+
+    pub fn replica(self) -> Option<&'a SimReplica> {
+        Some(&self.process?[self.group])
+    }
+
+    pub fn raft(self) -> Option<&'a Raft> {
+        Some(self.replica()?.raft())
+    }
+
+    pub fn store(self) -> Option<&'a Store> {
+        Some(self.replica()?.store())
+    }
+}
+
+impl NodeMut<'_> {
+    pub fn view(&self) -> NodeRef<'_> {
+        NodeRef::new(self.host, self.machine)
+    }
+
+    /// The process, while the replica runs.
+    pub fn process_mut(&mut self) -> Option<&mut Process> {
+        self.machine
+            .process_mut()
+            .filter(|_| self.host.condition != Crashed)
+    }
+
+    /// Passes an input to the process, if the replica runs. `now` is the world's time.
+    pub fn tell(&mut self, now: u64, input: Input<Caller>) {
+        let now = self.time(now);
+        if let Some(process) = self.process_mut() {
+            process.handle(now, input);
+        }
+    }
+
+    /// Passes an input to the replica, if it runs.
+    pub fn input(&mut self, now: u64, input: raftwerk_node::Input) {
+        self.tell(now, Input::Replica(self.host.group, input));
+    }
+}
+
+impl Deref for NodeRef<'_> {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        self.host
+    }
+}
+
+impl Deref for NodeMut<'_> {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        self.host
+    }
+}
+
+impl DerefMut for NodeMut<'_> {
+    fn deref_mut(&mut self) -> &mut Node {
+        self.host
+    }
+}

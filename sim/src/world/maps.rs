@@ -1,0 +1,78 @@
+//! The maps that `main` has committed.
+
+use super::Notice;
+use crate::Group;
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::ranges::{Phase, RangeMap, Reason};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Maps {
+    /// The map of each revision of the settings, behind its index in the log.
+    all: Vec<(u64, RangeMap)>,
+    /// The structured form of each proposed decision, by its stored sentence.
+    pub reasons: Arc<BTreeMap<String, Reason>>,
+    /// Moves that began, and hand-overs that switched or were aborted.
+    pub moves: u64,
+    pub switches: u64,
+    pub aborts: u64,
+}
+
+impl Default for Maps {
+    fn default() -> Maps {
+        Maps {
+            all: vec![(0, RangeMap::default())],
+            reasons: Arc::default(),
+            moves: 0,
+            switches: 0,
+            aborts: 0,
+        }
+    }
+}
+
+impl Maps {
+    pub fn add_reasons(&mut self, reasons: Vec<Reason>) {
+        for reason in reasons {
+            Arc::make_mut(&mut self.reasons).insert(reason.to_string(), reason);
+        }
+    }
+
+    /// The map after an index of the log.
+    pub fn at(&self, index: u64) -> &RangeMap {
+        &self.all[self.all.partition_point(|(since, _)| *since <= index) - 1].1
+    }
+
+    /// Adds the next map that `main` has applied, if there is one. It must follow from the previous map.
+    pub fn follow(&mut self, main: &Group, notices: &mut Vec<Notice>) -> Result<bool, String> {
+        let Some((index, json)) = main.checks.settings().get(self.all.len() - 1) else {
+            return Ok(false);
+        };
+        let (map, next) = (self.at(*index), Settings::read(0, json).ranges);
+        if !next.follows(map) {
+            let (next, before) = (next.generation, map.generation);
+            return Err(format!(
+                "map {next} at index {index} does not follow map {before}"
+            ));
+        }
+        let moving = |map: &RangeMap| map.ranges.iter().filter(|it| it.moving > 0).count();
+        let begins_move = moving(&next) > moving(map);
+        if let (Some(before), Some(state)) = (&map.hand_over, &next.hand_over) {
+            match state.phase {
+                phase if phase == before.phase => {}
+                Phase::Switched => {
+                    notices.push(Notice::Switched {
+                        source: state.source,
+                        target: state.target,
+                        index: *index,
+                    });
+                    self.switches += 1;
+                }
+                _ => self.aborts += 1,
+            }
+        }
+        self.moves += u64::from(begins_move);
+        self.all.push((*index, next));
+        Ok(true)
+    }
+}

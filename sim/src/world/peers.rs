@@ -1,0 +1,236 @@
+//! Traffic between processes: forwarded requests, their responses, and leader reports.
+//!
+//! As over TCP, packets keep their order and are retransmitted across a cut. A loss or a crash breaks the
+//! connection. The sender then does not know the outcome, and its request may still arrive much later.
+
+use super::World;
+use crate::NodeEvent;
+use crate::machine::{LATELY, Packet, RequestId, Served};
+use crate::network::{Content, Flight, Place};
+use crate::node::{Caller, MAX_INBOX};
+use raftwerk_kv::Store;
+use raftwerk_node::forward::{End, Executor, Outcome, Pending, RetryWindow};
+use raftwerk_node::node::{Attempt, AttemptId, AttemptResult, Call, Failure, Input};
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::LeaderReport;
+use raftwerk_wire::view::NodeCondition::{Crashed, Up};
+
+/// The minimum rate of broken connections in runs with migrations, so that late steps are common.
+const BROKEN_PER_MILLION: u32 = 40_000;
+/// How late a request may arrive after its connection broke, microseconds.
+const LATEST: u64 = 3_000_000;
+const RETRANSMIT_EVERY: u64 = 50_000;
+const RETRANSMIT_FOR: u64 = 10_000_000;
+const HEARTBEAT: u64 = LATELY / 3;
+
+impl World {
+    /// Sends reports to all peers. Without reports, sends a heartbeat if one is due.
+    pub(super) fn send_reports(&mut self, from: u64, reports: &[LeaderReport]) {
+        let is_due =
+            !reports.is_empty() || self.now >= self.machines[from as usize - 1].next_heartbeat;
+        if !is_due || self.setup.zones.is_none() {
+            return;
+        }
+        self.machines[from as usize - 1].next_heartbeat = self.now + HEARTBEAT;
+        for to in (1..=self.machines.len() as u64).filter(|to| *to != from) {
+            if self.main_host(to).condition == Up {
+                self.send_in_order(from, to, Packet::Reports(reports.to_vec()));
+            }
+        }
+    }
+
+    pub(super) fn forward(&mut self, from: u64, attempt: Attempt) {
+        let to = attempt.node;
+        let is_down = self.main_host(to).condition == Crashed;
+        let can_connect = self.reaches(from, to) && self.reaches(to, from);
+        let least = u32::from(self.setup.pauses) * BROKEN_PER_MILLION;
+        let machine = &mut self.machines[from as usize - 1];
+        let connection = &mut machine.peers.entry(to).or_default().connection;
+        if is_down || (connection.is_none() && !can_connect) {
+            return self.fail(from, attempt.id, Outcome::NotExecuted);
+        }
+        let (connection, pending) = connection.get_or_insert_with(|| {
+            machine.connections += 1;
+            (machine.connections, Pending::default())
+        });
+        let id = RequestId {
+            sender: from,
+            connection: *connection,
+            id: pending.sent(attempt.id),
+        };
+        let packet = Packet::Request(id, attempt.group, attempt.request);
+        if !machine
+            .rng
+            .chance(self.network.model.loss_per_million.max(least))
+        {
+            return self.send_in_order(from, to, packet);
+        }
+        if machine.rng.below(4) > 0 {
+            let delay = machine.rng.below(LATEST) >> machine.rng.below(8);
+            self.send_packet(from, to, self.now + delay, packet);
+        }
+        self.disconnect(from, to);
+    }
+
+    /// Delivers a reply to its caller at a machine.
+    pub(super) fn respond(&mut self, machine: u64, caller: Caller, served: Served) {
+        match caller {
+            Caller::Forwarded(id) => {
+                self.send_in_order(machine, id.sender, Packet::Response(id, Ok(served.into())))
+            }
+            Caller::Laboratory { group, number, .. } => {
+                let events = &mut self.group.all[group].checks.node_events;
+                events.add(served.replica, &served.store, || {
+                    NodeEvent::Replied(number, served.reply)
+                });
+            }
+            Caller::Platform(number) => {
+                self.hook(|it, world| {
+                    it.reply(world, machine, number, &served.reply);
+                    true
+                });
+            }
+            Caller::Client(_) | Caller::Operator(_) | Caller::Leaver | Caller::Nobody => {}
+        }
+    }
+
+    /// Tells a peer that its forwarded request has failed.
+    pub(super) fn reject(&mut self, machine: u64, id: RequestId, end: End<Box<Failure>>) {
+        let result = match end {
+            End::Failed(failure) => match *failure {
+                Failure::Replied(reply) => Ok(Box::new(Served {
+                    replica: 0,
+                    reply,
+                    store: Store::new(),
+                })),
+                Failure::Stopped(false) | Failure::Retired | Failure::Outside => {
+                    Err(Outcome::NotExecuted)
+                }
+                _ => Err(Outcome::Unknown),
+            },
+            End::NoLeader | End::NotLeader(_) => Err(Outcome::NotExecuted),
+        };
+        self.send_in_order(machine, id.sender, Packet::Response(id, result));
+    }
+
+    fn send_in_order(&mut self, from: u64, to: u64, packet: Packet) {
+        let (machine, model) = (&mut self.machines[from as usize - 1], &self.network.model);
+        let last = &mut machine.peers.entry(to).or_default().last_arrival;
+        let due = (self.now + machine.rng.within(model.delay_min, model.delay_max)).max(*last);
+        *last = due;
+        self.send_packet(from, to, due, packet);
+    }
+
+    pub(super) fn send_packet(&mut self, from: u64, to: u64, due: u64, packet: Packet) {
+        self.network
+            .send_packet(&mut self.queue, self.now, due, (from, to), packet.into());
+    }
+
+    pub(super) fn packet_arrives(&mut self, flight: Flight) {
+        let is_blocked = flight.lost || self.network.blocks(&flight);
+        if !is_blocked && !self.is_accepted(&flight) {
+            return;
+        }
+        let (Place::Node(from), Place::Node(to), Content::Packet(packet)) =
+            (flight.from, flight.to, flight.content)
+        else {
+            unreachable!("packets travel between machines")
+        };
+        let condition = self.main_host(to).condition;
+        if is_blocked {
+            if packet.is_forwarding()
+                && condition != Crashed
+                && self.now < flight.sent + RETRANSMIT_FOR
+            {
+                self.network.send_packet(
+                    &mut self.queue,
+                    flight.sent,
+                    self.now + RETRANSMIT_EVERY,
+                    (from, to),
+                    packet,
+                );
+            }
+        } else if packet.is_forwarding() {
+            let inbox = &mut self.machines[to as usize - 1].inbox;
+            if condition != Crashed && inbox.len() < MAX_INBOX {
+                inbox.push((from, *packet));
+            }
+        } else if condition == Up || matches!(*packet, Packet::Platform(_)) {
+            self.receive(from, to, *packet);
+        }
+        self.arrange_process(to);
+    }
+
+    pub(super) fn receive(&mut self, from: u64, to: u64, packet: Packet) -> Option<()> {
+        let now = self.main_host(to).time(self.now);
+        let machine = &mut self.machines[to as usize - 1];
+        match packet {
+            Packet::Reports(reports) => {
+                machine.peers.entry(from).or_default().reachable_until = self.now + LATELY;
+                machine
+                    .process_mut()?
+                    .handle(now, Input::Reports(from, reports));
+            }
+            Packet::Request(id, group, request) => {
+                let mut call = Call::new(group, request, RetryWindow::Short);
+                call.policy.executor = Executor::LeaderHere;
+                machine
+                    .process_mut()?
+                    .handle(now, Input::Call(call, Caller::Forwarded(id)));
+            }
+            Packet::Response(id, result) => {
+                let connection = machine.peers.get_mut(&from)?.connection.as_mut();
+                let attempt = connection
+                    .filter(|it| it.0 == id.connection)?
+                    .1
+                    .replied(id.id)?;
+                match result {
+                    Ok(served) => {
+                        let caller = machine
+                            .process_mut()?
+                            .complete(attempt, AttemptResult::Replied(&served.reply))?;
+                        self.respond(to, caller, *served);
+                    }
+                    Err(outcome) => self.fail(to, attempt, outcome),
+                }
+            }
+            Packet::Platform(message) => {
+                self.survives_hook(to, |it, world| it.receive(world, from, to, &*message));
+            }
+        }
+        Some(())
+    }
+
+    /// Breaks the connection over which one machine forwards to another.
+    pub(super) fn disconnect(&mut self, from: u64, to: u64) {
+        let peer = self.machines[from as usize - 1].peers.get_mut(&to);
+        if let Some((_, mut pending)) = peer.and_then(|peer| peer.connection.take()) {
+            pending
+                .ended()
+                .for_each(|attempt| self.fail(from, attempt, Outcome::Unknown));
+        }
+    }
+
+    fn fail(&mut self, machine: u64, attempt: AttemptId, outcome: Outcome) {
+        let kind = match outcome {
+            Outcome::Unknown => ErrorKind::OutcomeUnknown,
+            _ => ErrorKind::NoLeader,
+        };
+        if let Some(process) = self.process(machine) {
+            process.complete(
+                attempt,
+                AttemptResult::Failed(outcome, Problem::new(kind, "no response")),
+            );
+            self.wake(machine);
+        }
+    }
+
+    /// Whether a forwarded request or its response is on a working link.
+    pub(crate) fn is_forwarding(&self) -> bool {
+        self.network.flights(0).into_iter().any(|flight| {
+            matches!(&flight.content, Content::Packet(packet) if packet.is_forwarding())
+                && !self.network.blocks(flight)
+        })
+    }
+}

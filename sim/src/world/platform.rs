@@ -1,0 +1,242 @@
+//! Hooks for what lies beneath a process, such as real files or the bootstrap protocol.
+
+use super::World;
+use crate::Intervention;
+use crate::machine::Packet;
+use crate::network::{Content, Flight, Place};
+use crate::node::Caller;
+use raftwerk_core::Message;
+use raftwerk_node::Reply;
+use raftwerk_node::admission::{Admission, Disks};
+use raftwerk_node::node::{Call, Input, Options};
+use raftwerk_node::placement::ReplicaStep;
+use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::record::Replica;
+use raftwerk_wire::view::NodeCondition::Up;
+use std::any::Any;
+use std::fmt;
+use std::rc::Rc;
+
+/// A layer beneath all processes of a world. Hooks run in install order, with `main` selected.
+///
+/// Except for [`accepts`](Self::accepts), a hook returns false to make the process exit. It must not crash or
+/// start a machine itself.
+#[expect(unused_variables, reason = "the default hooks do nothing")]
+pub trait Platform: Any {
+    /// A process is about to start with these options.
+    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut Options) -> bool {
+        true
+    }
+
+    /// A replica is about to start from its disk. Its group is selected.
+    fn start_replica(&mut self, world: &mut World, machine: u64, group: u32, replica: u64) -> bool {
+        true
+    }
+
+    /// A range replica is about to be created, started or destroyed.
+    fn replica_step(
+        &mut self,
+        world: &mut World,
+        machine: u64,
+        range: &KeyRange,
+        step: ReplicaStep,
+    ) -> bool {
+        true
+    }
+
+    /// One of the machine's replicas is about to learn that its fsync has completed.
+    fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
+        true
+    }
+
+    /// An event at a running machine has ended.
+    fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
+        true
+    }
+
+    /// A machine is about to crash, or has failed to start. Its replicas are still readable.
+    fn before_crash(&mut self, world: &mut World, machine: u64) {}
+
+    /// Whether an arriving message between two nodes is delivered.
+    fn accepts(
+        &mut self,
+        world: &mut World,
+        from: u64,
+        to: u64,
+        sent_at: u64,
+        raft: Option<&Message>,
+    ) -> bool {
+        true
+    }
+
+    /// A message from [`World::send`] arrives, whether or not a process runs there.
+    fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
+        true
+    }
+
+    /// A [`World::platform_call`] has succeeded.
+    fn reply(&mut self, world: &mut World, machine: u64, number: u64, reply: &Reply) {}
+}
+
+/// The result of a peer handshake.
+#[derive(Clone, Debug)]
+pub enum Handshake {
+    /// These peer disk IDs are now durable.
+    Met(Disks),
+    /// This peer has accepted the node.
+    Greeted(u64),
+    /// This peer, which leads (true) or not, remembers the node with another disk.
+    SaidForgot(u64, bool),
+}
+
+/// Open files cannot be copied, so a copy of a world continues without platforms.
+#[derive(Default)]
+pub(super) struct Platforms(Vec<Box<dyn Platform>>);
+
+impl Clone for Platforms {
+    fn clone(&self) -> Platforms {
+        Platforms::default()
+    }
+}
+
+impl fmt::Debug for Platforms {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} platforms", self.0.len())
+    }
+}
+
+impl World {
+    pub(crate) fn install(&mut self, platform: Box<dyn Platform>) {
+        let mut platforms = std::mem::take(&mut self.platforms);
+        for machine in 1..=self.machines.len() as u64 {
+            let _ = self.act(&Intervention::Crash(machine));
+        }
+        platforms.0.push(platform);
+        self.platforms = platforms;
+    }
+
+    pub(crate) fn with_platform<P: Platform, T>(
+        &mut self,
+        work: impl FnOnce(&mut P, &mut World) -> T,
+    ) -> T {
+        let mut platforms = std::mem::take(&mut self.platforms);
+        let found = platforms
+            .0
+            .iter_mut()
+            .find_map(|it| (&mut **it as &mut dyn Any).downcast_mut());
+        let result = work(found.expect("the platform is installed"), self);
+        self.platforms = platforms;
+        result
+    }
+
+    /// Calls each platform until one returns false.
+    pub(super) fn hook(
+        &mut self,
+        mut call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
+    ) -> bool {
+        if self.platforms.0.is_empty() {
+            return true;
+        }
+        let mut platforms = std::mem::take(&mut self.platforms);
+        let passed = self.in_group(0, |world| {
+            platforms.0.iter_mut().all(|it| call(&mut **it, world))
+        });
+        self.platforms = platforms;
+        passed
+    }
+
+    /// Like [`hook`](Self::hook), but false crashes the machine.
+    pub(super) fn survives_hook(
+        &mut self,
+        machine: u64,
+        call: impl FnMut(&mut dyn Platform, &mut World) -> bool,
+    ) -> bool {
+        let survives = self.hook(call);
+        if !survives
+            && self
+                .in_group(0, |world| world.act(&Intervention::Crash(machine)))
+                .is_err()
+        {
+            self.before_crash(machine);
+        }
+        survives
+    }
+
+    pub(super) fn before_crash(&mut self, machine: u64) {
+        self.hook(|it, world| {
+            it.before_crash(world, machine);
+            true
+        });
+    }
+
+    pub(super) fn after_event(&mut self, machine: u64) {
+        self.survives_hook(machine, |it, world| {
+            world.main_host(machine).condition != Up || it.after_event(world, machine)
+        });
+    }
+
+    pub(super) fn is_accepted(&mut self, flight: &Flight) -> bool {
+        self.hook(|it, world| {
+            let (Place::Node(from), Place::Node(to)) = world.network.link_of(flight) else {
+                return true;
+            };
+            let raft = match &flight.content {
+                Content::Packet(packet) if matches!(**packet, Packet::Platform(_)) => return true,
+                Content::Peer(message) => Some(message),
+                _ => None,
+            };
+            it.accepts(world, from, to, flight.sent, raft)
+        })
+    }
+
+    /// Sends a message for [`Platform::receive`]. It may be delayed, lost or duplicated.
+    pub fn send(&mut self, from: u64, to: u64, message: Rc<dyn Any>) {
+        let (model, at) = (self.network.model, from as usize - 1);
+        let rng = &mut self.machines[at].rng;
+        let copies = u8::from(!rng.chance(model.loss_per_million))
+            + u8::from(rng.chance(model.duplicate_per_million));
+        for _ in 0..copies {
+            let delay = self.machines[at]
+                .rng
+                .within(model.delay_min, model.delay_max);
+            self.send_packet(
+                from,
+                to,
+                self.now + delay,
+                Packet::Platform(message.clone()),
+            );
+        }
+    }
+
+    /// Makes a call at a machine. Its reply goes to [`Platform::reply`].
+    pub fn platform_call(&mut self, machine: u64, number: u64, call: Call) {
+        self.tell(machine, Input::Call(call, Caller::Platform(number)));
+    }
+
+    /// Sets the range replicas and tombstones that a starting process finds in its WAL.
+    pub fn restore_replicas(&mut self, machine: u64, replicas: Vec<(u32, Replica)>) {
+        self.machines[machine as usize - 1].log = replicas;
+    }
+
+    /// The admission state of a machine's process.
+    #[must_use]
+    pub fn admission(&self, machine: u64) -> Option<&Admission> {
+        Some(
+            self.machines
+                .get(machine as usize - 1)?
+                .process
+                .as_ref()?
+                .admission(),
+        )
+    }
+
+    /// Reports the result of a handshake to a machine's process.
+    pub fn handshake(&mut self, machine: u64, result: Handshake) {
+        let input = match result {
+            Handshake::Met(disks) => Input::Met(disks, Caller::Nobody),
+            Handshake::Greeted(peer) => Input::Greeted(peer),
+            Handshake::SaidForgot(peer, leads) => Input::SaidForgot(peer, leads),
+        };
+        self.tell(machine, input);
+    }
+}

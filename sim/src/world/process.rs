@@ -1,0 +1,237 @@
+//! Drives each machine's `Node` as the server's event loop does: start, advance, outputs, exit.
+
+use super::calls::lock_news;
+use super::{CallNews, Notice, World};
+use crate::Intervention;
+use crate::machine::{Peer, Served, node_options};
+use crate::node::{Caller, Node, Process, Stage};
+use crate::ranges::has_ids_for;
+use raftwerk_kv::Store;
+use raftwerk_node::node::{Environment, Input, MAIN, Output, Work};
+use raftwerk_node::{Reply, Request};
+use raftwerk_wire::ranges::{RangeMap, Reason};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+struct Surroundings<'a> {
+    now: u64,
+    peers: &'a BTreeMap<u64, Peer>,
+    ids: u64,
+    reasons: RefCell<Vec<Reason>>,
+}
+
+impl Environment for Surroundings<'_> {
+    fn is_reachable(&self, node: u64) -> bool {
+        self.peers
+            .get(&node)
+            .is_some_and(|peer| self.now < peer.reachable_until)
+    }
+
+    fn take_reasons(&self, map: &mut RangeMap) {
+        self.reasons.borrow_mut().append(&mut map.reasons);
+    }
+
+    fn has_ids_for(&self, map: &RangeMap) -> bool {
+        has_ids_for(map, self.ids)
+    }
+}
+
+impl World {
+    /// From now on machines run the whole node: routing, forwarding, lock waiters and placement.
+    pub fn run_processes(&mut self) {
+        for machine in 1..=self.machines.len() as u64 {
+            self.machines[machine as usize - 1].is_driven = true;
+            self.wake(machine);
+        }
+    }
+
+    /// The host of a machine's replica of `main`, which has the machine's power state and clock.
+    pub(crate) fn main_host(&self, machine: u64) -> &Node {
+        &self.group.all[0].nodes[machine as usize - 1]
+    }
+
+    pub(super) fn process(&mut self, machine: u64) -> Option<&mut Process> {
+        self.machines[machine as usize - 1].process_mut()
+    }
+
+    /// Passes an input to a machine's process, if it has one.
+    pub(crate) fn tell(&mut self, machine: u64, input: Input<Caller>) {
+        let now = self.main_host(machine).time(self.now);
+        if let Some(process) = self.process(machine) {
+            process.handle(now, input);
+            self.wake(machine);
+        }
+    }
+
+    /// A turn gets a time of its own, so that a journal orders it after the event that caused it.
+    pub(super) fn wake(&mut self, machine: u64) {
+        if self.machines[machine as usize - 1].is_driven {
+            self.queue.wake(machine, self.now + 1);
+        }
+    }
+
+    /// Schedules the next turn of a machine's process.
+    pub(super) fn arrange_process(&mut self, id: u64) {
+        let machine = &self.machines[id as usize - 1];
+        let Some(process) = machine.process.as_ref().filter(|_| machine.is_driven) else {
+            return;
+        };
+        let is_idle = machine.inbox.is_empty() && machine.replies.is_empty();
+        let (host, deadline) = (self.main_host(id), process.deadline());
+        if is_idle && deadline > host.time(self.now) {
+            let due = host.clock.when(deadline);
+            self.queue.wake(id, due);
+        } else {
+            self.wake(id);
+        }
+    }
+
+    /// Before a replica starts: loads its files and, for `main`, starts the process. False if that fails.
+    pub(super) fn prepare_start(&mut self, at: usize) -> bool {
+        let (
+            Node {
+                id, machine, group, ..
+            },
+            index,
+        ) = (&self.nodes[at], self.index);
+        let (id, machine, group) = (*id, *machine, *group);
+        let mut options = node_options(&self.setup, machine);
+        let has_process = group != MAIN
+            || self.survives_hook(machine, |it, world| {
+                it.start_process(world, machine, &mut options)
+            });
+        if !has_process
+            || !self.survives_hook(machine, |it, world| {
+                world.in_group(index, |world| it.start_replica(world, machine, group, id))
+            })
+        {
+            return false;
+        }
+        if group == MAIN {
+            self.machines[at].process = Some(Rc::new(Process::new(options)));
+            for (group, replica) in self.machines[at].log.clone() {
+                self.tell(machine, Input::Restore(group, replica));
+            }
+            self.wake(machine);
+        }
+        true
+    }
+
+    /// A machine is about to crash, with all its replicas and connections.
+    pub(super) fn end_process(&mut self, id: u64) {
+        if !self.machines[id as usize - 1].is_driven {
+            return;
+        }
+        self.before_crash(id);
+        self.spread(id, Intervention::Crash);
+        for host in self.group.all[1..].iter_mut().flat_map(|it| &mut it.nodes) {
+            if host.machine == id && host.stage == Stage::Started {
+                host.stage = Stage::Created;
+            }
+        }
+        let machine = &mut self.machines[id as usize - 1];
+        Rc::make_mut(&mut machine.last_view).map = machine.view().map.clone();
+        machine.peers.clear();
+        machine.inbox.clear();
+        machine.replies.clear();
+        (1..=self.machines.len() as u64).for_each(|peer| self.disconnect(peer, id));
+        self.notify(Notice::Crashed(id));
+    }
+
+    /// One turn of a process. If its machine is frozen or busy, the end of that schedules another.
+    pub(super) fn run_process(&mut self, id: u64) {
+        if !self.is_free(id) {
+            return;
+        }
+        let at = id as usize - 1;
+        self.follow_maps();
+        for (from, packet) in std::mem::take(&mut self.machines[at].inbox) {
+            self.receive(from, id, packet);
+        }
+        for (caller, served) in std::mem::take(&mut self.machines[at].replies) {
+            self.respond(id, caller, served);
+        }
+        let (now, machine) = (self.main_host(id).time(self.now), &mut self.machines[at]);
+        let Some(process) = machine.process.as_mut().map(Rc::make_mut) else {
+            return;
+        };
+        let surroundings = Surroundings {
+            now: self.now,
+            peers: &machine.peers,
+            ids: self.most_nodes,
+            reasons: RefCell::default(),
+        };
+        process.advance(now, &surroundings);
+        self.sharding.maps.add_reasons(surroundings.reasons.take());
+        let has_read = std::mem::take(&mut machine.has_read);
+        // An output may end the process.
+        while let Some(output) = self.process(id).and_then(Process::poll) {
+            self.handle_output(id, output, has_read);
+        }
+        self.send_reports(id, &[]);
+        self.arrange_process(id);
+    }
+
+    fn handle_output(&mut self, machine: u64, output: Output<Caller>, has_read: bool) {
+        match output {
+            Output::Run(group) => self.run_replica(machine, group, has_read),
+            Output::Replica(range, step) => self.step_replica(machine, &range, step),
+            Output::Forward(attempt) => self.forward(machine, attempt),
+            Output::Reports(reports) => self.send_reports(machine, &reports),
+            Output::Ended(Caller::Forwarded(request), end) => self.reject(machine, request, end),
+            Output::Ended(Caller::Laboratory { group, number, .. }, end) => self.group.all[group]
+                .call_news
+                .push(CallNews::Ended(number, end)),
+            Output::Lock(number, step) => {
+                let (group, news) = lock_news(number, *step);
+                self.group.all[group].call_news.push(news);
+            }
+            Output::RangesChanged(caller, outcome) => {
+                self.notify(Notice::RangesChanged(machine, caller, outcome))
+            }
+            Output::MembersChanged(Caller::Nobody, _) => {
+                self.notify(Notice::MembersChanged(machine))
+            }
+            Output::MembersChanged(caller, outcome) => {
+                let served = Served {
+                    replica: machine,
+                    reply: Reply::Admin(outcome),
+                    store: Store::new(),
+                };
+                self.respond(machine, caller, served);
+            }
+            Output::Copying(copying) => self.notify(Notice::Copying(copying)),
+            // The rest is for logs, handlers and sockets.
+            _ => {}
+        }
+    }
+
+    fn run_replica(&mut self, machine: u64, group: u32, has_read: bool) {
+        let Some((_, replica)) = self
+            .replicas_on(machine)
+            .into_iter()
+            .find(|it| it.0 == group)
+        else {
+            return;
+        };
+        // A membership change based on a stale map could revert a move. Only a read of `main` rules that out.
+        let process = self.machines[machine as usize - 1]
+            .process
+            .as_ref()
+            .expect("its replica runs");
+        let steers = group != MAIN
+            && matches!(
+                process.next_work(group),
+                Some(Work::Request(Request::Admin(_)))
+            );
+        if steers
+            && !has_read
+            && process.view().map.generation < self.sharding.maps.at(u64::MAX).generation
+        {
+            self.sharding.violation =
+                Some(format!("node {machine} steers group {group} by an old map"));
+        }
+        self.in_replica(group, replica, |world| world.take_turn(replica));
+    }
+}
