@@ -4,6 +4,7 @@
 //! |----------------|-------------------------------------------------------------|
 //! | `readers`      | linearizable reads through any node                         |
 //! | `leases`       | leases whose keys span several ranges                       |
+//! | `locks`        | a lock whose queue migrates between ranges                  |
 //! | `expiry_races` | revocations that race with the expiry of a lease            |
 //! | `stray_writes` | keys written to a range outside its bounds                  |
 //! | `backups`      | whole-cluster backups                                       |
@@ -20,6 +21,7 @@ pub mod expiry_races;
 pub mod faults;
 pub mod leases;
 pub mod ledger;
+pub mod locks;
 pub mod operator;
 pub mod quorum_loss;
 pub mod readers;

@@ -9,6 +9,7 @@ use crate::plugins::backups::Backups;
 use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
 use crate::plugins::leases::Leases;
 use crate::plugins::ledger::LedgerChecker;
+use crate::plugins::locks::Locks;
 use crate::plugins::quorum_loss::QuorumLoss;
 use crate::plugins::readers::Readers;
 use crate::plugins::recoveries::Recoveries;
@@ -37,6 +38,7 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             WATCHES,
             READS.in_percent(75),
             LEASES.in_percent(75),
+            plugin("locks", |seed| Box::new(Locks::new(seed))).in_percent(60),
             STRAY_WRITES.in_percent(25),
             plugin("regrants", |seed| Box::new(Regrants::new(seed))).in_percent(50),
             plugin("rejected-revocations", |_| {

@@ -66,3 +66,12 @@ fn most_runs_prove_progress_with_only_a_majority() {
         assert!(proofs.sum::<u64>() >= 4, "{profile}");
     }
 }
+
+#[test]
+fn a_lock_is_held_and_granted_across_migrations() {
+    assert_reaches(
+        "mixed",
+        1,
+        "locks.held_during_migration locks.granted_after_migration",
+    );
+}

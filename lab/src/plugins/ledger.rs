@@ -139,7 +139,10 @@ impl Ledger {
             }
         } else if !is_stray(&item.key) && cluster.map().group_of(&item.key) != group {
             "is hidden by the group that has it"
-        } else if after.is_some() && !history.values.insert(item.value.clone()) {
+        } else if after.is_some()
+// A lock waiter rewrites its key with the same value.
+&& !item.key.starts_with(super::locks::NAME) && !history.values.insert(item.value.clone())
+        {
             "gets one write twice"
         } else if after.is_none() && cluster.now() < promised {
             "ends before its lease"
