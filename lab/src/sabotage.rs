@@ -215,7 +215,7 @@ impl Mutant {
             (profile.play)(world.insert(World::new(&setup)), steps);
             None
         });
-        match world.as_ref().and_then(World::violation) {
+        match world.as_ref().and_then(|it| it.violation()) {
             Some(it) => Some(format!("{}, event {}: {}", it.check, it.event, it.detail)),
             None => result.unwrap_or_else(|why| Some(format!("panic: {why}"))),
         }
