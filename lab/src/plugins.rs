@@ -8,7 +8,7 @@
 //! | `expiry_races` | revocations that race with the expiry of a lease            |
 //! | `stray_writes` | keys written to a range outside its bounds                  |
 //! | `backups`      | whole-cluster backups                                       |
-//! | `recoveries`   | range recovery; `saved` selects the keys to restore         |
+//! | `recoveries`   | range recovery                                              |
 //! | `operator`     | new ranges, splits, merges, moves, and nodes that come and go |
 //! | `faults`       | machine and network faults                                  |
 //! | `quorum_loss`  | long outages of a range's majority                          |
@@ -27,7 +27,6 @@ pub mod quorum_loss;
 pub mod readers;
 pub mod recoveries;
 pub mod revisions;
-mod saved;
 pub mod schedule;
 pub mod stray_writes;
 

@@ -5,6 +5,7 @@
 use super::{BACKUP_CLIENT, ledger::all_items};
 use crate::runner::{Context, Phase, Plugin};
 use raftwerk_core::{Span, Time};
+use raftwerk_disk::backup::{Head, SavedRange, keep_owned_keys, least_revision};
 use raftwerk_kv::{KeyValue, Payload, Store};
 use raftwerk_node::backup::{Next, Rounds};
 use raftwerk_sim::ranges::{Cluster, Event};
@@ -23,10 +24,10 @@ const KEPT: usize = 4;
 
 /// A backup that is complete.
 pub struct Backup {
-    /// The map by which it was taken.
-    pub map: RangeMap,
-    /// By group, `main` first.
-    pub stores: Vec<(u32, Store)>,
+    pub head: Head,
+    pub store: Store,
+    /// The stores of the ranges that the header lists.
+    pub ranges: Vec<Store>,
 }
 
 /// The client that takes one backup after the other.
@@ -119,7 +120,11 @@ impl Backups {
     fn complete(cx: &mut Context, running: Running) -> Result<(), String> {
         let (map, mut stores) = (running.map, running.copies);
         for (group, store) in &mut stores {
-            store.forget_hand_overs(|_| running.rounds.keeps_staged(*group));
+            keep_owned_keys(
+                store,
+                |_| running.rounds.keeps_staged(*group),
+                least_revision(&map, *group),
+            );
         }
         check(&stores, &running.moments)?;
         cx.count("backups.completed", 1);
@@ -127,7 +132,17 @@ impl Backups {
         if cx.backups.len() == KEPT {
             cx.backups.remove(0);
         }
-        cx.backups.push(Backup { map, stores });
+        let mut ranges = Vec::from_iter(stores.into_iter().map(|(_, store)| store));
+        let (store, mut head) = (ranges.remove(0), Head::default());
+        for (range, store) in map.ranges.iter().zip(&ranges) {
+            head.ranges
+                .push(SavedRange::new(&map, range, store.revision(), store.keys()));
+        }
+        cx.backups.push(Backup {
+            head,
+            store,
+            ranges,
+        });
         Ok(())
     }
 }

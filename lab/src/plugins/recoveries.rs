@@ -3,12 +3,15 @@
 //!
 //! The range must continue above every revision of its lost groups. The ledger checks that its keys arrive.
 
+mod checks;
+mod content;
+
 use super::RECOVERY_CLIENT;
 use super::backups::Backup;
 use super::ledger::{Ledger, awaits_keys};
-use super::saved::{Content, survivors};
 use crate::runner::{Context, Phase, Plugin};
-use raftwerk_disk::backup::revision_after_loss_at;
+use content::{Content, save_best_survivor};
+use raftwerk_disk::backup::{Head, RevisionClock};
 use raftwerk_kv::{Answer, Command, ImportStep, Store};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Ending, Purpose, Stream, World};
@@ -107,14 +110,19 @@ impl Recoveries {
             return Ok(());
         }
         let backup = backups.get(self.rng.below(backups.len().max(1) as u64) as usize);
-        let has_survived = survivors(cluster, range).next().is_some();
-        let backup = backup.filter(|_| !has_survived || self.rng.below(3) == 0);
+        let survivor = save_best_survivor(cluster, range)?;
+        let backup = backup.filter(|_| survivor.is_none() || self.rng.below(3) == 0);
         plan.is_from_backup = backup.is_some();
-        plan.content = match backup {
-            Some(backup) => Content::of_backup(cluster, backup, range)?,
-            None => Content::of_survivors(cluster, ledger, range)?,
-        };
-        Ok(())
+        plan.content = Content::plan(cluster, range, backup.or(survivor.as_ref()))?;
+        match backup {
+            Some(_) => Ok(()),
+            None => plan.content.check(
+                cluster,
+                ledger,
+                range,
+                survivor.as_ref().map(|it| &it.store),
+            ),
+        }
     }
 
     /// Starts an import for each range that got a new group in the last tick.
@@ -178,9 +186,14 @@ fn import(cluster: &Cluster, range: &KeyRange, content: &Content) -> Vec<Command
     let pieces = content.items.chunks(PIECE);
     steps.extend(pieces.map(|piece| add(Vec::new(), piece.to_vec())));
     let now = START + Duration::from_micros(cluster.now());
+    let head = Head::default();
     steps.push(ImportStep::Finish {
         keys: content.items.len() as u64,
-        revision: revision_after_loss_at(content.revision, now),
+        revision: RevisionClock::covering(content.revision).after_restore(
+            &head,
+            content.revision,
+            now,
+        ),
     });
     let fence = cluster.map().after_recovery(range);
     let command = |step| Command::Import { id: 1, step };

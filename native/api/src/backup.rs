@@ -17,7 +17,7 @@ use crate::service::{Context, Operation};
 use bytes::Bytes;
 use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::reply::QueryResult;
-use raftwerk_disk::backup::{Copy, Head};
+use raftwerk_disk::backup::{Copy, Head, Source};
 use raftwerk_kv::{Keys, Payload, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
@@ -25,7 +25,6 @@ use raftwerk_node::access::{Access, Secret};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::RangeMap;
 use std::convert::Infallible;
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
@@ -51,53 +50,36 @@ const PIECE_BYTES: usize = 256 << 10;
 
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
-/// What a backup is made of.
-pub(super) struct Source {
-    store: Store,
-    unapplied: Unapplied,
-    /// For the source of the current migration: whether it has sealed the keys.
-    is_sealed: Option<bool>,
+/// The query for a [`Source`]. A `fresh` read proves that the log holds no further acknowledged write.
+fn source_query(fresh: bool) -> inbox::Query {
+    if fresh {
+        inbox::Query::All
+    } else {
+        inbox::Query::AllWithLog
+    }
 }
 
-impl Source {
-    /// The query for it. A read that is `fresh` proves that the log holds no further acknowledged write.
-    pub fn query(fresh: bool) -> inbox::Query {
-        if fresh {
-            inbox::Query::All
-        } else {
-            inbox::Query::AllWithLog
-        }
+/// Unpacks the result of [`source_query`].
+fn source_from(result: QueryResult) -> Result<Source, ApiError> {
+    match result {
+        QueryResult::All(store) => Ok(Source::new(*store, Unapplied::default())),
+        QueryResult::AllWithLog(Some((store, unapplied))) => Ok(Source::new(*store, unapplied)),
+        _ => Err(ApiError::wrong_result()),
     }
+}
 
-    /// Takes it from the result of that query.
-    pub fn of(result: QueryResult) -> Result<Source, ApiError> {
-        let (store, unapplied) = match result {
-            QueryResult::All(store) => (*store, Unapplied::default()),
-            QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
-            _ => return Err(ApiError::wrong_result()),
-        };
-        Ok(Source {
-            store,
-            unapplied,
-            is_sealed: None,
-        })
-    }
-
-    /// Applies the rest of the log to this copy of the store.
-    async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, ApiError> {
-        let applied = background::run(move || {
-            self.unapplied
-                .apply(&mut self.store, is_main)
-                .map(|()| self)
-        });
-        applied.await.map_err(|_| ApiError::stopping())?.map_err(|why| {
+async fn with_uncommitted(mut source: Source, is_main: bool) -> Result<Source, ApiError> {
+    let applied = background::run(move || source.apply_log(is_main).map(|()| source));
+    applied
+        .await
+        .map_err(|_| ApiError::stopping())?
+        .map_err(|why| {
             let why = format!(
                 "cannot apply the log tail: {why}. Try another node, or take the backup without \
-                 uncommitted entries"
+             uncommitted entries"
             );
             ApiError::new(ErrorKind::NotPossible, why)
         })
-    }
 }
 
 /// Copies one group for an etcd snapshot. As in etcd, it works without a leader.
@@ -114,11 +96,11 @@ impl Operation for Export {
             .read_checked(
                 cx.origin,
                 group.local_path(fresh).await,
-                Source::query(fresh),
+                source_query(fresh),
             )
             .await?;
         group.check_fence(self.fence, &Keys::all())?;
-        copy(group, Source::of(found.result)?, Payload::default()).await
+        copy(group, source_from(found.result)?, Payload::default()).await
     }
 }
 
@@ -142,60 +124,14 @@ pub(super) async fn queued_permit() -> Result<SemaphorePermit<'static>, ApiError
 
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
-    let Source {
-        store,
-        unapplied,
-        is_sealed,
-    } = source;
     let (settings, number) = (group.node.settings(), group.number());
-    let map = &settings.ranges;
-    let holds = match (is_sealed, map.group(number)) {
-        (Some(is_sealed), _) => {
-            let state = map.hand_over.as_ref().filter(|_| is_sealed);
-            state.map(|state| (state.from.clone(), state.to.clone()))
-        }
-        (None, Some(range)) => map.complete_in(range, store.ended_hand_over()),
-        (None, None) => None,
-    };
-    let holds = map.groups().next().map(|_| Vec::from_iter(holds));
-    let least = least_revision(map, number);
-    let owns = move |key: &[u8]| is_sealed.is_some() || settings.ranges.group_of(key) == number;
-    let store = with_own_keys(store, owns, least).await?;
-    let suspect = match unapplied.last() {
-        Some(_) => group.status().await?.suspect,
-        None => None,
-    };
-    let head = Head {
-        suspect,
-        holds,
-        omitted_entries: unapplied.count(),
-        last_term: unapplied.last().map(|last| last.term.0),
-        last_index: unapplied.last().map(|last| last.index.0),
-        ..head_of(group)
-    };
+    let mut head = head_of(group);
+    if source.unapplied.last().is_some() {
+        head.suspect = group.status().await?.suspect;
+    }
+    let saved = background::run(move || source.finish(&settings.ranges, number, head));
+    let (head, store) = saved.await.map_err(|_| ApiError::stopping())?;
     copy_with(head, store, prefix).await
-}
-
-/// Migrating keys are saved with the group that `owns` them.
-async fn with_own_keys(
-    mut store: Store,
-    owns: impl FnOnce(&[u8]) -> bool + Send + 'static,
-    least_revision: u64,
-) -> Result<Store, ApiError> {
-    let store = background::run(move || {
-        store.forget_hand_overs(owns);
-        if store.revision() < least_revision {
-            store.skip_to(least_revision);
-        }
-        store
-    });
-    store.await.map_err(|_| ApiError::stopping())
-}
-
-/// The lowest revision at which a group may be saved. Clients have seen its incoming keys at the
-/// source's revisions, which may be far higher than its own.
-fn least_revision(map: &RangeMap, group: u32) -> u64 {
-    map.arriving_at(group).map_or(0, |state| state.revision)
 }
 
 /// What the head of every backup of a group says.

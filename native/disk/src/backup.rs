@@ -28,19 +28,21 @@
 pub mod bolt;
 mod partial;
 mod revisions;
+mod source;
 #[cfg(test)]
 mod tests;
 mod write;
 
 pub use partial::{Partial, SaveError};
-pub use revisions::{LOST_REVISIONS, RevisionClock, revision_after_loss_at};
+pub use revisions::{LOST_REVISIONS, RevisionClock};
+pub use source::{Source, keep_owned_keys, least_revision};
 pub use write::{Copy, Writer};
 // For `tests/decoders`, which makes damaged backups with a valid checksum.
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
 use raftwerk_kv::{Copies, KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
-use raftwerk_wire::ranges::{KeyRange, MAX_RANGES};
+use raftwerk_wire::ranges::{KeyRange, MAX_RANGES, RangeMap};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Read, Seek};
@@ -183,6 +185,19 @@ pub struct SavedRange {
 }
 
 impl SavedRange {
+    /// A range of this map, whose store has this revision and number of keys.
+    #[must_use]
+    pub fn new(map: &RangeMap, range: &KeyRange, revision: u64, keys: u64) -> SavedRange {
+        SavedRange {
+            name: range.name.clone(),
+            from: range.from.clone(),
+            to: range.to.clone(),
+            span: Some(map.span_of(range)),
+            revision,
+            keys,
+        }
+    }
+
     /// Whether a range of a cluster has the same name and bounds.
     #[must_use]
     pub fn is(&self, range: &KeyRange) -> bool {

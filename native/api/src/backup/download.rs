@@ -1,7 +1,7 @@
 //! `GET /v1/backup`.
 
 use super::moment::Moment;
-use super::{Source, copy, permit, stream};
+use super::{copy, permit, source_from, source_query, stream, with_uncommitted};
 use crate::group::{Group, Served};
 use crate::groups::Groups;
 use crate::kv::own_path;
@@ -114,22 +114,18 @@ impl Operation for Download<'_> {
             return group.proxy_get(call).await.map(Backup::Proxied);
         }
         let permit = permit()?;
-        let what = Source::query(path.is_some());
+        let what = source_query(path.is_some());
         let (found, served) = group.read_checked(cx.origin, path, what).await?.split();
-        let mut source = Source::of(found)?;
+        let mut source = source_from(found)?;
         match hand_over {
-            // Only a seal that is applied counts: one in the log may never have been committed.
-            Some(id) => {
-                source.is_sealed = Some(source.store.piece(id, Default::default(), 0).is_some())
-            }
+            Some(id) => source.include_migration(id),
             None => group.check_map(cx.origin, || Some(Keys::prefix(&prefix)))?,
         }
         if !prefix.is_empty() {
             group.check_store(cx.origin, &source.store, &Keys::prefix(&prefix))?;
         }
-        // The rest of the log could only drop the sealed keys.
-        if uncommitted && source.is_sealed != Some(true) {
-            source = source.with_uncommitted(group.range.is_none()).await?;
+        if uncommitted {
+            source = with_uncommitted(source, group.range.is_none()).await?;
         }
         let omitted = source.unapplied.count();
         let mut copy = copy(&group, source, prefix).await?;

@@ -2,7 +2,7 @@
 //! of the groups (`pins`), and fetches their copies.
 
 use super::pins::{HOLD, SILENCE, Size, Step, pin, take_step};
-use super::{STALL_TIMEOUT, head_of, least_revision};
+use super::{STALL_TIMEOUT, head_of};
 use crate::forwarding::{Forwarder, Operation};
 use crate::group::{Group, Origin};
 use crate::groups::{Groups, old_map};
@@ -10,13 +10,13 @@ use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
 use raftwerk_channels::clock;
 use raftwerk_core::Span;
-use raftwerk_disk::backup::{Head, SavedRange};
+use raftwerk_disk::backup::{Head, SavedRange, least_revision};
 use raftwerk_disk::identity::new_id;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::backup::{Next, Rounds};
 use raftwerk_node::forward::REQUEST;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, RangeMap};
+use raftwerk_wire::ranges::RangeMap;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -85,7 +85,7 @@ impl Moment {
             ranges: ranges
                 .iter()
                 .zip(&sizes)
-                .map(|(range, size)| saved(map, range, size))
+                .map(|(range, size)| SavedRange::new(map, range, size.revision, size.keys))
                 .collect(),
             ..head_of(&groups.main)
         };
@@ -207,17 +207,6 @@ impl Backup {
         timeout(STALL_TIMEOUT, response)
             .await
             .map_err(|_| ApiError::read_timeout())?
-    }
-}
-
-fn saved(map: &RangeMap, range: &KeyRange, size: &Size) -> SavedRange {
-    SavedRange {
-        name: range.name.clone(),
-        from: range.from.clone(),
-        to: range.to.clone(),
-        span: Some(map.span_of(range)),
-        revision: size.revision,
-        keys: size.keys,
     }
 }
 

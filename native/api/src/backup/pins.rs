@@ -4,7 +4,7 @@
 //! Guarantees: no write waits longer than [`HOLD`]; the copies for a node that has gone are dropped after
 //! [`SILENCE`].
 
-use super::{copy_with, stream, with_own_keys};
+use super::{copy_with, stream};
 use crate::forwarding::Operation;
 use crate::group::{Group, Located, Origin, Served};
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use futures_util::stream::BoxStream;
 use raftwerk_channels::clock;
 use raftwerk_channels::node::{NodeHandle, NodeInput};
 use raftwerk_core::{Span, Time};
-use raftwerk_disk::backup::{Copy, Head};
+use raftwerk_disk::backup::{Copy, Head, keep_owned_keys};
 use raftwerk_kv::Store;
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
@@ -213,14 +213,18 @@ pub async fn take_step(
             owns_staged,
             least_revision,
         } => {
-            let Some(Pinned::Store(store)) = pins.take(id, group)? else {
+            let Some(Pinned::Store(mut store)) = pins.take(id, group)? else {
                 return Err(gone());
             };
             // An attempt that was given up may have arrived late, and replaced the copy.
             if store.revision() != head.revision {
                 return Err(gone());
             }
-            let store = with_own_keys(*store, move |_| owns_staged, least_revision).await?;
+            let store = background::run(move || {
+                keep_owned_keys(&mut store, |_| owns_staged, least_revision);
+                *store
+            });
+            let store = store.await.map_err(|_| ApiError::stopping())?;
             let copy = copy_with(*head, store, Default::default()).await?;
             let (length, Head { revision, keys, .. }) = (copy.length(), &copy.preamble().head);
             let reply = json(&Size {

@@ -90,10 +90,6 @@ impl RevisionClock {
         }
     }
 
-    fn at(self, revision: u64, now: Duration) -> u64 {
-        above(revision, self.reading(now))
-    }
-
     fn reading(self, time: Duration) -> u64 {
         let reading = match self {
             RevisionClock::Short => time.saturating_sub(EPOCH).as_micros() / 10,
@@ -111,12 +107,6 @@ fn above(revision: u64, reading: u64) -> u64 {
     }
 }
 
-/// [`RevisionClock::after_loss`] at a simulated Unix time.
-#[must_use]
-pub fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
-    RevisionClock::covering(revision).at(revision, now)
-}
-
 impl Head {
     /// The highest revision of this store and of those that follow.
     #[must_use]
@@ -132,6 +122,10 @@ mod tests {
     use crate::backup::SavedRange;
 
     const NOW: Duration = Duration::from_secs(1_800_000_000);
+
+    fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
+        RevisionClock::covering(revision).after_restore(&Head::default(), revision, now)
+    }
 
     #[test]
     fn repeated_restores_rise_and_stay_exact_in_lua() {
@@ -207,7 +201,7 @@ mod tests {
                 }],
                 ..Head::default()
             };
-            assert_eq!(RevisionClock::of(&head).at(7, NOW) > earlier, is_long);
+            assert_eq!(RevisionClock::of(&head).reading(NOW) > earlier, is_long);
         }
     }
 }

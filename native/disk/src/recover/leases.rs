@@ -6,7 +6,7 @@
 use super::plan::SavedStore;
 use crate::backup::{Bad, Digest, Sha256};
 use raftwerk_kv::{Copies, Keys, Lease, Payload};
-use raftwerk_wire::ranges::RangeMap;
+use raftwerk_wire::ranges::{RangeMap, RangesView};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is known about the leases of the other groups.
@@ -19,6 +19,35 @@ pub struct LeaseCopies {
 }
 
 impl LeaseCopies {
+    /// Starts the collection for a recovery of `group`. Also returns the groups whose leases the caller
+    /// must read and [`add`](Self::add).
+    #[must_use]
+    pub fn begin(view: &RangesView, group: u32) -> (LeaseCopies, Vec<u32>) {
+        let (mut copies, mut unread) = (LeaseCopies::default(), Vec::new());
+        let groups = view.map.ranges.iter().map(|range| range.group).chain([0]);
+        for other in groups.filter(|other| *other != group) {
+            let range = view.map.group(other);
+            let is_empty = range.is_some_and(|range| view.awaits_keys(range));
+            if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
+                copies.unavailable.push(other);
+            }
+            if !is_empty {
+                unread.push(other);
+            }
+        }
+        (copies, unread)
+    }
+
+    /// Adds the leases of a group, or `None` if none of its replicas could be read.
+    pub fn add(&mut self, group: u32, leases: Option<Vec<Lease>>) {
+        match leases {
+            Some(leases) => self
+                .leases
+                .extend(leases.into_iter().filter(|it| it.copies.is_some())),
+            None => self.unavailable.push(group),
+        }
+    }
+
     /// Links the saved leases of a group with their copies, and adds the copies that it lacks.
     #[must_use]
     pub fn relink(&self, map: &RangeMap, group: u32, saved: Vec<Lease>) -> Vec<Lease> {

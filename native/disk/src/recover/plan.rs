@@ -4,7 +4,7 @@
 //! out. Keys that have since migrated in come from the store that held them, a *donor*.
 
 use super::leases::{LeaseCopies, NewLeases};
-use crate::backup::Bad;
+use crate::backup::{Bad, Head};
 use raftwerk_kv::{KeyValue, Keys, Lease, Payload, Store};
 use raftwerk_wire::ranges::{DNS_PREFIX, HandOver, KeyRange, RangeMap, range_keys, without};
 use std::io;
@@ -111,6 +111,33 @@ impl<'a, S: SavedStore> Planner<'a, S> {
         // Within a role, a store that is added later is newer.
         let at = self.sources.partition_point(|other| other.role < role);
         self.sources.insert(at, Source { role, keys, store });
+    }
+
+    /// Adds a backup of one group or of a cluster. `ranges` are the stores that its header lists.
+    pub fn add_backup(&mut self, head: &Head, store: &'a S, ranges: &'a [S]) {
+        let own = self.map.name_of(self.group);
+        let role_of = |name: &str| if name == own { Role::Own } else { Role::Donor };
+        let listed = Vec::from_iter(head.ranges.iter().map(|it| range_keys(&it.from, &it.to)));
+        let keys = match &head.holds {
+            Some(bounds) => {
+                Vec::from_iter(bounds.iter().flat_map(|(from, to)| range_keys(from, to)))
+            }
+            None => without(&[Keys::all()], &listed.concat()),
+        };
+        self.add(role_of(&head.range), keys, store);
+        for ((range, keys), store) in head.ranges.iter().zip(listed).zip(ranges) {
+            self.add(role_of(&range.name), keys, store);
+        }
+    }
+
+    /// Adds a saved replica of the source of the [`pending_migration`](Self::pending_migration).
+    pub fn add_migration_source(&mut self, migration: &HandOver, head: &Head, store: &'a S) {
+        let role = if head.is_sealed() {
+            Role::Sealed
+        } else {
+            Role::Partial
+        };
+        self.add(role, migration.parts(), store);
     }
 
     /// The migration whose source is needed, because the own store lacks its keys or has older ones.

@@ -22,7 +22,7 @@ use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::counted;
-use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView, range_keys, without};
+use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView, range_keys};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -125,13 +125,8 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     if let Some(state) = planner.pending_migration()
         && let Some(file) = save_source(to, &view, state, flags).await?
     {
-        let role = if is_sealed(&file.preamble.head) {
-            Role::Sealed
-        } else {
-            Role::Partial
-        };
         donor = file;
-        planner.add(role, state.parts(), &donor);
+        planner.add_migration_source(state, &donor.preamble.head, &donor);
     }
     let (plan, arriving) = (planner.plan(), view.map.arriving_at(range.group));
     if !plan.missing.is_empty() {
@@ -314,7 +309,7 @@ async fn save_source(
         }
         let file = file_for(name, node, flags)?;
         match save_one(&to.only(url, to.patience()), node, &query, file).await {
-            Ok((head, file)) if is_sealed(&head) => {
+            Ok((head, file)) if head.is_sealed() => {
                 let (keys, from, to) = (counted(state.keys, "key"), &state.from, &state.to);
                 complain(&format!(
                     "The keys in {from}..{to} come from {name}, which has sealed {keys}."
@@ -421,33 +416,18 @@ fn add_stores<'a>(
 ) -> Result<(), Failure> {
     file.warnings().for_each(|warning| complain(&warning));
     let head = &file.preamble.head;
-    let role_of = |store: &BackupFile| match store.preamble.head.range == range.name {
-        true => Role::Own,
-        false => Role::Donor,
-    };
-    let listed = Vec::from_iter(head.ranges.iter().map(|it| range_keys(&it.from, &it.to)));
-    let (role, keys) = match &head.holds {
-        _ if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) => {
-            (Role::Partial, Vec::new())
-        }
-        Some(bounds) => (
-            role_of(file),
-            bounds
-                .iter()
-                .flat_map(|(from, to)| range_keys(from, to))
-                .collect(),
-        ),
-        None if head.range.is_empty() && !older_versions::has_only_keys(file) => {
-            (Role::Donor, without(&[Keys::all()], &listed.concat()))
-        }
-        None if older_versions::has_all_keys_of(range) => {
-            (Role::Own, range_keys(&range.from, &range.to))
-        }
-        None => (Role::Partial, range_keys(&range.from, &range.to)),
-    };
-    planner.add(role, keys, file);
-    for (keys, store) in listed.into_iter().zip(&file.ranges) {
-        planner.add(role_of(store), keys, store);
+    let has_no_bounds =
+        head.holds.is_none() && (!head.range.is_empty() || older_versions::has_only_keys(file));
+    if !head.prefix.is_empty() || matches!(file.kind, Kind::Etcd { .. }) {
+        planner.add(Role::Partial, Vec::new(), file);
+    } else if has_no_bounds {
+        let role = match older_versions::has_all_keys_of(range) {
+            true => Role::Own,
+            false => Role::Partial,
+        };
+        planner.add(role, range_keys(&range.from, &range.to), file);
+    } else {
+        planner.add_backup(head, file, &file.ranges);
     }
     if planner.plan().stores().next().is_none() {
         return Err(refused(format!(
@@ -456,11 +436,6 @@ fn add_stores<'a>(
         )));
     }
     Ok(())
-}
-
-/// Whether the saved source of a migration had sealed its keys.
-fn is_sealed(head: &Head) -> bool {
-    head.holds.as_ref().is_some_and(|bounds| !bounds.is_empty())
 }
 
 fn unreadable(why: &Bad) -> Failure {

@@ -11,29 +11,17 @@ use raftwerk_wire::ranges::RangesView;
 
 /// Any replica of a group will do. A group that has none left must not block the recovery.
 pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseCopies {
-    let (map, mut copies) = (&view.map, LeaseCopies::default());
-    let groups = map.ranges.iter().map(|range| range.group).chain([0]);
-    for other in groups.filter(|other| *other != group) {
-        let (name, range) = (map.name_of(other), map.group(other));
-        let is_empty = range.is_some_and(|range| view.awaits_keys(range));
-        if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
-            copies.unavailable.push(other);
+    let (mut copies, unread) = LeaseCopies::begin(view, group);
+    for other in unread {
+        let name = view.map.name_of(other);
+        let leases = leases_in(to, name).await;
+        if let Err(Failure { detail, .. }) = &leases {
+            complain(&format!(
+                "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
+                 lost, start one of its nodes first, or leases shared with it may be revoked"
+            ));
         }
-        if is_empty {
-            continue;
-        }
-        match leases_in(to, name).await {
-            Ok(leases) => copies
-                .leases
-                .extend(leases.into_iter().filter(|it| it.copies.is_some())),
-            Err(Failure { detail, .. }) => {
-                copies.unavailable.push(other);
-                complain(&format!(
-                    "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
-                     lost, start one of its nodes first, or leases shared with it may be revoked"
-                ));
-            }
-        }
+        copies.add(other, leases.ok());
     }
     copies
 }

@@ -1,0 +1,92 @@
+//! Turns a replica's state into the store and header of a backup. The server and the simulator share it.
+
+use super::Head;
+use raftwerk_kv::Store;
+use raftwerk_node::unapplied::Unapplied;
+use raftwerk_wire::ranges::RangeMap;
+
+/// A copy of a replica's store, and the log entries that it has not applied.
+pub struct Source {
+    /// The store.
+    pub store: Store,
+    /// Empty after a linearizable read.
+    pub unapplied: Unapplied,
+    /// For the source of a key migration: whether it has sealed the keys.
+    is_sealed: Option<bool>,
+}
+
+impl Source {
+    /// A replica that is saved with the keys that its group owns.
+    #[must_use]
+    pub fn new(store: Store, unapplied: Unapplied) -> Source {
+        Source {
+            store,
+            unapplied,
+            is_sealed: None,
+        }
+    }
+
+    /// Also saves the keys that this migration is taking away.
+    pub fn include_migration(&mut self, id: u64) {
+        // Only an applied seal counts: one in the log may never have been committed.
+        self.is_sealed = Some(self.store.piece(id, Default::default(), 0).is_some());
+    }
+
+    /// Applies the rest of the log, unless that could only drop sealed keys.
+    ///
+    /// # Errors
+    /// An entry cannot be read.
+    pub fn apply_log(&mut self, is_main: bool) -> Result<(), String> {
+        match self.is_sealed {
+            Some(true) => Ok(()),
+            _ => self.unapplied.apply(&mut self.store, is_main),
+        }
+    }
+
+    /// Returns the store to save, and `head` with the fields that a recovery needs.
+    #[must_use]
+    pub fn finish(mut self, map: &RangeMap, group: u32, head: Head) -> (Head, Store) {
+        let holds = match (self.is_sealed, map.group(group)) {
+            (Some(is_sealed), _) => {
+                let state = map.hand_over.as_ref().filter(|_| is_sealed);
+                state.map(|state| (state.from.clone(), state.to.clone()))
+            }
+            (None, Some(range)) => map.complete_in(range, self.store.ended_hand_over()),
+            (None, None) => None,
+        };
+        let owns = |key: &[u8]| self.is_sealed.is_some() || map.group_of(key) == group;
+        keep_owned_keys(&mut self.store, owns, least_revision(map, group));
+        let last = self.unapplied.last();
+        let head = Head {
+            holds: map.groups().next().map(|_| Vec::from_iter(holds)),
+            omitted_entries: self.unapplied.count(),
+            last_term: last.map(|last| last.term.0),
+            last_index: last.map(|last| last.index.0),
+            ..head
+        };
+        (head, self.store)
+    }
+}
+
+/// Keeps migrating keys only if the group `owns` them, and raises the revision to at least `least_revision`.
+pub fn keep_owned_keys(store: &mut Store, owns: impl FnOnce(&[u8]) -> bool, least_revision: u64) {
+    store.forget_hand_overs(owns);
+    if store.revision() < least_revision {
+        store.skip_to(least_revision);
+    }
+}
+
+/// The lowest revision at which a group may be saved. Clients have seen an arriving interval at the
+/// source's revisions, which may be far above those of the remaining keys.
+#[must_use]
+pub fn least_revision(map: &RangeMap, group: u32) -> u64 {
+    map.arriving_at(group).map_or(0, |state| state.revision)
+}
+
+impl Head {
+    /// Whether the saved source of a migration had sealed its keys.
+    #[must_use]
+    pub fn is_sealed(&self) -> bool {
+        self.holds.as_ref().is_some_and(|bounds| !bounds.is_empty())
+    }
+}
