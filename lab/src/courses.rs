@@ -9,8 +9,8 @@ mod commit_notice;
 mod hard;
 mod late;
 
+use crate::service;
 use crate::storm::{Effort, Judges, Report, rage, report, settle, storm_in};
-use crate::{real_log, service};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
 use std::any::Any;
 
@@ -155,13 +155,6 @@ pub static COURSES: [Course; 20] = [
                 transactions, compaction and permissions.",
         setup: service::setup,
         play: service::play,
-    },
-    Course {
-        name: "real-log",
-        about: "Three groups share the real WAL, on an in-memory file system that fails, fills \
-                up and loses unsynced data.",
-        setup: real_log::setup,
-        play: real_log::play,
     },
 ];
 

@@ -11,8 +11,6 @@
 //! | `courses`  | single-group profiles                                            |
 //! | `storm`    | runs a single group under the history and trace checkers         |
 //! | `service`  | clients that use leases, locks, lists and watches                |
-//! | `joining`  | nodes bootstrap a cluster, join it and leave it                  |
-//! | `real_log` | the server's WAL and snapshot files, in memory                   |
 //! | `linear`   | the linearizability checker                                      |
 //! | `refine`   | validates traces against Figure 2 of the paper                   |
 //! | `scenario` | lesson scripts as golden tests                                   |
@@ -23,11 +21,9 @@
 mod courses;
 pub mod explore;
 pub mod figures;
-pub mod joining;
 pub mod linear;
 mod plugins;
 pub mod profiles;
-mod real_log;
 pub mod refine;
 pub mod runner;
 #[cfg(feature = "sabotage")]

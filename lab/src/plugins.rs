@@ -2,6 +2,8 @@
 //!
 //! | file           | content                                                     |
 //! |----------------|-------------------------------------------------------------|
+//! | `bootstrap`    | machines start empty, and bootstrap or join the cluster     |
+//! | `wal`          | the real WAL and snapshot files, and disk faults            |
 //! | `readers`      | linearizable reads through any node                         |
 //! | `leases`       | leases whose keys span several ranges                       |
 //! | `locks`        | a lock whose queue migrates between ranges                  |
@@ -17,6 +19,7 @@
 //! | `ledger`       | checks the history of each key across groups                |
 
 pub mod backups;
+pub mod bootstrap;
 pub mod expiry_races;
 pub mod faults;
 pub mod leases;
@@ -29,6 +32,7 @@ pub mod recoveries;
 pub mod revisions;
 pub mod schedule;
 pub mod stray_writes;
+pub mod wal;
 
 // A plug-in uses the same client ID in every group.
 const STRAY_CLIENT: u64 = readers::Readers::CLIENTS + 1;

@@ -6,6 +6,7 @@
 pub(crate) mod clusters;
 
 use crate::plugins::backups::Backups;
+use crate::plugins::bootstrap::{self, Bootstrap};
 use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
 use crate::plugins::leases::Leases;
 use crate::plugins::ledger::LedgerChecker;
@@ -15,6 +16,7 @@ use crate::plugins::readers::Readers;
 use crate::plugins::recoveries::Recoveries;
 use crate::plugins::revisions::Revisions;
 use crate::plugins::stray_writes::StrayWrites;
+use crate::plugins::wal::{self, RealWal};
 use crate::plugins::{faults, operator};
 use crate::runner::{Counters, Plugin};
 use crate::service::{on_ranges::RangeClients, witness::Watches};
@@ -33,6 +35,9 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
         cluster: clusters::mixed,
         opening: clusters::FIRST_MIGRATION,
         plugins: &[
+            BOOTSTRAP.in_percent(50),
+            WAL.in_percent(60),
+            DISK_FAULTS.in_percent(40),
             RECOVERIES.in_percent(75),
             LEDGER,
             WATCHES,
@@ -85,8 +90,42 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             QUORUM_LOSS,
         ],
     },
+    ClusterProfile {
+        name: "real-log",
+        about: "Busy, idle and moving ranges share the real WAL, on disks that fail, fill up and lose power.",
+        cluster: clusters::real_log,
+        opening: clusters::IDLE_RANGE,
+        plugins: &[
+            WAL.required(),
+            DISK_FAULTS,
+            LEDGER,
+            WATCHES,
+            READS,
+            MIGRATIONS.in_percent(40),
+            PLACEMENT.in_percent(75),
+            OUTAGES,
+        ],
+    },
+    ClusterProfile {
+        name: "joining",
+        about: "Empty nodes bootstrap a cluster, join it, are upgraded or removed, and lose their disks.",
+        cluster: clusters::joining,
+        opening: &[],
+        plugins: &[
+            BOOTSTRAP.required(),
+            plugin("host-operator", |_| Box::new(bootstrap::operator::Operator)).required(),
+            plugin("host-actions", |seed| {
+                Box::new(bootstrap::operator::actions(seed))
+            }),
+            OUTAGES,
+        ],
+    },
 ];
 
+/// Precedes `wal`, because a node opens its WAL only when it has an ID.
+const BOOTSTRAP: PluginEntry = plugin("bootstrap", |_| Box::<Bootstrap>::default());
+const WAL: PluginEntry = plugin("wal", |_| Box::new(RealWal));
+const DISK_FAULTS: PluginEntry = plugin("disk-faults", |seed| Box::new(wal::faults(seed)));
 /// Precedes the ledger and the workloads, which must learn of a recovery in the same tick.
 const RECOVERIES: PluginEntry = plugin("recoveries", |seed| Box::new(Recoveries::new(seed)));
 const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();

@@ -60,8 +60,25 @@ fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
 }
 
 #[test]
+fn the_wal_meets_io_errors_torn_writes_trimming_and_full_disks() {
+    let names =
+        "wal.failed_starts wal.io_errors wal.torn_tails wal.shared_batches wal.starts_after_trim
+        wal.snapshots_installed wal.batches_on_reserve wal.replays_without_leader wal.tombstones
+        wal.power_cuts_during_migration";
+    assert_reaches("real-log", 3, names);
+}
+
+#[test]
+fn nodes_bootstrap_join_leave_and_lose_disks() {
+    let names =
+        "bootstrap.crashes_at_writes bootstrap.ids_reserved bootstrap.removals bootstrap.rejoins
+        bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected";
+    assert_reaches("joining", 20, names);
+}
+
+#[test]
 fn most_runs_prove_progress_with_only_a_majority() {
-    for profile in ["ranges", "migrations", "mixed"] {
+    for profile in ["ranges", "migrations", "mixed", "real-log", "joining"] {
         let proofs = (0..8).map(|seed| counters(profile, seed).get("liveness.majority_only"));
         assert!(proofs.sum::<u64>() >= 4, "{profile}");
     }

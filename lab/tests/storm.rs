@@ -48,8 +48,8 @@ fn courses_are_played_and_judged() {
         assert!(output.status.success(), "{}: {message}", course.name);
         let last: serde_json::Value =
             serde_json::from_str(message.lines().last().unwrap()).unwrap();
-        // Figure 2 does not hold on a disk that lies, nor for a start that knows what was committed.
-        let is_outside = ["lied", "real-log"].contains(&course.name);
+        // Figure 2 does not hold on a disk that lies.
+        let is_outside = course.name == "lied";
         let read = if is_outside { 0 } else { 2 };
         assert_eq!(last["seeds_refined"], read, "{}", course.name);
         let idle = course.name == "deaf";

@@ -82,7 +82,7 @@ impl Disk {
     pub fn restore(&mut self, durable: Durable, store: &Store) {
         let snapshot = durable.snapshot.clone();
         let first = durable.entries.first().map(|entry| entry.id.index.prev().0);
-        self.device = Disk::new(durable).device;
+        (self.device, self.torn) = (Disk::new(durable).device, None);
         self.device.snapshot = snapshot.map(|meta| Arc::new(Snapshot::of(store, meta)));
         self.device.base = first.unwrap_or(self.device.covered());
     }

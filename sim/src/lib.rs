@@ -104,4 +104,6 @@ pub use timeline::{
 };
 pub use trail::{hash_trail, hash_trail_digest};
 pub use watch::{Onlooker, Watch};
-pub use world::{CallNews, Counts, Handshake, LockInput, Platform, SnapshotFiles, World};
+pub use world::{
+    CallNews, Counts, Handshake, HostAction, LockInput, Platform, Roster, SnapshotFiles, World,
+};

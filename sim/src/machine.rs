@@ -4,7 +4,7 @@
 
 use crate::node::{Caller, Process};
 use crate::ranges::{FLOOR, TICK};
-use crate::{Purpose, Setup, Stream};
+use crate::{Purpose, Roster, Setup, Stream};
 use raftwerk_core::Span;
 use raftwerk_kv::Store;
 use raftwerk_node::forward::{Outcome, Pending};
@@ -63,6 +63,7 @@ pub(crate) struct Machine {
     pub is_driven: bool,
     /// What its disk says about range replicas, oldest first.
     pub log: Vec<(u32, Replica)>,
+    pub roster: Roster,
     pub peers: BTreeMap<u64, Peer>,
     /// Numbers its connections, across restarts.
     pub connections: u64,
@@ -133,6 +134,7 @@ impl Machine {
             process: None,
             is_driven: false,
             log: Vec::new(),
+            roster: Roster::default(),
             peers: BTreeMap::new(),
             connections: 0,
             inbox: Vec::new(),

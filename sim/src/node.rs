@@ -105,6 +105,8 @@ pub(crate) struct Node {
     pub failed: bool,
     /// The snapshot in force cannot be loaded: the node must restart.
     pub spoiled: bool,
+    /// It has restarted with an empty disk under its old ID.
+    pub has_lost_disk: bool,
     boot: Stream,
     sync: Stream,
     tear: Stream,
@@ -155,6 +157,7 @@ impl Node {
             failing: false,
             failed: false,
             spoiled: false,
+            has_lost_disk: false,
             struck: FaultCounts::default(),
             #[cfg(feature = "sabotage")]
             careless: setup.careless,

@@ -67,6 +67,8 @@ pub struct Cluster {
     cut_off: Vec<u64>,
     /// The members of `main` at the last tick.
     members: Members,
+    /// Whether a platform adds new nodes and switches removed ones off.
+    is_membership_delegated: bool,
     /// What operators wait for, and how often one has asked.
     requests: Vec<RangeChange>,
     asked: u64,
@@ -98,6 +100,7 @@ impl Cluster {
             machines: (1..=setup.nodes).map(Member::new).collect(),
             cut_off: Vec::new(),
             members: setup.first_members(),
+            is_membership_delegated: false,
             requests: Vec::new(),
             asked: 0,
             writers: Writers::default(),

@@ -11,6 +11,7 @@
 
 mod act;
 mod admin;
+mod admission;
 mod calls;
 mod drain;
 mod host;
@@ -44,9 +45,10 @@ use raftwerk_wire::view::EventView;
 use sharding::Sharding;
 use std::ops::{Deref, DerefMut};
 
+pub use admission::Roster;
 pub use calls::{CallNews, LockInput};
 pub use look::Counts;
-pub use platform::{Handshake, Platform};
+pub use platform::{Handshake, HostAction, Platform};
 pub use real_files::SnapshotFiles;
 pub(crate) use sharding::Notice;
 

@@ -38,6 +38,12 @@ pub const FIRST_MIGRATION: &[OpeningStep] = &[
     |it| (it.totals().written > 8).then(|| vec![Event::add("p", "j", "n")]),
 ];
 
+/// Creates a busy range and an idle one, whose entries and vote must outlive their WAL segments.
+pub const IDLE_RANGE: &[OpeningStep] = &[
+    |_| Some(vec![Event::add("z", "z", ""), Event::Load(1_000_000)]),
+    |it| it.is_at_rest().then(|| vec![Event::add("p", "j", "n")]),
+];
+
 /// Mostly large enough that `main` keeps its quorum when a range loses its own.
 const RECOVERABLE_SIZES: &[u64] = &[1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 7, 7];
 
@@ -51,6 +57,15 @@ pub fn migrations(seed: u64) -> Cluster {
 
 pub fn mixed(seed: u64) -> Cluster {
     random(seed, RECOVERABLE_SIZES, 100).with_hand_overs(&KEYS)
+}
+
+pub fn real_log(seed: u64) -> Cluster {
+    random(seed, &[3, 3, 4], 100).with_hand_overs(&KEYS)
+}
+
+/// Only the initial members. The operator adds the other hosts.
+pub fn joining(seed: u64) -> Cluster {
+    random(seed, &[1, 3, 3, 3, 3, 3, 3, 5], 100)
 }
 
 /// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,

@@ -39,6 +39,13 @@ impl Checks {
         }
     }
 
+    /// A node restarts with an empty disk, so its term may go back. Its earlier votes still count.
+    pub fn on_new_disk(&mut self, node: u64) {
+        if let Some(term) = self.promised.get_mut(node as usize - 1) {
+            *term = 0;
+        }
+    }
+
     /// A node has started in a term: it must not have promised anything in a later one.
     pub fn on_term_after_boot(&mut self, node: u64, term: u64) {
         let promised = self.promised.get(node as usize - 1).copied();

@@ -1,6 +1,7 @@
 //! Translates between simulated clients and the replica, and lets the checks see what it does.
 
 use super::{NodeMut, NodeRef, Turns};
+use crate::Roster;
 use crate::checks::{Check, Checks, TicketKind};
 use crate::machine::{RequestId, Served};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
@@ -65,6 +66,8 @@ pub(crate) struct CheckedHost<'a> {
     /// The group of the replica in its process.
     pub group: u32,
     disk_full: bool,
+    /// Only for `main`.
+    roster: Option<&'a mut Roster>,
     state: &'a mut Option<Box<HostState>>,
     pub checks: &'a mut Checks,
 }
@@ -82,14 +85,28 @@ impl Host for CheckedHost<'_> {
         self.disk_full
     }
 
+    fn is_used(&self, id: u64) -> bool {
+        self.roster
+            .as_ref()
+            .is_some_and(|it| it.used_ids.contains(id))
+    }
+
+    fn is_too_old(&self, node: raftwerk_core::NodeId) -> bool {
+        let levels = self.roster.as_ref().and_then(|it| it.levels.as_ref());
+        levels.is_some_and(|it| it.check(node.0).is_err())
+    }
+
     /// Servers use the newest format for migrations. The playground's saved runs need the old one.
     fn in_common_form(
         &mut self,
-        command: Payload,
-        _: &raftwerk_core::Members,
-        _: &Store,
+        mut command: Payload,
+        members: &raftwerk_core::Members,
+        store: &Store,
     ) -> Result<Payload, u64> {
         use raftwerk_kv::{LEASE_LOG_VERSION, Request};
+        if let Some(roster) = &mut self.roster {
+            command = roster.in_common_form(command, members, store)?;
+        }
         if self.state.is_none() || !Request::is_migration(&command) {
             return Ok(command);
         }
@@ -168,10 +185,12 @@ impl NodeMut<'_> {
             node: self.id,
             group: self.group,
             disk_full: self.disk.is_low(),
+            roster: (self.host.group == node::MAIN).then_some(&mut self.machine.roster),
             state: &mut self.host.host_state,
             checks: self.checks,
         };
-        Some((self.machine.process_mut().filter(|_| runs)?, host))
+        let process = self.machine.process.as_mut().filter(|_| runs)?;
+        Some((std::rc::Rc::make_mut(process), host))
     }
 
     /// Passes a client's request to the replica. Returns the reply if no wait is needed.

@@ -64,12 +64,34 @@ impl Cluster {
         }
     }
 
+    /// Leaves it to a platform to add new nodes, and to call [`set_machines`](Self::set_machines).
+    pub fn delegate_membership(&mut self) {
+        self.is_membership_delegated = true;
+    }
+
+    /// Creates these machines if necessary, and switches all others off.
+    ///
+    /// # Errors
+    /// The world has too few IDs.
+    pub fn set_machines(&mut self, in_use: &[u64]) -> Result<(), &'static str> {
+        while in_use.iter().any(|id| *id > self.machines.len() as u64) {
+            self.act(super::Event::Join)?;
+        }
+        for id in 1..=self.machines.len() as u64 {
+            let is_gone = !in_use.contains(&id);
+            if !std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone) && is_gone {
+                self.intervene(Intervention::Crash(id));
+            }
+        }
+        Ok(())
+    }
+
     /// Switches a machine off when its removal is committed.
     pub(super) fn follow_members(&mut self) {
         let members = self.world.members();
         for id in 1..=self.machines.len() as u64 {
             let machine = &mut self.machines[id as usize - 1];
-            if members.contains(NodeId(id)) {
+            if self.is_membership_delegated || members.contains(NodeId(id)) {
                 machine.has_joined = true;
             } else if machine.has_joined && !std::mem::replace(&mut machine.is_gone, true) {
                 self.intervene(Intervention::Crash(id));

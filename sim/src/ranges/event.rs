@@ -1,9 +1,9 @@
 //! What a person can do to a cluster with ranges.
 
 use super::{Cluster, Member};
-use crate::Intervention;
 use crate::node::Caller;
 use crate::setup::MILLION;
+use crate::{HostAction, Intervention};
 
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
@@ -37,6 +37,8 @@ pub enum Event {
     Load(u32),
     /// A link, disk stall or clock intervention. It names machines, and affects all their replicas.
     Machine(Intervention),
+    /// An action for the platforms beneath this machine.
+    Host(u64, HostAction),
 }
 
 impl Event {
@@ -122,6 +124,13 @@ impl Cluster {
                 if !is_supported || !self.intervene(what) {
                     return Err("This fault cannot be injected now.");
                 }
+            }
+            Event::Host(node, action) => {
+                self.existing(node)?;
+                if !self.world.act_on_host(node, action) {
+                    return Err("This action has no effect now.");
+                }
+                self.take_notices();
             }
             Event::Write { node, key } => {
                 self.running(node)?;

@@ -23,7 +23,12 @@ impl Cluster {
     /// Whether every group has a quorum without these machines.
     #[must_use]
     pub fn has_quorums_without(&self, down: &[u64]) -> bool {
-        let is_down = |node| down.contains(&node) || self.machine(node).is_gone;
+        let is_down = |node| {
+            down.contains(&node)
+                || self.machine(node).is_gone
+                || self.world.is_excluded(node)
+                || self.world.main_host(node).has_lost_disk
+        };
         let mut groups = self
             .groups()
             .map(|it| self.world(it))

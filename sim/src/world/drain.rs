@@ -141,6 +141,7 @@ impl World {
                 }
             }
             Output::Fenced(Fence::Storage) if node.failed => {}
+            Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(why) => {
                 // Only its disk should ever stop a node.
                 let detail = format!("S{} stopped for good: {why:?}", node.id);

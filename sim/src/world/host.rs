@@ -128,7 +128,9 @@ impl World {
         match flight.content {
             Content::Peer(message) => {
                 let node = self.node(at);
-                let raft = node.raft().filter(|_| !node.is_paused(self.now));
+                let raft = node
+                    .raft()
+                    .filter(|_| !node.is_paused(self.now) && !self.is_excluded(node.machine));
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 arrival
                     .iter()

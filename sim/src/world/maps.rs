@@ -49,7 +49,8 @@ impl Maps {
             return Ok(false);
         };
         let (map, next) = (self.at(*index), Settings::read(0, json).ranges);
-        if !next.follows(map) {
+        // Reserving a node ID leaves the map unchanged.
+        if !next.follows(map) && (next != *map || Settings::read(0, json).last_id == 0) {
             let (next, before) = (next.generation, map.generation);
             return Err(format!(
                 "map {next} at index {index} does not follow map {before}"

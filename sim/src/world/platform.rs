@@ -19,7 +19,7 @@ use std::rc::Rc;
 
 /// A layer beneath all processes of a world. Hooks run in install order, with `main` selected.
 ///
-/// Except for [`accepts`](Self::accepts), a hook returns false to make the process exit. It must not crash or
+/// Except for [`accepts`](Self::accepts) and [`act`](Self::act), a hook returns false to make the process exit. It must not crash or
 /// start a machine itself.
 #[expect(unused_variables, reason = "the default hooks do nothing")]
 pub trait Platform: Any {
@@ -76,6 +76,38 @@ pub trait Platform: Any {
 
     /// A [`World::platform_call`] has succeeded.
     fn reply(&mut self, world: &mut World, machine: u64, number: u64, reply: &Reply) {}
+
+    /// Performs an action. Returns whether it had an effect on this platform.
+    fn act(&mut self, world: &mut World, machine: u64, action: HostAction) -> bool {
+        false
+    }
+}
+
+/// An action on a machine that only a [`Platform`] can perform.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum HostAction {
+    /// One file system call of the WAL fails, after this many successful calls.
+    FailWal(u64),
+    /// The same for snapshot files.
+    FailSnapshots(u64),
+    /// Leaves this many free bytes for the WAL.
+    FillDisk(u64),
+    /// Undoes [`FillDisk`](Self::FillDisk).
+    FreeDisk,
+    /// The process restarts, even if it is still discovering its cluster.
+    Kill,
+    /// The process restarts with an empty disk and the same flags.
+    EraseDisk,
+    /// The process restarts with the newest version.
+    Upgrade,
+    /// An operator promotes the node.
+    Promote,
+    /// An operator removes the node.
+    Remove,
+    /// An operator tries to add the ID of a removed node.
+    ReuseId,
+    /// A client writes in a random request format.
+    WriteAnyFormat,
 }
 
 /// The result of a peer handshake.
@@ -162,6 +194,15 @@ impl World {
         survives
     }
 
+    /// Returns false if no platform performs the action.
+    pub(crate) fn act_on_host(&mut self, machine: u64, action: HostAction) -> bool {
+        let has_acted = !self.hook(|it, world| !it.act(world, machine, action));
+        if has_acted {
+            self.after_event(machine);
+        }
+        has_acted
+    }
+
     pub(super) fn before_crash(&mut self, machine: u64) {
         self.hook(|it, world| {
             it.before_crash(world, machine);
@@ -215,6 +256,10 @@ impl World {
 
     /// Sets the range replicas and tombstones that a starting process finds in its WAL.
     pub fn restore_replicas(&mut self, machine: u64, replicas: Vec<(u32, Replica)>) {
+        // A tombstone may be durable although its write failed.
+        for (group, Replica { id, .. }) in replicas.iter().filter(|it| it.1.destroyed) {
+            self.in_replica(*group, *id, |world| world.mark_destroyed(*id));
+        }
         self.machines[machine as usize - 1].log = replicas;
     }
 

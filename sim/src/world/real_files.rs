@@ -1,12 +1,10 @@
-//! Lets a laboratory put real files beneath the simulated disks.
+//! Lets a platform put real files beneath the simulated disks.
 //!
-//! A simulated disk still decides when a write is reported as synced. The laboratory sees what is
-//! waiting, and puts it into its files before that time. After a crash, it starts the node from what
-//! those files hold.
+//! A simulated disk still decides when a write is reported as synced. The platform writes it to its files
+//! before that, and starts a crashed replica from those files.
 
 use super::World;
-use crate::checks::{Check, Violation};
-use crate::intervention::Intervention;
+use crate::checks::Check;
 use crate::snapshot::Snapshot;
 use raftwerk_core::{Durable, LogId, SnapshotMeta, Write};
 use raftwerk_kv::Store;
@@ -38,12 +36,6 @@ impl World {
         self.nodes[node as usize - 1].disk.unsynced()
     }
 
-    /// It reports none of them before this time.
-    #[must_use]
-    pub fn sync_due(&self, node: u64) -> u64 {
-        self.nodes[node as usize - 1].sync_due()
-    }
-
     /// The snapshots of a node. Each appears here in an earlier event than its report.
     #[must_use]
     pub fn snapshot_files(&self, node: u64) -> SnapshotFiles<'_> {
@@ -58,24 +50,6 @@ impl World {
             own: own.map(file),
             received: staged.chain(received).map(file).collect(),
         }
-    }
-
-    /// Starts a crashed node at a time, from this content instead of its simulated disk. `store` is
-    /// the one in its snapshot, and `applied` its record of what it had applied.
-    pub fn restart_from(
-        &mut self,
-        node: u64,
-        at: u64,
-        durable: Durable,
-        store: &Store,
-        applied: Option<LogId>,
-    ) {
-        let disk = &mut self.nodes[node as usize - 1].disk;
-        disk.restore(durable, store);
-        disk.applied = applied;
-        let restarted = self.act_at(&Intervention::Restart(node), at);
-        restarted.expect("the node has crashed");
-        self.check_disks_from(1);
     }
 
     /// Replaces the simulated disk of a replica that is about to start.
@@ -107,11 +81,5 @@ impl World {
     /// Reports that the files of a node have not kept what was reported as synced.
     pub fn report_files(&mut self, detail: String) {
         self.checks.fail(Check::Files, detail);
-    }
-
-    /// Reports what has failed in the world of another group on the same nodes.
-    pub fn report_of_group(&mut self, group: usize, violation: &Violation) {
-        let detail = format!("group {group}: {}", violation.detail);
-        self.checks.fail(Check::named(violation.check), detail);
     }
 }

@@ -197,8 +197,8 @@ impl World {
             {
                 host.wipe(first_log(range, id));
             }
-            if world.setup.pauses && destroyed {
-                Arc::make_mut(&mut world.setup).gone |= 1 << id;
+            if destroyed {
+                world.mark_destroyed(id);
             }
             let _ = world.act(&match stage {
                 Stage::Started => Intervention::Restart(id),
@@ -206,6 +206,13 @@ impl World {
             });
         });
         self.tell(machine, Input::ReplicaStepDone);
+    }
+
+    pub(super) fn mark_destroyed(&mut self, replica: u64) {
+        self.nodes[replica as usize - 1].stage = Stage::Destroyed;
+        if self.setup.pauses {
+            Arc::make_mut(&mut self.setup).gone |= 1 << replica;
+        }
     }
 
     /// The cut directions between the selected group's replicas, in order.

@@ -1,34 +1,35 @@
-//! What a start must find: everything that was reported as synced, and beyond that only what was
-//! waiting to be written.
+//! Checks that a restart finds every synced write, and beyond that only writes that were pending.
 
 use raftwerk_core::{Condition, Durable, Entry, Index, Write};
 use raftwerk_sim::World;
 
 /// The disk of one group at the moment of a crash.
 #[derive(Debug)]
-pub(super) struct Promises {
+pub struct Expected {
     synced: Durable,
     unsynced: Vec<Write>,
 }
 
-impl Promises {
-    pub fn of(world: &World, node: u64) -> Promises {
-        Promises {
+impl Expected {
+    pub fn of(world: &World, node: u64) -> Expected {
+        Expected {
             synced: world.synced(node),
             unsynced: world.unsynced(node).cloned().collect(),
         }
     }
 
-    /// Says what is wrong with a start.
+    /// Checks the state that was loaded from the files.
     pub fn check(&self, found: &Durable) -> Result<(), String> {
-        let Promises { synced, unsynced } = self;
+        let Expected { synced, unsynced } = self;
         let mut later = unsynced.iter().filter_map(|write| write.hard_state);
         let (is, was) = (found.hard_state, synced.hard_state);
         if is != was && !later.any(|later| later == is) {
             return Err(format!("with {is:?}, but had synced {was:?}"));
         }
         if let Condition::Suspect(suspicion) = found.condition {
-            return Err(format!("with {suspicion:?}, although nothing has rotted"));
+            return Err(format!(
+                "with {suspicion:?}, although nothing was corrupted"
+            ));
         }
         let (is, was) = (covered(found), covered(synced));
         if is < was {
@@ -57,7 +58,7 @@ impl Promises {
     }
 
     /// The first entry that an unsynced write may have removed. An install counts only if its
-    /// snapshot is there (trap S3).
+    /// snapshot is there (pitfall S3).
     fn first_removed(&self, found: &Durable) -> Option<Index> {
         let removed = self.unsynced.iter().flat_map(|write| {
             let last = write.install.as_ref().map(|meta| meta.last.index);

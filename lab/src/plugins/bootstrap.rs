@@ -1,0 +1,290 @@
+//! Starts every machine with an empty disk. Nodes discover each other, bootstrap or join the cluster, and
+//! complete peer handshakes by the rules of `raftwerk_node::admission`, over the world's network.
+//!
+//! The world numbers its machines by node ID. A *host* is a computer whose ID may be unknown or change. It
+//! waits on any free machine, and moves to the right one when it gets an ID. Hosts know each other's addresses.
+//!
+//! | file        | content                                               |
+//! |-------------|-------------------------------------------------------|
+//! | `host`      | a host's flags, data directory and process            |
+//! | `discovery` | how a host gets its cluster and ID                    |
+//! | `handshake` | connections between running nodes                     |
+//! | `operator`  | upgrades, removals, lost disks and their replacement  |
+//! | `checker`   | the invariants of bootstrap and membership            |
+
+mod checker;
+mod discovery;
+mod handshake;
+mod host;
+pub mod operator;
+
+use crate::runner::{Context, Counters, Plugin};
+use checker::Checker;
+use host::{Flags, Host, Process};
+use raftwerk_core::{Message, NodeId};
+use raftwerk_node::Reply;
+use raftwerk_node::node::Options;
+use raftwerk_sim::ranges::Event;
+use raftwerk_sim::{HostAction, Platform, Purpose, Stream, World};
+use raftwerk_wire::newer::LEVEL;
+use raftwerk_wire::view::NodeCondition::Frozen;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+#[derive(Default)]
+pub struct Bootstrap {
+    have_all_joined: bool,
+}
+
+impl Plugin for Bootstrap {
+    fn install(&mut self, cx: &mut Context) {
+        let hosts = Hosts::new(cx.seed, cx.cluster.nodes().count() as u64);
+        cx.cluster.install(Box::new(hosts));
+        cx.cluster.delegate_membership();
+    }
+
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        with_hosts(cx, Hosts::tick)?;
+        self.have_all_joined = cx
+            .cluster
+            .with_platform(|it: &mut Hosts, world| it.have_all_joined(world));
+        Ok(())
+    }
+
+    fn stop(&mut self, cx: &mut Context) {
+        cx.cluster.with_platform(|it: &mut Hosts, _| {
+            it.injects_crashes = false;
+            it.hosts.values_mut().for_each(|host| host.restarts = false);
+        });
+    }
+
+    fn is_idle(&self, _: &Context) -> bool {
+        self.have_all_joined
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        self.tick(cx)
+    }
+}
+
+/// Runs `work`, and then adds, stops and starts machines to match the hosts. A platform cannot do that itself.
+fn with_hosts(cx: &mut Context, work: impl FnOnce(&mut Hosts, &mut World)) -> Result<(), String> {
+    let (occupied, events) = cx.cluster.with_platform(|it: &mut Hosts, world| {
+        work(it, world);
+        (
+            Vec::from_iter(it.hosts.values().map(|host| host.machine)),
+            std::mem::take(&mut it.events),
+        )
+    });
+    cx.cluster.set_machines(&occupied)?;
+    for event in events {
+        cx.act(event);
+    }
+    let (counters, violation) = cx.cluster.with_platform(|it: &mut Hosts, _| {
+        (
+            std::mem::take(&mut it.counters),
+            it.checker.violation.take(),
+        )
+    });
+    counters
+        .iter()
+        .for_each(|(name, count)| cx.count(name, count));
+    violation.map_or(Ok(()), Err)
+}
+
+/// Identifies a host while its machine and node ID change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Name(u64);
+
+struct Hosts {
+    hosts: BTreeMap<Name, Host>,
+    /// The highest machine that a host has occupied. A higher one is a new host.
+    last_machine: u64,
+    initial_members: Vec<u64>,
+    /// Whether an [`operator::Operator`] manages versions and reuses removed hosts.
+    has_operator: bool,
+    injects_crashes: bool,
+    /// When each open connection was established, by (dialer, acceptor).
+    connections: BTreeMap<(u64, u64), u64>,
+    reservations: BTreeMap<u64, discovery::Reservation>,
+    /// Crashes and starts for [`with_hosts`] to perform.
+    events: Vec<Event>,
+    checker: Checker,
+    counters: Counters,
+    rng: Stream,
+}
+
+impl Hosts {
+    fn new(seed: u64, initial_members: u64) -> Hosts {
+        Hosts {
+            hosts: BTreeMap::new(),
+            last_machine: 0,
+            initial_members: (1..=initial_members).collect(),
+            has_operator: false,
+            injects_crashes: true,
+            connections: BTreeMap::new(),
+            reservations: BTreeMap::new(),
+            events: Vec::new(),
+            checker: Checker::default(),
+            counters: Counters::default(),
+            rng: Stream::new(seed, Purpose::Ranges, 70),
+        }
+    }
+
+    fn add(&mut self, machine: u64, flags: Flags, level: u8) {
+        self.last_machine = self.last_machine.max(machine);
+        self.hosts
+            .insert(Name(self.rng.bits()), Host::new(machine, flags, level));
+    }
+
+    fn name_at(&self, machine: u64) -> Option<Name> {
+        let found = self.hosts.iter().find(|(_, host)| host.machine == machine);
+        found.map(|(name, _)| *name)
+    }
+
+    fn at(&mut self, machine: u64) -> Option<&mut Host> {
+        self.hosts.values_mut().find(|host| host.machine == machine)
+    }
+
+    fn percent(&mut self, chance: u32) -> bool {
+        self.rng.chance(chance * 10_000)
+    }
+
+    /// Ends a host's process. Its machine is disconnected at once, and crashes at the next opportunity.
+    fn kill(&mut self, machine: u64) -> Option<&mut Host> {
+        self.connections
+            .retain(|(from, to), _| *from != machine && *to != machine);
+        let host = self.at(machine)?;
+        (host.process, host.restarts) = (Process::Down, true);
+        Some(host)
+    }
+
+    /// Updates a host's data directory. Returns `None` if the process crashes just before or after that.
+    fn persist(&mut self, machine: u64, write: impl FnOnce(&mut host::DataDir)) -> Option<()> {
+        let crashes = self.injects_crashes && self.percent(if self.has_operator { 16 } else { 4 });
+        if !crashes || self.percent(50) {
+            write(&mut self.at(machine)?.data);
+        }
+        self.counters
+            .add("bootstrap.crashes_at_writes", crashes.into());
+        if crashes {
+            self.kill(machine);
+        }
+        (!crashes).then_some(())
+    }
+
+    fn tick(&mut self, world: &mut World) {
+        if !self.has_operator {
+            let removed = &self.checker.removed;
+            self.hosts
+                .retain(|_, host| host.id().is_none_or(|id| !removed.contains(&id)));
+        }
+        for name in Vec::from_iter(self.hosts.keys().copied()) {
+            self.discover(world, name);
+        }
+        for host in self
+            .hosts
+            .values()
+            .filter(|it| matches!(it.process, Process::Down))
+        {
+            self.events.push(Event::Crash(host.machine));
+            if host.restarts && self.rng.below(4) == 0 {
+                self.events.push(Event::Start(host.machine));
+            }
+        }
+    }
+
+    fn have_all_joined(&self, world: &World) -> bool {
+        let (members, count) = (&self.checker.members, self.hosts.len());
+        let has_joined = |host: &Host| {
+            members.contains(NodeId(host.machine))
+                && world
+                    .admission(host.machine)
+                    .is_some_and(|it| it.takes_part())
+        };
+        self.connections.len() == count * (count - 1)
+            && self.hosts.values().all(has_joined)
+            && members.all().len() == count
+    }
+
+    fn send(&self, world: &mut World, from: Name, to: Name, message: discovery::Message) {
+        if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to)) {
+            world.send(
+                sender.machine,
+                receiver.machine,
+                Rc::new((from, to, message)),
+            );
+        }
+    }
+}
+
+impl Platform for Hosts {
+    fn start_process(&mut self, world: &mut World, machine: u64, options: &mut Options) -> bool {
+        if machine > self.last_machine {
+            self.add(machine, Flags::Expect, LEVEL);
+        }
+        self.start(world, machine, options).is_some()
+    }
+
+    fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
+        if let Some(host) = self.at(machine) {
+            host.record_log_level(world);
+        }
+        true
+    }
+
+    fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
+        self.checker.follow_members(world, &mut self.counters);
+        self.run_node(world, machine).is_some()
+    }
+
+    fn before_crash(&mut self, world: &mut World, machine: u64) {
+        self.connections
+            .retain(|(from, to), _| *from != machine && *to != machine);
+        if let Some(host) = self.at(machine) {
+            // Unsynced writes may survive.
+            host.record_log_level(world);
+            if matches!(host.process, Process::Running(_)) {
+                host.process = Process::Down;
+            }
+        }
+    }
+
+    fn accepts(
+        &mut self,
+        world: &mut World,
+        from: u64,
+        to: u64,
+        sent_at: u64,
+        raft: Option<&Message>,
+    ) -> bool {
+        let is_connected = self
+            .connections
+            .get(&(from, to))
+            .is_some_and(|since| *since <= sent_at);
+        is_connected && self.deliver(world, from, to, raft).is_some()
+    }
+
+    fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
+        if matches!(world.glance(to), Some((.., Frozen))) {
+            return true;
+        }
+        if let Some(message) = message.downcast_ref() {
+            self.on_handshake(world, from, to, message);
+        } else if let Some((sender, receiver, message)) =
+            message.downcast_ref::<(Name, Name, discovery::Message)>()
+        {
+            self.on_discovery(world, *sender, *receiver, message);
+        }
+        true
+    }
+
+    fn reply(&mut self, world: &mut World, machine: u64, number: u64, reply: &Reply) {
+        self.on_reply(world, machine, number, reply);
+    }
+
+    fn act(&mut self, world: &mut World, machine: u64, action: HostAction) -> bool {
+        self.has_operator && self.operate(world, machine, action).is_some()
+    }
+}

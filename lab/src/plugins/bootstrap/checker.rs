@@ -1,0 +1,151 @@
+//! The invariants of bootstrap and membership, in addition to the world's Raft checks.
+
+use super::Hosts;
+use crate::runner::Counters;
+use raftwerk_core::{Members, NodeId};
+use raftwerk_node::admission::UsedIds;
+use raftwerk_node::admission::joining::Assignment;
+use raftwerk_sim::World;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug)]
+enum Check {
+    /// All nodes join the same cluster.
+    OneCluster,
+    /// No ID is assigned twice, and a removed member never returns.
+    EachIdOnce,
+    /// Only the first disk with an ID votes under that ID.
+    NoVoteAfterLoss,
+    /// A feature level is first used when all members support it, and no node gets entries that it cannot read.
+    Readable,
+}
+
+#[derive(Default)]
+pub struct Checker {
+    cluster: Option<String>,
+    assigned: BTreeSet<u64>,
+    first_disks: BTreeMap<u64, u64>,
+    /// The IDs that have followed a leader.
+    pub active: BTreeSet<u64>,
+    /// The committed membership at index `committed`.
+    pub members: Members,
+    committed: u64,
+    /// All IDs so far, by the commit index of each membership change.
+    used_ids: BTreeMap<u64, UsedIds>,
+    pub removed: BTreeSet<u64>,
+    /// The IDs whose disk was erased.
+    pub lost: BTreeSet<u64>,
+    highest_level: u8,
+    pub violation: Option<String>,
+}
+
+impl Checker {
+    fn fail(&mut self, check: Check, detail: &str) {
+        self.violation.get_or_insert(format!("{check:?}: {detail}"));
+    }
+
+    /// A node without `--id` has recorded its ID. Returns false on a violation.
+    pub fn on_assignment(&mut self, Assignment { id, cluster, .. }: &Assignment) -> bool {
+        if self.cluster.get_or_insert(cluster.clone()) != cluster {
+            self.fail(
+                Check::OneCluster,
+                &format!("node {id} belongs to a second cluster"),
+            );
+        } else if !self.assigned.insert(*id) {
+            self.fail(Check::EachIdOnce, &format!("ID {id} is assigned twice"));
+        }
+        self.violation.is_none()
+    }
+
+    /// Whether another disk has had this ID before.
+    pub fn is_replacement(&mut self, id: u64, disk: u64) -> bool {
+        *self.first_disks.entry(id).or_insert(disk) != disk
+    }
+
+    pub fn on_entries(&mut self, id: u64, supported: u8, level: u8) {
+        if level > supported {
+            self.fail(
+                Check::Readable,
+                &format!("node {id} of level {supported} receives entries of level {level}"),
+            );
+        }
+    }
+
+    pub fn follow_members(&mut self, world: &World, counters: &mut Counters) {
+        if std::mem::replace(&mut self.committed, world.committed()) == self.committed {
+            return;
+        }
+        let before = std::mem::replace(&mut self.members, world.members());
+        if before == self.members {
+            return;
+        }
+        let mut used = self.used_ids_at(self.committed).clone();
+        for NodeId(id) in self.members.all() {
+            used.add([[id, id]]);
+            if self.removed.contains(&id) {
+                self.fail(
+                    Check::EachIdOnce,
+                    &format!("node {id} was removed, and is a member again"),
+                );
+            }
+        }
+        self.used_ids.insert(self.committed, used);
+        for node in before
+            .all()
+            .into_iter()
+            .filter(|it| !self.members.contains(*it))
+        {
+            self.removed.insert(node.0);
+            counters.add("bootstrap.removals", 1);
+        }
+    }
+
+    /// The used IDs that a node knows at a commit index. The server gets those that a snapshot skips from
+    /// the settings and its peers, which is not simulated.
+    pub fn used_ids_at(&self, commit: u64) -> &UsedIds {
+        static NONE: UsedIds = UsedIds(Vec::new());
+        self.used_ids
+            .range(..=commit)
+            .next_back()
+            .map_or(&NONE, |(_, used)| used)
+    }
+}
+
+impl Hosts {
+    /// Checks the vote and the proposals of a running node.
+    pub(super) fn check_node(&mut self, world: &mut World, id: u64) -> Option<()> {
+        let (disk, view) = (
+            self.at(id)?.data.identity.as_ref()?.disk,
+            world.raft(id)?.view(),
+        );
+        let checker = &mut self.checker;
+        if view.commit().0 > 1 {
+            checker.active.insert(id);
+        }
+        if view.vote().is_some() && checker.is_replacement(id, disk) {
+            checker.fail(
+                Check::NoVoteAfterLoss,
+                &format!(
+                    "node {id} has lost its disk, and votes in term {}",
+                    view.term()
+                ),
+            );
+        }
+        for (level, members) in world.roster(id).proposals.drain(..) {
+            let hosts = self
+                .hosts
+                .values()
+                .filter(|it| members.contains(NodeId(it.machine)));
+            let lowest = hosts.map(|it| it.level).min().unwrap_or(level);
+            // An older node that is added after a level's first use is rejected until it is upgraded.
+            if level > checker.highest_level.max(lowest) {
+                checker.fail(
+                    Check::Readable,
+                    &format!("level {level} is proposed to a member of level {lowest}"),
+                );
+            }
+            checker.highest_level = checker.highest_level.max(level);
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,312 @@
+//! How a host gets its cluster and ID: it polls all other hosts in rounds, and [`Search`] decides.
+
+use super::host::{Flags, Process};
+use super::operator::change_members;
+use super::{Hosts, Name};
+use raftwerk_core::{ClusterId, ReadPath};
+use raftwerk_kv::{Answer, Command};
+use raftwerk_node::admission::Newcomer;
+use raftwerk_node::admission::joining::{
+    Assignment, Decision, Search, Survey, check_id, has_removed, is_committed,
+};
+use raftwerk_node::forward::RetryWindow;
+use raftwerk_node::members::Objection;
+use raftwerk_node::node::{Call, MAIN};
+use raftwerk_node::settings::Settings;
+use raftwerk_node::{AdminOutcome, Reply, Request, Subject, WriteOutcome};
+use raftwerk_sim::World;
+use raftwerk_wire::client::{MemberChange, MemberStatus, Status};
+use std::collections::BTreeMap;
+
+/// Timeouts, in microseconds.
+const ROUND_TIMEOUT: u64 = 250_000;
+const RESERVATION_TIMEOUT: u64 = 2_000_000;
+
+/// HTTP requests and responses. The first number identifies the requester's round.
+#[derive(Clone)]
+pub enum Message {
+    GetStatus(u64),
+    Member(u64, Box<Status>),
+    Newcomer(u64, Newcomer),
+    ReserveId(u64),
+    Reserved(u64, Option<Assignment>),
+    /// Add the node with this ID as a learner.
+    Add(u64),
+}
+
+pub struct Round {
+    id: u64,
+    deadline: u64,
+    members: BTreeMap<Name, Status>,
+    newcomers: BTreeMap<Name, Newcomer>,
+    /// The member that was asked for an ID.
+    asked: Option<Name>,
+}
+
+impl Round {
+    pub fn new(id: u64, now: u64) -> Round {
+        Round {
+            id,
+            deadline: now + ROUND_TIMEOUT,
+            members: BTreeMap::new(),
+            newcomers: BTreeMap::new(),
+            asked: None,
+        }
+    }
+}
+
+/// A member's progress with a request for an ID.
+pub enum Reservation {
+    Reading,
+    Writing(Assignment),
+    Done(Option<Assignment>),
+}
+
+impl Hosts {
+    fn round(&mut self, name: Name) -> Option<&mut Round> {
+        match &mut self.hosts.get_mut(&name)?.process {
+            Process::Discovering(round) => Some(round),
+            _ => None,
+        }
+    }
+
+    fn search(&self, name: Name) -> Option<Search> {
+        Some(Search {
+            record: self.hosts.get(&name)?.data.record.clone()?,
+            expect: Some(self.initial_members.len() as u8),
+            ..Search::default()
+        })
+    }
+
+    /// Retransmits a host's open requests, or ends its round.
+    pub(super) fn discover(&mut self, world: &mut World, name: Name) -> Option<()> {
+        self.round(name)?;
+        let mut silent = Vec::from_iter(self.hosts.keys().copied().filter(|it| *it != name));
+        let next = Round::new(self.rng.bits(), world.now());
+        let round = self.round(name)?;
+        silent.retain(|it| !round.members.contains_key(it) && !round.newcomers.contains_key(it));
+        let (id, is_open) = (round.id, world.now() < round.deadline);
+        match round.asked {
+            Some(member) if is_open => self.send(world, name, member, Message::ReserveId(id)),
+            Some(_) => *round = next,
+            None if is_open && !silent.is_empty() => {
+                silent
+                    .into_iter()
+                    .for_each(|to| self.send(world, name, to, Message::GetStatus(id)));
+            }
+            None => {
+                let ended = std::mem::replace(round, next);
+                self.decide(name, ended, &silent);
+            }
+        }
+        Some(())
+    }
+
+    fn decide(&mut self, name: Name, round: Round, silent: &[Name]) -> Option<()> {
+        let (machine, flags) = (self.hosts[&name].machine, self.hosts[&name].flags);
+        let (names, members): (Vec<Name>, Vec<Status>) = round.members.into_iter().unzip();
+        if flags == Flags::Join {
+            let status = members.get(self.rng.below(members.len().max(1) as u64) as usize)?;
+            check_id(machine, "", status).ok()?;
+            return self.assign(name, Assignment::new(machine, status));
+        }
+        let survey = Survey {
+            members,
+            newcomers: round.newcomers.into_values().collect(),
+            silent: silent.iter().map(|name| format!("{name:?}")).collect(),
+        };
+        let mut search = self.search(name)?;
+        match search.decide(&survey, ClusterId(self.rng.bits().into())) {
+            Decision::Wait(_) => Some(()),
+            Decision::Plan(plan, _) => {
+                search.record.plan = plan;
+                self.persist(machine, |data| data.record = Some(search.record))
+            }
+            Decision::Start(assignment) => self.assign(name, assignment),
+            Decision::AskForId(candidates) => {
+                let member = names[candidates[self.rng.below(candidates.len() as u64) as usize]];
+                let round = self.round(name)?;
+                (round.asked, round.deadline) =
+                    (Some(member), round.deadline + RESERVATION_TIMEOUT);
+                Some(())
+            }
+        }
+    }
+
+    /// Records a host's ID, and moves the host to the machine with that number.
+    fn assign(&mut self, name: Name, assignment: Assignment) -> Option<()> {
+        let (from, id, mut record) = (
+            self.hosts[&name].machine,
+            assignment.id,
+            self.search(name)?.record,
+        );
+        record.assignment = Some(assignment);
+        self.persist(from, |data| data.record = Some(record));
+        let assignment = self.kill(from)?.data.record.as_ref()?.assignment.clone()?;
+        if self.hosts[&name].flags == Flags::Expect && !self.checker.on_assignment(&assignment) {
+            return self.hosts.remove(&name).map(drop);
+        }
+        if let Some(waiting) = self.at(id) {
+            waiting.machine = from;
+        }
+        self.hosts.get_mut(&name)?.machine = id;
+        self.last_machine = self.last_machine.max(id);
+        self.counters
+            .add("bootstrap.clusters_created", (id == 1).into());
+        Some(())
+    }
+
+    pub(super) fn on_discovery(
+        &mut self,
+        world: &mut World,
+        from: Name,
+        to: Name,
+        message: &Message,
+    ) -> Option<()> {
+        let host = self.hosts.get_mut(&to)?;
+        let (machine, incarnation) = (host.machine, host.node().map(|node| node.incarnation));
+        let response = match (message.clone(), incarnation) {
+            (Message::GetStatus(round), Some(_)) => {
+                Message::Member(round, self.status(world, machine)?.into())
+            }
+            (Message::GetStatus(round), None) => {
+                self.round(to)?;
+                Message::Newcomer(round, self.search(to)?.shown())
+            }
+            (Message::ReserveId(round), Some(_)) => self.reserve_id(world, machine, round)?,
+            (Message::Add(id), Some(_)) => {
+                change_members(
+                    world,
+                    machine,
+                    MemberChange::Add {
+                        id,
+                        url: String::new(),
+                    },
+                );
+                return Some(());
+            }
+            (Message::Member(request, status), Some(incarnation)) => {
+                let is_removed = request == incarnation
+                    && has_removed(&status, machine)
+                    && is_committed(&status, &status);
+                return is_removed.then(|| self.start_over(machine))?;
+            }
+            (response, _) => return self.on_response(from, to, response),
+        };
+        self.send(world, to, from, response);
+        Some(())
+    }
+
+    fn on_response(&mut self, from: Name, to: Name, response: Message) -> Option<()> {
+        let round = self.round(to)?;
+        match response {
+            Message::Member(id, status) if id == round.id => {
+                drop(round.members.insert(from, *status))
+            }
+            Message::Newcomer(id, newcomer) if id == round.id => {
+                drop(round.newcomers.insert(from, newcomer))
+            }
+            Message::Reserved(id, Some(assignment)) if id == round.id => {
+                self.assign(to, assignment)?
+            }
+            Message::Reserved(id, None) if id == round.id => round.deadline = 0,
+            _ => {}
+        }
+        Some(())
+    }
+
+    /// The fields of `GET /v1/cluster` that admission reads.
+    fn status(&mut self, world: &mut World, id: u64) -> Option<Status> {
+        let (identity, used_ids) = (
+            self.at(id)?.data.identity.as_ref()?,
+            world.roster(id).used_ids.0.clone(),
+        );
+        let view = world.raft(id)?.view();
+        let members = view
+            .membership()
+            .into_iter()
+            .flat_map(|it| it.members.all());
+        Some(Status {
+            cluster: identity.cluster.to_string(),
+            node: id,
+            term: view.term().0,
+            leader: view.leader().map(|leader| leader.0),
+            last: view.last().index.0,
+            commit: view.commit().0,
+            members: members
+                .map(|node| MemberStatus {
+                    id: node.0,
+                    ..MemberStatus::default()
+                })
+                .collect(),
+            founders: identity.initial_members.clone(),
+            used_ids,
+            ..Status::default()
+        })
+    }
+
+    /// `POST /v1/cluster/ids`: a linearizable read, then a compare-and-swap of the settings.
+    fn reserve_id(&mut self, world: &mut World, machine: u64, round: u64) -> Option<Message> {
+        let reservation = self.reservations.entry(round).or_insert_with(|| {
+            let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+            world.platform_call(
+                machine,
+                round,
+                Call::new(MAIN, Request::Read { path, subject }, RetryWindow::Short),
+            );
+            Reservation::Reading
+        });
+        match reservation {
+            Reservation::Done(assignment) => Some(Message::Reserved(round, assignment.clone())),
+            _ => None,
+        }
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        world: &mut World,
+        machine: u64,
+        round: u64,
+        reply: &Reply,
+    ) -> Option<()> {
+        if let Reply::Admin(AdminOutcome::Impossible(Objection::UsedId(_))) = reply {
+            self.counters.add("bootstrap.used_ids_rejected", 1);
+        }
+        let next = match (self.reservations.remove(&round)?, reply) {
+            (Reservation::Reading, Reply::Read(Ok(_))) => {
+                let (status, mut settings) = (
+                    self.status(world, machine)?,
+                    Settings::of(world.store(machine)?),
+                );
+                let members = status.members.iter().map(|member| member.id);
+                settings.last_id = world
+                    .roster(machine)
+                    .used_ids
+                    .clone()
+                    .next_free(members, settings.last_id);
+                let command = Command::SetSettings {
+                    expect: settings.revision,
+                    value: serde_json::to_vec(&settings).expect("plain data").into(),
+                };
+                let write = Request::Write(raftwerk_kv::Request::from(command).encode().into());
+                world.platform_call(machine, round, Call::new(MAIN, write, RetryWindow::Short));
+                Reservation::Writing(Assignment::new(settings.last_id, &status))
+            }
+            (Reservation::Writing(assignment), Reply::Write(WriteOutcome::Applied(write)))
+                if matches!(
+                    write.answer,
+                    Answer::Compared {
+                        succeeded: true,
+                        ..
+                    }
+                ) =>
+            {
+                self.counters.add("bootstrap.ids_reserved", 1);
+                Reservation::Done(Some(assignment))
+            }
+            _ => Reservation::Done(None),
+        };
+        self.reservations.insert(round, next);
+        Some(())
+    }
+}

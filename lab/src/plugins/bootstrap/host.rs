@@ -1,0 +1,270 @@
+//! A host's flags, data directory and process: startup, and the background tasks of a running node.
+
+use super::Hosts;
+use super::discovery::{Message, Round};
+use raftwerk_core::{ClusterId, NodeId, Time};
+use raftwerk_node::admission::joining::Record;
+use raftwerk_node::admission::{
+    Admission, Disks, Joining, Levels, Start, asks_to_join, first_log, level_of,
+};
+use raftwerk_node::node::Options;
+use raftwerk_sim::World;
+use raftwerk_sim::ranges::TICK;
+use std::collections::BTreeMap;
+
+/// The cluster of nodes that have `--id`.
+const NAMED_CLUSTER: ClusterId = ClusterId(7);
+
+/// A host's command line. `--id` is the number of its machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Flags {
+    /// `--id` and `--initial-cluster`.
+    InitialMember,
+    /// `--id` and `--join`.
+    Join,
+    /// `--join` with all hosts, and `--expect`.
+    Expect,
+}
+
+pub struct Host {
+    pub machine: u64,
+    pub flags: Flags,
+    /// The feature level of its binary.
+    pub level: u8,
+    pub data: DataDir,
+    pub process: Process,
+    /// Whether a supervisor is about to start the process.
+    pub restarts: bool,
+}
+
+/// The files beside the WAL.
+#[derive(Default)]
+pub struct DataDir {
+    pub record: Option<Record>,
+    pub identity: Option<Identity>,
+    pub met: Disks,
+    /// The highest feature level in the log.
+    log_level: u8,
+    // The rest is written in the background, so a crash loses the latest changes.
+    is_removed: bool,
+    rejected_by: Vec<u64>,
+    peer_levels: BTreeMap<u64, u8>,
+}
+
+#[derive(Clone)]
+pub struct Identity {
+    pub cluster: ClusterId,
+    pub disk: u64,
+    pub initial_members: Vec<u64>,
+}
+
+pub enum Process {
+    Down,
+    Discovering(Round),
+    Running(Node),
+}
+
+pub struct Node {
+    pub incarnation: u64,
+    /// Whether it asks to be added; `None` until its log is loaded.
+    is_joining: Option<bool>,
+    next_tick: u64,
+}
+
+impl Host {
+    pub fn new(machine: u64, flags: Flags, level: u8) -> Host {
+        Host {
+            machine,
+            flags,
+            level,
+            data: DataDir::default(),
+            process: Process::Down,
+            restarts: true,
+        }
+    }
+
+    pub fn id(&self) -> Option<u64> {
+        let is_assigned = self
+            .data
+            .record
+            .as_ref()
+            .is_some_and(|it| it.assignment.is_some());
+        (is_assigned || self.flags != Flags::Expect).then_some(self.machine)
+    }
+
+    pub fn node(&mut self) -> Option<&mut Node> {
+        match &mut self.process {
+            Process::Running(node) => Some(node),
+            _ => None,
+        }
+    }
+
+    /// Raises the level that peers need before newer entries become durable.
+    pub fn record_log_level(&mut self, world: &mut World) -> Option<()> {
+        self.data.identity.as_ref()?;
+        let stored = world.store(self.machine)?.request_version();
+        let pending = world
+            .unsynced(self.machine)
+            .map(|write| level_of(&write.append));
+        self.data.log_level = pending.fold(self.data.log_level.max(stored), u8::max);
+        world
+            .roster(self.machine)
+            .levels
+            .as_mut()?
+            .hold(self.data.log_level);
+        Some(())
+    }
+}
+
+impl Hosts {
+    /// Starts a host's process. Returns `None` if it cannot run a node yet.
+    pub(super) fn start(
+        &mut self,
+        world: &mut World,
+        id: u64,
+        options: &mut Options,
+    ) -> Option<()> {
+        let host = self
+            .at(id)
+            .filter(|it| matches!(it.process, Process::Down))?;
+        host.restarts = false;
+        if host.flags == Flags::Expect && host.data.is_removed {
+            self.start_over(id);
+            return None;
+        }
+        if host.data.identity.is_none() {
+            self.initialize(world, id)?;
+        }
+        let (incarnation, has_versions) = (self.rng.bits(), self.has_operator);
+        let Host {
+            data,
+            level,
+            process,
+            ..
+        } = self.at(id)?;
+        let initial_members = &data.identity.as_ref()?.initial_members;
+        let start = Start::of(id, initial_members, &world.synced(id));
+        options.admission =
+            Admission::new(data.met.clone(), data.rejected_by.clone(), data.is_removed);
+        options
+            .admission
+            .begin(world.own_time(id, Time(world.now())), &start);
+        world.roster(id).levels =
+            has_versions.then(|| Levels::new(id, *level, data.peer_levels.clone(), data.log_level));
+        let is_joining = initial_members.contains(&id).then_some(false);
+        *process = Process::Running(Node {
+            incarnation,
+            is_joining,
+            next_tick: 0,
+        });
+        Some(())
+    }
+
+    /// Writes the identity and the initial log. Starts discovery instead if the cluster is unknown.
+    fn initialize(&mut self, world: &mut World, id: u64) -> Option<()> {
+        let (token, disk, listed) = (
+            self.rng.bits(),
+            self.rng.bits(),
+            self.initial_members.clone(),
+        );
+        let host = self.at(id)?;
+        let record = host.data.record.get_or_insert(Record {
+            token,
+            ..Record::default()
+        });
+        let (cluster, initial_members) = match &record.assignment {
+            _ if host.flags == Flags::InitialMember => (NAMED_CLUSTER, listed),
+            Some(it) => {
+                let cluster = u128::from_str_radix(&it.cluster, 16).expect("a node formatted it");
+                (ClusterId(cluster), it.founders.clone())
+            }
+            None => {
+                host.process = Process::Discovering(Round::new(token, world.now()));
+                return None;
+            }
+        };
+        let log = first_log(!initial_members.contains(&id), &initial_members);
+        host.data.identity = Some(Identity {
+            cluster,
+            disk,
+            initial_members,
+        });
+        world.format_disk(id, log, self.checker.is_replacement(id, disk));
+        Some(())
+    }
+
+    /// A removed node without `--id` sets its data aside, and joins again.
+    pub(super) fn start_over(&mut self, id: u64) -> Option<()> {
+        let record = Some(Record {
+            token: self.rng.bits(),
+            was_member: true,
+            ..Record::default()
+        });
+        self.kill(id)?.data = DataDir {
+            record,
+            ..DataDir::default()
+        };
+        self.counters.add("bootstrap.rejoins", 1);
+        Some(())
+    }
+
+    /// Runs after each event at a node. Returns `None` if its process has exited.
+    pub(super) fn run_node(&mut self, world: &mut World, id: u64) -> Option<()> {
+        self.at(id)?.node()?;
+        self.check_node(world, id);
+        let (node, raft) = (self.at(id)?.node()?, world.raft(id)?);
+        let (view, is_removed) = (raft.view(), world.admission(id)?.is_removed());
+        let mut is_unconfirmed = false;
+        let is_joining = node.is_joining.get_or_insert_with(|| {
+            let reason = asks_to_join(raft, is_removed);
+            is_unconfirmed = reason == Some(Joining::Unconfirmed);
+            reason.is_some()
+        });
+        let committed = view.membership().filter(|it| it.index() <= view.commit());
+        *is_joining &= !committed.is_some_and(|it| it.members.contains(NodeId(id)));
+        let (is_joining, commit) = (*is_joining, view.commit().0);
+        if world.now() >= node.next_tick {
+            node.next_tick = world.now() + TICK;
+            self.run_background_tasks(world, id, is_joining);
+        }
+        if is_unconfirmed {
+            self.counters
+                .add("bootstrap.restarts_before_addition_commits", 1);
+        }
+        world
+            .roster(id)
+            .used_ids
+            .0
+            .clone_from(&self.checker.used_ids_at(commit).0);
+        Some(())
+    }
+
+    fn run_background_tasks(&mut self, world: &mut World, id: u64, is_joining: bool) -> Option<()> {
+        self.at(id)?.record_log_level(world);
+        if self.percent(40) {
+            let (data, admission) = (&mut self.at(id)?.data, world.admission(id)?);
+            (data.is_removed, data.rejected_by) = (admission.is_removed(), admission.forgot());
+            if let Some(levels) = &world.roster(id).levels {
+                data.peer_levels.clone_from(levels.peers());
+            }
+        }
+        self.dial_peers(world, id);
+        let leader = self.any_leader(world)?;
+        let (name, leader) = (self.name_at(id)?, self.name_at(leader)?);
+        if is_joining && self.percent(15) {
+            self.send(world, name, leader, Message::Add(id));
+        }
+        // A node that was removed while it was away can only learn that by asking.
+        if self.has_operator && self.at(id)?.flags == Flags::Expect && self.percent(5) {
+            let incarnation = self.at(id)?.node()?.incarnation;
+            self.send(world, name, leader, Message::GetStatus(incarnation));
+        }
+        Some(())
+    }
+
+    /// A node that believes it is the leader.
+    pub(super) fn any_leader(&mut self, world: &World) -> Option<u64> {
+        let count = world.leaders().count().max(1) as u64;
+        Some(world.leaders().nth(self.rng.below(count) as usize)?.0)
+    }
+}

@@ -1,0 +1,240 @@
+//! An operator who upgrades and removes nodes, loses disks and replaces them, on five hosts.
+//!
+//! In some runs the nodes have explicit IDs and different versions. In the others they have only `--join`
+//! and `--expect`. After healing, most disks are lost at once, which must not create a second cluster.
+
+use super::host::{DataDir, Flags, Host};
+use super::{Hosts, with_hosts};
+use crate::plugins::schedule::{Choice, Picker, Schedule};
+use crate::runner::{Context, Plugin};
+use raftwerk_core::NodeId;
+use raftwerk_kv::{Command, Detail, Transaction};
+use raftwerk_node::admission::{FIRST_LEVEL, Outside};
+use raftwerk_node::node::{Call, MAIN};
+use raftwerk_node::{AdminRequest, Request};
+use raftwerk_sim::ranges::{Event, FLOOR};
+use raftwerk_sim::{HostAction, Purpose, Stream, World};
+use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::newer::LEVEL;
+
+const HOSTS: u64 = 5;
+/// From this ID on, no node is replaced on purpose, because a world has only 31 IDs.
+const MAX_ID: u64 = 14;
+/// How long the hosts run after most disks are lost, in ticks.
+const DISASTER_TICKS: u32 = 200;
+
+/// The operator's random actions.
+pub fn actions(seed: u64) -> Schedule {
+    fn on_any(pick: &mut Picker, action: HostAction) -> Vec<Event> {
+        vec![Event::Host(pick.node(), action)]
+    }
+    let choices: [Choice; 7] = [
+        (40, |pick| on_any(pick, HostAction::WriteAnyFormat)),
+        (30, |pick| on_any(pick, HostAction::Promote)),
+        (20, |pick| on_any(pick, HostAction::Remove)),
+        (30, |pick| on_any(pick, HostAction::EraseDisk)),
+        (25, |pick| on_any(pick, HostAction::ReuseId)),
+        (10, |pick| on_any(pick, HostAction::Upgrade)),
+        (20, |pick| on_any(pick, HostAction::Kill)),
+    ];
+    Schedule::new(seed, 21, &choices, &[])
+}
+
+/// Must follow [`Bootstrap`](super::Bootstrap) in a profile.
+pub struct Operator;
+
+impl Plugin for Operator {
+    fn install(&mut self, cx: &mut Context) {
+        let installed = with_hosts(cx, |it, _| {
+            it.has_operator = true;
+            let has_ids = it.initial_members.len() == FLOOR && it.percent(65);
+            for machine in 1..=HOSTS {
+                let (flags, level) = match has_ids {
+                    false => (Flags::Expect, LEVEL),
+                    true if it.initial_members.contains(&machine) => {
+                        (Flags::InitialMember, it.random_level(20))
+                    }
+                    true => (Flags::Join, it.random_level(60)),
+                };
+                it.add(machine, flags, level);
+            }
+        });
+        installed.expect("a world has room for five machines");
+    }
+
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        with_hosts(cx, |it, world| {
+            if it.percent(4) {
+                it.repair(world);
+            }
+        })
+    }
+
+    fn stop(&mut self, cx: &mut Context) {
+        for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
+            if cx.act(Event::Host(machine, HostAction::Upgrade)) {
+                cx.act(Event::Crash(machine));
+            }
+        }
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        with_hosts(cx, |it, _| it.lose_most_disks())?;
+        let mut rng = Stream::new(cx.seed, Purpose::Ranges, 71);
+        for _ in 0..DISASTER_TICKS {
+            with_hosts(cx, Hosts::tick)?;
+            for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
+                if rng.below(50) == 0 {
+                    cx.act(Event::Start(machine));
+                }
+            }
+            cx.cluster.tick();
+        }
+        with_hosts(cx, Hosts::tick)?;
+        cx.cluster.violation().map_or(Ok(()), |it| Err(it.into()))
+    }
+}
+
+pub(super) fn change_members(world: &mut World, leader: u64, change: MemberChange) {
+    let request = Request::Admin(AdminRequest::Change(change));
+    world.platform_call(leader, 0, Call::direct(MAIN, request));
+}
+
+impl Hosts {
+    /// Returns `None` if the action is impossible, or if the cluster need not survive it.
+    pub(super) fn operate(&mut self, world: &mut World, id: u64, action: HostAction) -> Option<()> {
+        let change = match action {
+            HostAction::Kill => return self.kill(id).map(drop),
+            HostAction::Upgrade if self.at(id)?.level < LEVEL => {
+                return self.kill(id).map(|host| host.level = LEVEL);
+            }
+            HostAction::EraseDisk if self.can_spare(world, id) && self.is_known_to_all(id) => {
+                return self.erase(id).map(drop);
+            }
+            HostAction::WriteAnyFormat => return self.write(world),
+            HostAction::Promote if self.lost_id().is_none() => MemberChange::Promote { id },
+            HostAction::Remove if self.can_spare(world, id) => MemberChange::Remove { id },
+            HostAction::ReuseId => MemberChange::Add {
+                id: *self.checker.removed.last()?,
+                url: String::new(),
+            },
+            _ => return None,
+        };
+        let leader = self.any_leader(world)?;
+        let members = &world.raft(leader)?.view().membership()?.members;
+        let is_needed = members.is_voter(NodeId(id)) && members.voters.len() <= FLOOR;
+        (action != HostAction::Remove || !is_needed).then(|| change_members(world, leader, change))
+    }
+
+    /// Writes in one of the older request formats, which the leader raises if it can.
+    fn write(&mut self, world: &mut World) -> Option<()> {
+        let put = raftwerk_kv::Request::tagged(u64::MAX, 1, Command::put("x", "1"));
+        let command = match self.rng.below(3) {
+            0 => put.encode(),
+            1 => put.encode_with(Detail::Revisions),
+            _ => raftwerk_kv::Request::from(Command::Transaction(Transaction::default())).encode(),
+        };
+        let leader = self.any_leader(world)?;
+        world.platform_call(
+            leader,
+            0,
+            Call::direct(MAIN, Request::Write(command.into())),
+        );
+        Some(())
+    }
+
+    fn random_level(&mut self, percent_older: u32) -> u8 {
+        match self.injects_crashes && self.percent(percent_older) {
+            true => self.rng.between(FIRST_LEVEL.into(), LEVEL.into()) as u8,
+            false => LEVEL,
+        }
+    }
+
+    /// An ID whose disk is lost, and that a member or a host still uses.
+    fn lost_id(&self) -> Option<u64> {
+        let members = self.checker.members.all().into_iter().map(|node| node.0);
+        let mut ids = members.chain(self.hosts.values().filter_map(Host::id));
+        ids.find(|id| self.checker.lost.contains(id))
+    }
+
+    /// An initial member needs all the others until it has joined, so none may go before that.
+    fn can_spare(&self, world: &World, id: u64) -> bool {
+        let checker = &self.checker;
+        let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
+        self.initial_members.iter().all(has_joined)
+            && checker.members.contains(NodeId(id))
+            && self.lost_id().is_none()
+            && self.last_machine < MAX_ID
+            && world.selected().has_quorum_without(&[id])
+    }
+
+    /// A node that has never met a disk cannot reject its replacement.
+    fn is_known_to_all(&self, id: u64) -> bool {
+        let mut others = self.hosts.values().filter(|it| it.machine != id);
+        others.all(|it| it.flags == Flags::Expect || it.data.met.contains_key(&id))
+    }
+
+    /// The host restarts with the same flags.
+    fn erase(&mut self, machine: u64) -> Option<&mut Host> {
+        self.checker.lost.insert(machine);
+        let host = self.kill(machine)?;
+        host.data = DataDir::default();
+        Some(host)
+    }
+
+    /// Follows the advice of the error messages: removes a member that can never rejoin, and gives the host
+    /// of a removed member a new ID. A node without `--id` gets its new ID by itself.
+    fn repair(&mut self, world: &mut World) -> Option<()> {
+        let (lost, removed) = (self.lost_id(), &self.checker.removed);
+        let is_replaceable = |host: &&Host| {
+            host.flags != Flags::Expect
+                && removed.contains(&host.machine)
+                && lost.is_none_or(|id| id == host.machine)
+        };
+        if let Some(old) = self
+            .hosts
+            .values()
+            .find(is_replaceable)
+            .map(|it| it.machine)
+        {
+            self.hosts.retain(|_, host| host.machine != old);
+            let level = self.random_level(60);
+            self.add(self.last_machine + 1, Flags::Join, level);
+            return Some(());
+        }
+        let waits_forever = |id: &u64| {
+            let outside = world.admission(*id).and_then(|it| it.outside(String::new));
+            matches!(outside, Some(Outside::Waiting(peers)) if peers.iter().any(|it| removed.contains(it)))
+        };
+        let id = lost.or_else(|| self.initial_members.iter().copied().find(waits_forever))?;
+        let leader = self.any_leader(world)?;
+        change_members(world, leader, MemberChange::Remove { id });
+        Some(())
+    }
+
+    /// Stops all hosts. Without `--id`, all but one lose their disks. Otherwise all but one of the initial
+    /// members return with empty disks and their original flags.
+    fn lose_most_disks(&mut self) {
+        let has_ids = self.hosts.values().any(|it| it.flags != Flags::Expect);
+        let machines = Vec::from_iter(self.hosts.values().map(|it| it.machine));
+        let mut lost = if has_ids {
+            &self.initial_members
+        } else {
+            &machines
+        }
+        .clone();
+        lost.remove(self.rng.below(lost.len() as u64) as usize);
+        for machine in lost {
+            if self.erase(machine).is_none() {
+                self.add(machine, Flags::InitialMember, LEVEL);
+            }
+        }
+        for machine in machines {
+            self.kill(machine);
+        }
+        self.hosts
+            .values_mut()
+            .for_each(|host| host.restarts = false);
+        self.injects_crashes = true;
+    }
+}

@@ -1,0 +1,177 @@
+//! Runs every machine on the server's WAL, snapshot files and applied-index file, in memory.
+//!
+//! The world's disk model still decides when an fsync completes. Writes reach the files before that, and a
+//! restarted replica gets only what the files contain. A crash is randomly a process exit or a power cut.
+//!
+//! | file         | content                                               |
+//! |--------------|-------------------------------------------------------|
+//! | `disk`       | one machine's files: startup, writes and crashes      |
+//! | `snapshots`  | one replica's snapshot files                          |
+//! | `durability` | checks that a restart finds everything that was synced |
+//! | `space`      | checks that the WAL does not waste disk space         |
+
+mod disk;
+mod durability;
+mod snapshots;
+mod space;
+
+use super::schedule::{Choice, Schedule};
+use crate::runner::{Context, Counters, Plugin};
+use disk::{Disk, Failure};
+use raftwerk_node::node::Options;
+use raftwerk_node::placement::ReplicaStep;
+use raftwerk_sim::ranges::Event;
+use raftwerk_sim::{HostAction, Platform, World};
+use raftwerk_wire::ranges::KeyRange;
+use std::collections::BTreeMap;
+
+/// How long a supervisor waits before it restarts a process after an I/O error, in microseconds.
+const RESTART_DELAY: u64 = 200_000;
+
+/// I/O errors and full disks. They have no effect without [`RealWal`].
+pub fn faults(seed: u64) -> Schedule {
+    let repairs: Choice = (50, |pick| {
+        let free = |(id, _)| Event::Host(id, HostAction::FreeDisk);
+        pick.cluster.nodes().map(free).collect()
+    });
+    let faults: [Choice; 3] = [
+        (30, |pick| {
+            vec![Event::Host(
+                pick.node(),
+                HostAction::FailWal(pick.rng.below(12)),
+            )]
+        }),
+        (10, |pick| {
+            vec![Event::Host(
+                pick.node(),
+                HostAction::FailSnapshots(pick.rng.below(12)),
+            )]
+        }),
+        (20, |pick| {
+            vec![Event::Host(
+                pick.node(),
+                HostAction::FillDisk(pick.rng.below(2_000)),
+            )]
+        }),
+    ];
+    Schedule::new(seed, 20, &[repairs], &faults)
+}
+
+pub struct RealWal;
+
+impl Plugin for RealWal {
+    fn install(&mut self, cx: &mut Context) {
+        cx.cluster.install(Box::<Disks>::default());
+    }
+
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        let (counters, due) = cx.cluster.with_platform(|it: &mut Disks, world| {
+            let due = it.restarts.extract_if(.., |(at, _)| *at <= world.now());
+            (std::mem::take(&mut it.counters), Vec::from_iter(due))
+        });
+        counters
+            .iter()
+            .for_each(|(name, count)| cx.count(name, count));
+        for (_, machine) in due {
+            cx.act(Event::Start(machine));
+        }
+        Ok(())
+    }
+
+    fn stop(&mut self, cx: &mut Context) {
+        cx.cluster.with_platform(|it: &mut Disks, _| {
+            it.restarts.clear();
+            it.disks.values_mut().for_each(Disk::heal);
+        });
+    }
+
+    /// The files alone must be enough to bring the whole cluster back.
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
+            cx.act(Event::Crash(machine));
+        }
+        cx.cluster.finish()
+    }
+}
+
+#[derive(Default)]
+struct Disks {
+    disks: BTreeMap<u64, Disk>,
+    /// Pending restarts, as (time, machine).
+    restarts: Vec<(u64, u64)>,
+    counters: Counters,
+}
+
+impl Disks {
+    /// Runs an operation on a machine's disk. Returns false if the process exits.
+    fn run(
+        &mut self,
+        world: &mut World,
+        machine: u64,
+        operation: impl FnOnce(&mut Disk, &mut World, &mut Counters) -> Result<(), Failure>,
+    ) -> bool {
+        let disk = self
+            .disks
+            .entry(machine)
+            .or_insert_with(|| Disk::new(world, machine));
+        match operation(disk, world, &mut self.counters) {
+            Ok(()) => return true,
+            Err(Failure::Io(_)) if disk.has_fault() => {
+                self.counters.add("wal.io_errors", 1);
+                self.restarts.push((world.now() + RESTART_DELAY, machine));
+            }
+            Err(Failure::Io(why)) => {
+                world.report_files(format!("node {machine} fails on a healthy disk: {why}"))
+            }
+            Err(Failure::Violation(what)) => world.report_files(format!("node {machine} {what}")),
+        }
+        false
+    }
+}
+
+impl Platform for Disks {
+    fn start_process(&mut self, world: &mut World, machine: u64, _: &mut Options) -> bool {
+        let has_started = self.run(world, machine, Disk::open);
+        self.counters
+            .add("wal.failed_starts", (!has_started).into());
+        has_started
+    }
+
+    fn start_replica(&mut self, world: &mut World, machine: u64, group: u32, replica: u64) -> bool {
+        self.run(world, machine, |disk, world, counters| {
+            disk.load(world, group, replica, counters)
+        })
+    }
+
+    fn replica_step(
+        &mut self,
+        world: &mut World,
+        machine: u64,
+        range: &KeyRange,
+        step: ReplicaStep,
+    ) -> bool {
+        self.run(world, machine, |disk, _, counters| {
+            disk.replica_step(range, step, counters)
+        })
+    }
+
+    fn before_sync(&mut self, world: &mut World, machine: u64) -> bool {
+        self.run(world, machine, Disk::flush)
+    }
+
+    fn after_event(&mut self, world: &mut World, machine: u64) -> bool {
+        self.run(world, machine, |disk, world, _| disk.follow(world))
+    }
+
+    fn before_crash(&mut self, world: &mut World, machine: u64) {
+        if let Some(disk) = self.disks.get_mut(&machine) {
+            disk.crash(world, &mut self.counters);
+        }
+    }
+
+    fn act(&mut self, _: &mut World, machine: u64, action: HostAction) -> bool {
+        self.disks
+            .get_mut(&machine)
+            .is_some_and(|disk| disk.inject(action))
+    }
+}

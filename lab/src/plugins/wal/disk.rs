@@ -1,0 +1,430 @@
+//! One machine's files, and the work of the server's startup code, WAL thread and applied-index thread.
+
+use super::durability::Expected;
+use super::snapshots::SnapshotWriter;
+use super::space::{TrimChecker, max_batch_bytes};
+use crate::runner::Counters;
+use raftwerk_core::{ClusterId, Index, LogId, NodeId, Write, WriteSeq};
+use raftwerk_disk::boot::{self, Loaded, Others};
+use raftwerk_disk::identity::applied::{self, APPLIED, Applied, Records};
+use raftwerk_disk::snapshots::folder::Folder;
+use raftwerk_disk::wal::faulty::{Crash, MemFiles};
+use raftwerk_disk::wal::{
+    Files, LogFile, MAIN, Sizes, TornTail, Wal, WalError, free_reserve, segment_name,
+};
+use raftwerk_node::placement::ReplicaStep;
+use raftwerk_sim::{HostAction, Purpose, Stream, World};
+use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::record::{FORMAT, Opening, Replica};
+use std::collections::BTreeMap;
+use std::error::Error;
+
+const CLUSTER: ClusterId = ClusterId(1);
+/// More file system calls than any run makes.
+const NEVER: u64 = u64::MAX / 2;
+
+/// Why a process exits.
+#[derive(Debug)]
+pub enum Failure {
+    /// A violation only if no fault was injected.
+    Io(String),
+    Violation(String),
+}
+
+impl<E: Error> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        Failure::Io(error.to_string())
+    }
+}
+
+pub struct Disk {
+    machine: u64,
+    sizes: Sizes,
+    reserve: u64,
+    wal_dir: MemFiles,
+    data_dir: MemFiles,
+    groups: BTreeMap<u32, GroupState>,
+    process: Option<Process>,
+    /// Whether a file system call is set to fail.
+    will_fail: bool,
+    /// Whether batches have shared a block, as they do while space is low.
+    shares_blocks: bool,
+    rng: Stream,
+}
+
+/// A group's snapshot directory, and what a restart must find in the shared files.
+#[derive(Default)]
+struct GroupState {
+    snapshot_dir: MemFiles,
+    /// The last synced replica record or tombstone, and a newer record whose write failed.
+    replica: Option<Replica>,
+    unsynced_replica: Option<Replica>,
+    expected: Option<Expected>,
+    applied: Option<LogId>,
+}
+
+/// The state that a crash loses.
+struct Process {
+    wal: Wal<MemFiles>,
+    applied_at_start: Applied,
+    records: Records,
+    replicas: BTreeMap<u32, RunningReplica>,
+    trimming: TrimChecker,
+}
+
+struct RunningReplica {
+    id: u64,
+    written: Option<WriteSeq>,
+    snapshots: SnapshotWriter,
+    /// The commit index that it must know from the start.
+    min_commit: Index,
+}
+
+impl Disk {
+    /// Formats a disk with the initial log of `main`.
+    pub fn new(world: &World, machine: u64) -> Disk {
+        let mut rng = Stream::new(world.setup().seed, Purpose::Ranges, 200 + machine);
+        let disk = Disk {
+            machine,
+            // Small segments, so that many are created and removed.
+            sizes: Sizes {
+                segment: 512 << rng.below(4),
+                growth: 256 * rng.below(2),
+                block: 32 << rng.below(3),
+            },
+            reserve: 1_024 << rng.below(3),
+            wal_dir: MemFiles::default(),
+            data_dir: MemFiles::default(),
+            groups: BTreeMap::new(),
+            process: None,
+            will_fail: false,
+            shares_blocks: false,
+            rng,
+        };
+        disk.format(world).expect("a new disk has no faults");
+        disk
+    }
+
+    fn format(&self, world: &World) -> Result<(), Failure> {
+        let log = world.synced(self.machine);
+        let first = Write {
+            seq: WriteSeq(0),
+            install: None,
+            hard_state: Some(log.hard_state),
+            cut_from: None,
+            append: log.entries.into(),
+            trim_to: None,
+            must_sync: true,
+        };
+        self.open_wal()?.0.append(&[(MAIN, first)])?;
+        self.data_dir.create(APPLIED)?;
+        Ok(self.data_dir.sync_dir()?)
+    }
+
+    fn open_wal(&self) -> Result<(Wal<MemFiles>, Option<TornTail>), WalError> {
+        let opening = Opening {
+            format: FORMAT,
+            cluster: CLUSTER,
+            node: NodeId(self.machine),
+        };
+        Wal::open(self.wal_dir.clone(), opening, self.sizes)
+    }
+
+    /// Opens the WAL, and tells the starting process which range replicas it contains.
+    pub fn open(&mut self, world: &mut World, counters: &mut Counters) -> Result<(), Failure> {
+        let (mut wal, torn) = match self.open_wal() {
+            Err(error) if error.is_full() && free_reserve(&self.wal_dir) => self.open_wal(),
+            opened => opened,
+        }?;
+        wal.keep_reserve(self.reserve);
+        let is_trimmed = !self.wal_dir.names()?.contains(&segment_name(1));
+        counters.add("wal.torn_tails", torn.is_some().into());
+        counters.add("wal.starts_after_trim", is_trimmed.into());
+        let ranges = wal.groups().filter(|(group, _)| *group != MAIN);
+        let replicas = BTreeMap::from_iter(ranges.map(|(group, state)| (group, state.replica)));
+        for (group, state) in &mut self.groups {
+            let (found, synced) = (replicas.get(group).copied(), state.replica);
+            let newest = state.unsynced_replica.take().or(synced);
+            let is_revived =
+                found.is_some_and(|it| it.destroyed && !wal.group(*group).entries.is_empty());
+            if is_revived || (found != synced && found != newest) {
+                return Err(Failure::Violation(format!(
+                    "finds a wrong replica of group {group}: {found:?}, but had synced {synced:?}"
+                )));
+            }
+            state.replica = found;
+        }
+        world.restore_replicas(self.machine, replicas.into_iter().collect());
+        let applied_at_start = applied::decode(&self.data_dir.bytes(APPLIED));
+        self.process = Some(Process {
+            wal,
+            records: Records::new(&applied_at_start),
+            applied_at_start,
+            replicas: BTreeMap::new(),
+            trimming: TrimChecker::default(),
+        });
+        Ok(())
+    }
+
+    /// Loads a replica of the selected group from the files, and checks what they have kept.
+    pub fn load(
+        &mut self,
+        world: &mut World,
+        group: u32,
+        id: u64,
+        counters: &mut Counters,
+    ) -> Result<(), Failure> {
+        let process = self.process.as_mut().expect("the process runs");
+        let state = self.groups.entry(group).or_default();
+        let folder = Folder::new(state.snapshot_dir.clone(), CLUSTER);
+        let others = Others {
+            me: NodeId(id),
+            noted: None,
+            addresses: true,
+        };
+        let log = process.wal.group(group).clone();
+        let loaded = boot::load(log, &folder, &others, |how| process.wal.repair(group, how));
+        let Loaded { durable, store, .. } = loaded.map_err(Failure::Io)?;
+        let expected = state
+            .expected
+            .take()
+            .unwrap_or_else(|| Expected::of(world, id));
+        expected
+            .check(&durable)
+            .map_err(|what| Failure::Violation(format!("starts {what}")))?;
+        let snapshot = durable.snapshot.as_ref().map(|meta| meta.last);
+        counters.add(
+            "wal.replays_without_leader",
+            (state.applied > snapshot).into(),
+        );
+        world.restore_disk(
+            id,
+            durable,
+            &store,
+            process.applied_at_start.get(&group).copied(),
+        );
+        let replica = RunningReplica {
+            id,
+            written: None,
+            snapshots: SnapshotWriter::new(folder),
+            min_commit: state.applied.unwrap_or_default().index,
+        };
+        process.replicas.insert(group, replica);
+        Ok(())
+    }
+
+    /// Writes a new replica or a tombstone.
+    pub fn replica_step(
+        &mut self,
+        range: &KeyRange,
+        step: ReplicaStep,
+        counters: &mut Counters,
+    ) -> Result<(), Failure> {
+        let process = self.process.as_mut().expect("the process runs");
+        let state = self.groups.entry(range.group).or_default();
+        let (id, destroyed, entries) = match step {
+            ReplicaStep::Start(_) => return Ok(()),
+            ReplicaStep::Destroy(id) => (id, true, Vec::new()),
+            ReplicaStep::Create(id) => {
+                *state = GroupState {
+                    replica: state.replica,
+                    ..GroupState::default()
+                };
+                (id, false, range.first_entries(id))
+            }
+        };
+        let replica = *state.unsynced_replica.insert(Replica { id, destroyed });
+        process.wal.set_replica(range.group, replica, entries)?;
+        state.replica = state.unsynced_replica.take();
+        process.replicas.remove(&range.group);
+        counters.add("wal.tombstones", destroyed.into());
+        Ok(())
+    }
+
+    /// Writes the pending writes of all groups as one batch.
+    pub fn flush(&mut self, world: &mut World, counters: &mut Counters) -> Result<(), Failure> {
+        let process = self.process.as_mut().expect("the process runs");
+        let batch = process.take_batch(world);
+        let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
+            return Ok(());
+        };
+        counters.add("wal.shared_batches", (first.0 != last.0).into());
+        counters.add("wal.batches_on_reserve", process.wal.is_low().into());
+        let room = self.wal_dir.room().unwrap_or(u64::MAX);
+        let needed = max_batch_bytes(&batch, process.wal.groups().count(), self.sizes);
+        match process.wal.append(&batch) {
+            Err(error) if error.is_full() && !self.will_fail && room >= needed => {
+                return Err(Failure::Violation(format!(
+                    "runs out of space, but had {room} bytes for a batch of at most {needed}"
+                )));
+            }
+            result => result?,
+        }
+        for (group, write) in &batch {
+            if let Some(meta) = &write.install {
+                process.replicas[group]
+                    .snapshots
+                    .folder
+                    .install(meta.last)?;
+                counters.add("wal.snapshots_installed", 1);
+            }
+        }
+        if batch.iter().any(|(_, write)| !write.append.is_empty()) {
+            let checked =
+                process
+                    .trimming
+                    .check(&process.wal, &self.wal_dir, self.sizes, self.reserve);
+            checked.map_err(Failure::Violation)?;
+        }
+        self.record_applied(world)
+    }
+
+    fn record_applied(&mut self, world: &mut World) -> Result<(), Failure> {
+        let process = self.process.as_mut().expect("the process runs");
+        let mut newer = Applied::new();
+        for (&group, replica) in &process.replicas {
+            let applied = world.in_replica(group, replica.id, |world| {
+                let view = world.raft(replica.id)?.view();
+                Some(LogId {
+                    term: view.term_at(view.applied())?,
+                    index: view.applied(),
+                })
+            });
+            let recorded = &mut self.groups.entry(group).or_default().applied;
+            if let Some(applied) =
+                applied.filter(|it| it.index > recorded.unwrap_or_default().index)
+            {
+                newer.insert(group, *recorded.insert(applied));
+            }
+        }
+        if !newer.is_empty() {
+            let (mut file, text) = (self.data_dir.open(APPLIED)?, process.records.update(&newer));
+            // A power cut then either leaves the previous content or tears this write.
+            file.sync()?;
+            file.set_len(text.len() as u64)?;
+            file.write_at(0, text.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Updates the snapshot files, and tells the replicas whether the disk is full.
+    pub fn follow(&mut self, world: &mut World) -> Result<(), Failure> {
+        let process = self.process.as_mut().expect("the process runs");
+        let is_low = process.wal.is_low();
+        self.shares_blocks |= is_low;
+        process
+            .replicas
+            .iter_mut()
+            .try_for_each(|(group, replica)| {
+                let (id, applied) = (replica.id, replica.min_commit);
+                world.in_replica(*group, id, |world| {
+                    if world
+                        .raft(id)
+                        .is_some_and(|raft| raft.view().commit() < applied)
+                    {
+                        return Err(Failure::Violation(format!(
+                            "forgets that group {group} had applied index {applied}"
+                        )));
+                    }
+                    world.set_disk_low(id, is_low);
+                    Ok(replica.snapshots.follow(&world.snapshot_files(id))?)
+                })
+            })
+    }
+
+    /// Returns false if the action has no effect on this disk.
+    pub fn inject(&mut self, action: HostAction) -> bool {
+        match action {
+            HostAction::FailWal(calls) => {
+                self.wal_dir.fail_after(calls.min(NEVER));
+                self.will_fail = true;
+            }
+            HostAction::FailSnapshots(calls) => {
+                self.groups
+                    .values()
+                    .for_each(|it| it.snapshot_dir.fail_after(calls.min(NEVER)));
+                self.will_fail = true;
+            }
+            HostAction::FillDisk(free) => self
+                .wal_dir
+                .set_space(Some(self.wal_dir.used().saturating_add(free))),
+            HostAction::FreeDisk if self.wal_dir.room().is_some() => self.wal_dir.set_space(None),
+            _ => return false,
+        }
+        self.restore_reserve();
+        true
+    }
+
+    fn restore_reserve(&mut self) {
+        if let Some(process) = self.process.as_mut().filter(|it| it.wal.is_low()) {
+            self.shares_blocks = true;
+            process.wal.keep_reserve(self.reserve);
+        }
+    }
+
+    pub fn heal(&mut self) {
+        self.inject(HostAction::FailWal(NEVER));
+        self.inject(HostAction::FailSnapshots(NEVER));
+        self.inject(HostAction::FreeDisk);
+        self.will_fail = false;
+    }
+
+    pub fn has_fault(&self) -> bool {
+        self.will_fail || self.wal_dir.room().is_some()
+    }
+
+    /// The process exits, or the power fails.
+    pub fn crash(&mut self, world: &mut World, counters: &mut Counters) {
+        // Garbling a block that is shared, or that startup rewrites, would corrupt synced records.
+        let mut may_garble = false;
+        if let Some(process) = self.process.take() {
+            self.shares_blocks |= process.wal.is_low();
+            may_garble = !self.shares_blocks;
+            for (group, RunningReplica { id, .. }) in process.replicas {
+                let expected = world.in_replica(group, id, |world| Expected::of(world, id));
+                self.groups.entry(group).or_default().expected = Some(expected);
+            }
+        }
+        let (kind, block) = (self.rng.below(5), self.sizes.block as usize);
+        let snapshot_dirs = self.groups.values_mut().map(|it| &mut it.snapshot_dir);
+        for dir in snapshot_dirs.chain([&mut self.wal_dir, &mut self.data_dir]) {
+            let seed = self.rng.bits();
+            *dir = dir.crash(match kind {
+                0 | 1 => Crash::Process,
+                2 => Crash::Lose,
+                3 if may_garble => Crash::Garble { seed, block },
+                _ => Crash::Tear(seed),
+            });
+        }
+        self.will_fail = false;
+        if kind > 1 {
+            let is_migrating = world
+                .settings_of(self.machine)
+                .is_some_and(|it| it.ranges.hand_over.is_some());
+            counters.add("wal.power_cuts", 1);
+            counters.add("wal.power_cuts_during_migration", is_migrating.into());
+            // The applied index is only a hint, which a power cut may lose.
+            let kept = applied::decode(&self.data_dir.bytes(APPLIED));
+            for (group, state) in &mut self.groups {
+                state.applied = state.applied.filter(|it| kept.get(group) == Some(it));
+            }
+        }
+    }
+}
+
+impl Process {
+    fn take_batch(&mut self, world: &mut World) -> Vec<(u32, Write)> {
+        let mut batch = Vec::new();
+        for (&group, replica) in &mut self.replicas {
+            world.in_replica(group, replica.id, |world| {
+                for write in world.unsynced(replica.id) {
+                    if Some(write.seq) > replica.written {
+                        replica.written = Some(write.seq);
+                        batch.push((group, write.clone()));
+                    }
+                }
+            });
+        }
+        batch
+    }
+}

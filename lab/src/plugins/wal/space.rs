@@ -1,0 +1,62 @@
+//! Checks that the WAL removes old segments, and does not fail while a batch still fits on the disk.
+
+use raftwerk_core::{Entry, Write};
+use raftwerk_disk::limits::SPARE_SEGMENTS;
+use raftwerk_disk::wal::faulty::MemFiles;
+use raftwerk_disk::wal::{Files, Sizes, Wal, segment_number};
+
+/// An upper bound for the size of a record without its entries.
+const RECORD_BYTES: u64 = 96;
+/// An oversized WAL must drop a segment within this many batches per group. A batch copies at most one group.
+const BATCHES_PER_GROUP: usize = 3;
+
+/// An upper bound for the space that a batch needs. It may start a segment, which repeats the state of
+/// every group, and it ends with a seal, padding and preallocated zeros.
+pub fn max_batch_bytes(batch: &[(u32, Write)], groups: usize, sizes: Sizes) -> u64 {
+    let entries = batch.iter().flat_map(|(_, write)| write.append.iter());
+    let records = batch.len() + 2 * (groups + 1);
+    let padding = 2 * sizes.block + sizes.growth;
+    entries.map(Entry::size).sum::<u64>() + records as u64 * RECORD_BYTES + padding
+}
+
+#[derive(Default)]
+pub struct TrimChecker {
+    /// The oldest segment of an oversized WAL, and the number of batches that it has outlived.
+    oldest: Option<u64>,
+    batches: usize,
+}
+
+impl TrimChecker {
+    /// Call after each batch that has entries.
+    pub fn check(
+        &mut self,
+        wal: &Wal<MemFiles>,
+        files: &MemFiles,
+        sizes: Sizes,
+        reserve: u64,
+    ) -> Result<(), String> {
+        let entries = wal.groups().flat_map(|(_, state)| &state.entries);
+        let (needed, used) = (entries.map(Entry::size).sum::<u64>(), files.used());
+        // The WAL's own limit is half of this. The rest allows for preallocated zeros.
+        let limit = 2 * (2 * needed + SPARE_SEGMENTS * sizes.segment) + reserve;
+        // On a full disk, copying is postponed.
+        if used <= limit || files.room().is_some() {
+            self.oldest = None;
+            return Ok(());
+        }
+        let names = files.names().unwrap_or_default();
+        let oldest = names.iter().filter_map(|name| segment_number(name)).min();
+        self.batches = if oldest == self.oldest {
+            self.batches + 1
+        } else {
+            0
+        };
+        self.oldest = oldest;
+        if self.batches > BATCHES_PER_GROUP * wal.groups().count() {
+            return Err(format!(
+                "keeps a WAL of {used} bytes for {needed} bytes of entries"
+            ));
+        }
+        Ok(())
+    }
+}

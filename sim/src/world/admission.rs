@@ -1,0 +1,58 @@
+//! Lets a platform simulate bootstrap, mixed versions and lost disks.
+
+use super::World;
+use raftwerk_core::{Durable, Members, Payload};
+use raftwerk_kv::{Request, Store};
+use raftwerk_node::admission::{Levels, UsedIds};
+use std::sync::Arc;
+
+/// What a server records about the members of `main`, outside its `Node`.
+#[derive(Clone, Debug, Default)]
+pub struct Roster {
+    /// The IDs that must not be added again.
+    pub used_ids: UsedIds,
+    /// The feature levels; `None` if all nodes run the same version.
+    pub levels: Option<Levels>,
+    /// With `levels`: each proposal's level and the members at that time, for a checker to take.
+    pub proposals: Vec<(u8, Members)>,
+}
+
+impl Roster {
+    pub(crate) fn in_common_form(
+        &mut self,
+        command: Payload,
+        members: &Members,
+        store: &Store,
+    ) -> Result<Payload, u64> {
+        let Some(levels) = &mut self.levels else {
+            return Ok(command);
+        };
+        let command = levels.in_common_form(command, members, store.request_version())?;
+        self.proposals
+            .push((Request::version_of(&command), members.clone()));
+        Ok(command)
+    }
+}
+
+impl World {
+    /// A machine's roster.
+    pub fn roster(&mut self, machine: u64) -> &mut Roster {
+        &mut self.machines[machine as usize - 1].roster
+    }
+
+    /// Gives a stopped node its first disk, or a replacement under the same ID. The old disk still counts for past commits.
+    pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
+        let host = &mut self.nodes[node as usize - 1];
+        let mut held = std::mem::take(&mut host.disk.damage.held);
+        held.push(Arc::new(host.disk.device().clone()));
+        host.has_lost_disk = is_replacement;
+        host.wipe(log);
+        host.disk.damage.held = held;
+        self.checks.on_new_disk(node);
+    }
+
+    /// Whether a running node ignores Raft messages, because it waits for its peers or has lost its disk.
+    pub(crate) fn is_excluded(&self, machine: u64) -> bool {
+        self.admission(machine).is_some_and(|it| !it.is_open())
+    }
+}
