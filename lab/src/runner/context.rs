@@ -131,8 +131,11 @@ impl Context {
         self.recovered.clear();
         self.replies.clear();
         self.cluster.tick();
-        let is_rejected = self.cluster.take_refusal().is_some();
-        self.count("operator.rejected", is_rejected.into());
+        match self.cluster.take_refusal() {
+            Some(why) if why.contains("stays a member") => self.count("placement.leave_rejected", 1),
+            Some(_) => self.count("placement.request_rejected", 1),
+            None => {}
+        }
         self.cluster.violation().map_or(Ok(()), |it| Err(it.into()))
     }
 
