@@ -4,6 +4,8 @@
 //! |----------------|-------------------------------------------------------------|
 //! | `readers`      | linearizable reads through any node                         |
 //! | `leases`       | leases whose keys span several ranges                       |
+//! | `locks`        | a lock whose queue migrates between ranges                  |
+//! | `expiry_races` | revocations that race with the expiry of a lease            |
 //! | `stray_writes` | keys written to a range outside its bounds                  |
 //! | `backups`      | whole-cluster backups                                       |
 //! | `recoveries`   | range recovery; `saved` selects the keys to restore         |
@@ -11,16 +13,20 @@
 //! | `faults`       | machine and network faults                                  |
 //! | `quorum_loss`  | long outages of a range's majority                          |
 //! | `schedule`     | the random timing of `operator` and `faults`                |
+//! | `revisions`    | checks that a key's store revision never decreases          |
 //! | `ledger`       | checks the history of each key across groups                |
 
 pub mod backups;
+pub mod expiry_races;
 pub mod faults;
 pub mod leases;
 pub mod ledger;
+pub mod locks;
 pub mod operator;
 pub mod quorum_loss;
 pub mod readers;
 pub mod recoveries;
+pub mod revisions;
 mod saved;
 pub mod schedule;
 pub mod stray_writes;
