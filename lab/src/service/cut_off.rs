@@ -2,10 +2,13 @@
 //!
 //! Silence at such a node would look as if nothing changed. So the server ends a quiet watch when
 //! its replica has said that it knows no leader, and each replica must come to say that.
+//!
+//! The partition also cuts off the response to a write, and outlasts its retries, as few random faults do.
 
 use super::Clients;
 use super::abandoned::{act, play_until};
 use raftwerk_core::trace::Role;
+use raftwerk_node::forward::ELECTION;
 use raftwerk_sim::{Intervention, World};
 
 /// A leader steps down within two election timeouts. The rest is for slow hosts and clocks.
@@ -14,6 +17,8 @@ const ELECTION_TIMEOUTS: u64 = 4;
 pub(super) fn play(world: &mut World, clients: &mut Clients) {
     let timing = world.setup().config(1, 0).timing;
     let time = ELECTION_TIMEOUTS * timing.election_max.0 + 2 * world.setup().host.apply_max;
+    clients.writers.write(world, &mut clients.requests);
+    play_until(world, clients, time, |_, it| it.writers.is_latest_applied());
     for node in 1..=world.setup().nodes {
         act(world, clients, Intervention::Isolate(node));
     }
@@ -26,6 +31,7 @@ pub(super) fn play(world: &mut World, clients: &mut Clients) {
             "a watch at S{node} stays open, although that node has been cut off for {time} µs"
         ));
     }
+    play_until(world, clients, ELECTION.0, |_, it| it.requests.is_idle());
 }
 
 /// A running node that would keep a watch open, and must not.

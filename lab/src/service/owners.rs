@@ -155,7 +155,6 @@ impl Owner {
                         _ => Effect::Once,
                     },
                     patience: RetryWindow::Election,
-                    pace: 1,
                     give_up: call.give_up,
                     settings: None,
                 };

@@ -24,8 +24,6 @@ pub(super) struct Asked {
     pub request: Request,
     pub effect: Effect,
     pub patience: RetryWindow,
-    /// How many times faster its time runs out. Few faults of a storm last as long as a server waits.
-    pub pace: u64,
     /// When the client stops waiting.
     pub give_up: u64,
     /// The settings revision by which another node has authorized and forwarded it.
@@ -69,7 +67,7 @@ impl Requests {
     /// A node gets a request. False if it does not run.
     pub fn ask(&mut self, world: &mut World, asked: Asked) -> bool {
         let mut call = Call::new(MAIN, asked.request.clone(), asked.patience);
-        (call.policy.effect, call.pace) = (asked.effect, asked.pace);
+        call.policy.effect = asked.effect;
         if asked.settings.is_some() {
             (call.settings, call.policy.executor) = (asked.settings, Executor::LeaderHere);
         }
@@ -83,6 +81,10 @@ impl Requests {
     /// A node has started, so it has forgotten its requests.
     pub fn started(&mut self, node: u64) {
         self.open.retain(|(_, asked)| asked.node != node);
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.open.is_empty()
     }
 
     /// Collects failures and lock steps.

@@ -103,7 +103,6 @@ impl Users {
             request: write(put),
             effect: Effect::Once,
             patience: RetryWindow::Short,
-            pace: 1,
             give_up: u64::MAX,
             settings: Some(world.settings_of(node)?.revision),
         };
@@ -254,7 +253,6 @@ fn ask(world: &mut World, requests: &mut Requests, client: Client, node: u64, re
         },
         request,
         patience: RetryWindow::Election,
-        pace: 1,
         give_up: u64::MAX,
         settings: None,
     };

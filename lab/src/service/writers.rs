@@ -52,6 +52,18 @@ impl Writers {
             return;
         }
         self.wake = world.now() + self.draw.within(1_000, 300_000);
+        self.write(world, requests);
+    }
+
+    /// Whether any node has applied the latest write.
+    pub fn is_latest_applied(&self) -> bool {
+        self.writes
+            .last()
+            .is_some_and(|it| !it.revisions.is_empty())
+    }
+
+    /// Sends a few writes through one node.
+    pub fn write(&mut self, world: &mut World, requests: &mut Requests) {
         let node = self.draw.within(1, world.setup().nodes);
         for _ in 0..self.draw.within(1, 3) {
             let number = self.writes.len() as u64;
@@ -68,7 +80,6 @@ impl Writers {
                 request: Request::Write(command.encode().into()),
                 effect,
                 patience: patience[self.draw.below(3) as usize],
-                pace: self.draw.within(5, 40),
                 give_up: u64::MAX,
                 settings: None,
             };

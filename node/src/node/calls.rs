@@ -14,7 +14,7 @@ use super::{
 };
 use crate::forward::{Effect, End, Executor, GRACE, Leadership, Outcome, Retry, Step};
 use crate::request::{AdminRequest, ReadError, Reply, Request, WriteOutcome};
-use raftwerk_core::{ReadPath, Refusal, Span, Time};
+use raftwerk_core::{ReadPath, Refusal, Time};
 use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::ranges::KeyRange;
 use table::{Open, State, Stepped};
@@ -122,8 +122,7 @@ impl<C: Caller> Node<C> {
                 }
                 State::At { term, .. } if known.is_after(term) => {
                     let mut open = self.calls.remove(id).expect("it was just listed");
-                    let grace = Span(GRACE.0 / open.call.pace);
-                    (open.state, open.due) = (State::Replaced, open.due.min(now + grace));
+                    (open.state, open.due) = (State::Replaced, open.due.min(now + GRACE));
                     self.calls.insert(id, open);
                 }
                 _ => {}
@@ -164,12 +163,9 @@ impl<C: Caller> Node<C> {
         owner: Owner<C>,
         world: &impl Environment,
     ) {
-        let (own, paced) = (
-            (call.replica != OwnReplica::None).then_some(self.id),
-            Time(now.0 * call.pace),
-        );
-        let mut retry = Retry::new(paced, own, call.policy);
-        let step = retry.next(paced, self.known(&call, world));
+        let own = (call.replica != OwnReplica::None).then_some(self.id);
+        let mut retry = Retry::new(now, own, call.policy);
+        let step = retry.next(now, self.known(&call, world));
         let open = Open {
             attempted: now,
             queue_until: now + call.queue_for,
@@ -210,11 +206,11 @@ impl<C: Caller> Node<C> {
         if open.is_gone(now) {
             return;
         }
-        let (known, paced) = (self.known(&open.call, world), Time(now.0 * open.call.pace));
+        let known = self.known(&open.call, world);
         let step = match how {
             Stepped::Succeeded(reply) => return self.end_call(now, open.owner, Ok(*reply), world),
-            Stepped::WaitIsOver => open.retry.next(paced, known),
-            Stepped::BackoffIsOver => open.retry.waited(paced, known, now.since(open.attempted)),
+            Stepped::WaitIsOver => open.retry.next(now, known),
+            Stepped::BackoffIsOver => open.retry.waited(now, known, now.since(open.attempted)),
             Stepped::Failed(_, why) if open.backs_off(now, &why) => {
                 return self.calls.back_off(now, open);
             }
@@ -222,13 +218,13 @@ impl<C: Caller> Node<C> {
             Stepped::Failed(_, why)
                 if matches!(open.owner, Owner::Task(_)) && why.is_overload() =>
             {
-                open.retry.failed(paced, known, Outcome::NotExecuted, why)
+                open.retry.failed(now, known, Outcome::NotExecuted, why)
             }
             // The hint of a range's core names a replica, not a node.
             Stepped::Failed(Outcome::NotLeader(_), why) if open.call.group != super::MAIN => open
                 .retry
-                .failed(paced, known, Outcome::NotLeader(known), why),
-            Stepped::Failed(outcome, why) => open.retry.failed(paced, known, outcome, why),
+                .failed(now, known, Outcome::NotLeader(known), why),
+            Stepped::Failed(outcome, why) => open.retry.failed(now, known, outcome, why),
         };
         self.take_step(now, open, step, world);
     }
@@ -240,7 +236,7 @@ impl<C: Caller> Node<C> {
         step: Step<Box<Failure>>,
         world: &impl Environment,
     ) {
-        let (group, pace) = (open.call.group, open.call.pace);
+        let group = open.call.group;
         // Only a write with a session waits after an attempt that may have been executed.
         let may_be_executed = open.call.policy.effect == Effect::Idempotent;
         let (state, until) = match step {
@@ -258,12 +254,12 @@ impl<C: Caller> Node<C> {
                 if !matches!(open.state, State::Throttled)
                     && self.calls.throttle.delays(now, &open.call) =>
             {
-                (State::Throttled, Time(open.queue_until.0 * pace))
+                (State::Throttled, open.queue_until)
             }
             Step::Here { until } => (State::Here, until),
         };
         let id = self.calls.next_id();
-        (open.state, open.attempted, open.due) = (state, now, Time(until.0.div_ceil(pace)));
+        (open.state, open.attempted, open.due) = (state, now, until);
         if let State::At { node, .. } = state {
             self.outputs.push_back(open.forward(id, node));
         }

@@ -71,8 +71,6 @@ pub struct Call {
     pub policy: Policy,
     /// Which replica on this node it may use.
     pub replica: OwnReplica,
-    /// Divides its timeouts. Few simulated faults last as long as a server would wait.
-    pub pace: u64,
     /// How long it may wait for room at an overloaded leader, in addition to its timeouts.
     pub queue_for: Span,
     /// For a write to `main`: the settings revision that authorized it. Unless the leader can tell that
@@ -120,7 +118,6 @@ impl Call {
                 retry_window,
             },
             replica: OwnReplica::Any,
-            pace: 1,
             queue_for: Span(0),
             settings: None,
             force: false,
