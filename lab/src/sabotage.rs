@@ -210,7 +210,7 @@ impl Mutant {
         let (_active, mut world) = (self.activate(), None);
         let result = catch_panic(|| {
             let Some((profile, setup)) = self.setup(seed) else {
-                return run_cluster(self.profile, seed);
+                return crate::profiles::run(self.profile, seed).err();
             };
             (profile.play)(world.insert(World::new(&setup)), steps);
             None
@@ -256,13 +256,6 @@ impl Mutant {
             (seen.check == self.check).then(|| Run::of(&world))
         };
         Some(shrink(&Run::of(&world), tries, &fails)?.run)
-    }
-}
-
-fn run_cluster(profile: &str, seed: u64) -> Option<String> {
-    match profile {
-        "joining" => crate::joining::play(seed).err().map(|it| format!("{it:?}")),
-        _ => crate::profiles::run(profile, seed).err(),
     }
 }
 

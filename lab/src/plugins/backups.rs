@@ -135,8 +135,12 @@ impl Backups {
         let mut ranges = Vec::from_iter(stores.into_iter().map(|(_, store)| store));
         let (store, mut head) = (ranges.remove(0), Head::default());
         for (range, store) in map.ranges.iter().zip(&ranges) {
-            head.ranges
-                .push(SavedRange::new(&map, range, store.revision(), store.keys()));
+            head.ranges.push(SavedRange::new(
+                &map,
+                range,
+                store.revision(),
+                store.keys() as u64,
+            ));
         }
         cx.backups.push(Backup {
             head,

@@ -132,7 +132,9 @@ impl Context {
         self.replies.clear();
         self.cluster.tick();
         match self.cluster.take_refusal() {
-            Some(why) if why.contains("stays a member") => self.count("placement.leave_rejected", 1),
+            Some(why) if why.contains("stays a member") => {
+                self.count("placement.leave_rejected", 1)
+            }
             Some(_) => self.count("placement.request_rejected", 1),
             None => {}
         }

@@ -114,7 +114,8 @@ impl<'a> GroupView<'a> {
     }
 
     /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in force.
-    pub(crate) fn has_quorum_without(&self, down: &[u64]) -> bool {
+    #[must_use]
+    pub fn has_quorum_without(&self, down: &[u64]) -> bool {
         let is_unfit =
             |node: &Node| !node.is_here() || node.disk.damage.hard_state || node.disk.is_damaged();
         let lost =

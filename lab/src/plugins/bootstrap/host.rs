@@ -167,7 +167,7 @@ impl Hosts {
             self.rng.bits(),
             self.initial_members.clone(),
         );
-        let host = self.at(id)?;
+        let (round, host) = (self.rng.bits(), self.at(id)?);
         let record = host.data.record.get_or_insert(Record {
             token,
             ..Record::default()
@@ -179,7 +179,7 @@ impl Hosts {
                 (ClusterId(cluster), it.founders.clone())
             }
             None => {
-                host.process = Process::Discovering(Round::new(token, world.now()));
+                host.process = Process::Discovering(Round::new(round, world.now()));
                 return None;
             }
         };
