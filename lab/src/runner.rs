@@ -10,6 +10,7 @@
 //! The actions of the fault phase are recorded as a [`Script`], which replays the run exactly.
 
 mod context;
+mod recording;
 mod script;
 mod shrink;
 

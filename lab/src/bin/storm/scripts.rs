@@ -55,7 +55,7 @@ fn read(file: &Path) -> Result<Script, String> {
     unfenced(&decode(&bytes).ok_or("it is not a text file")?).parse()
 }
 
-/// Saves the script of a failed run, after shrinking it if requested. Returns the lines to print.
+/// Saves the script and recording of a failed run, after shrinking it if requested. Returns the lines to print.
 pub fn report_failure(options: &Options, outcome: Outcome, shrinks: bool) -> Vec<String> {
     let (mut script, mut lines) = (outcome.script, Vec::new());
     let Some(violation) = outcome.violation else {
@@ -86,5 +86,13 @@ pub fn report_failure(options: &Options, outcome: Outcome, shrinks: bool) -> Vec
         Ok(()) => format!("  reproduce: {COMMAND} --script {}", file.display()),
         Err(why) => format!("  cannot write {}: {why}", file.display()),
     });
+    if let Some(recording) = script.recording() {
+        let file = file.with_extension("json");
+        let json = serde_json::to_vec(&recording).expect("a recording is plain data");
+        lines.push(match fs::write(&file, json) {
+            Ok(()) => format!("  view: drop {} onto the web UI", file.display()),
+            Err(why) => format!("  cannot write {}: {why}", file.display()),
+        });
+    }
     lines
 }

@@ -2,6 +2,7 @@
 
 use super::visit::{hash, loaded, opened, position, set, text};
 use anyhow::{Result, ensure};
+use raftwerk_lab::runner::Script;
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
 
 async fn at(query: &str) -> Result<(Browser, FileServer)> {
@@ -366,5 +367,32 @@ async fn on_a_phone_a_range_is_added_unless_it_overlaps() -> Result<()> {
         .script("document.getElementById('ranges-close').click()")
         .await?;
     browser.find(".stage").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_failed_simulation_opens_as_a_recording() -> Result<()> {
+    // It fails because it never reaches the expected counter.
+    let script =
+        "profile ranges\nseed 1\nat 1000ms Crash 2\nheal 1500ms\nexpect migrations.aborted";
+    let script: Script = script.parse().map_err(anyhow::Error::msg)?;
+    let json = serde_json::json!(serde_json::to_string(&script.recording())?);
+    let (mut browser, _server) = stopped().await?;
+    let drop = format!(
+        "const data = new DataTransfer(); data.items.add(new File([{json}], 'ranges-1.json')); \
+         document.dispatchEvent(new DragEvent('drop', {{cancelable: true, dataTransfer: data}}))"
+    );
+    browser.script(&drop).await?;
+    browser
+        .wait_for_text("#violation", "profile ranges, seed 1")
+        .await?;
+    browser
+        .wait_for_text(".check-details", "migrations.aborted")
+        .await?;
+    let crash = "document.querySelector('.streams').textContent.includes('Crash(2)')";
+    press_until(&browser, "ArrowLeft", crash).await?;
+    browser
+        .find("[data-node='2'][data-condition='crashed']")
+        .await?;
     browser.must_be_quiet().await
 }

@@ -1,0 +1,240 @@
+//! Converts a failed cluster run into a recording for the web UI.
+//!
+//! The browser has no plug-ins or WAL, so it cannot replay a script. The recording holds the last states
+//! of one Raft group instead, in the step-by-step format of `raftwerk check`.
+
+use super::{Script, catch_panic};
+use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
+use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
+use raftwerk_wire::ranges::RangeMap;
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
+use std::collections::{BTreeSet, VecDeque};
+
+const MAX_STEPS: usize = 100;
+/// The playback time between steps, in microseconds.
+const INTERVAL: u64 = 1_000_000;
+/// The UI spreads out simultaneous items, so states precede their caption by this margin.
+const MARGIN: u64 = 1_000;
+
+impl Script {
+    /// Replays the script, and records the group that its violation names, or else `main`.
+    /// Returns `None` if no check fails.
+    #[must_use]
+    pub fn recording(&self) -> Option<ClusterPast> {
+        let detail = self.run().violation?;
+        let group = named_group(&detail).unwrap_or(0);
+        let steps = self.last_steps(group);
+        let cards = steps.iter().flat_map(|step| &step.view.nodes);
+        let shown = BTreeSet::from_iter(cards.flat_map(relevant_replicas));
+        let (mut items, mut captions, mut since) = (Vec::new(), Vec::new(), 0);
+        for (index, step) in steps.iter().enumerate() {
+            let (age, now) = ((steps.len() - 1 - index) as u64 * INTERVAL, step.view.now);
+            let states = step.items(&shown, index as u64 * INTERVAL).into_iter();
+            items.extend(states.map(|item| PastItem {
+                age: age + MARGIN,
+                item,
+            }));
+            // An action follows the tick at its time, so only the final step includes its own time.
+            let until = now + u64::from(age == 0);
+            let actions = self
+                .actions
+                .iter()
+                .filter(|(at, _)| (since..until).contains(at));
+            let lines = actions.map(|(at, action)| format!("{} ms: {action:?}\n", at / 1_000));
+            captions.push(Caption {
+                age,
+                text: format!(
+                    "Step {} of {}: the replicas of group {group} at {} ms",
+                    index + 1,
+                    steps.len(),
+                    now / 1_000
+                ),
+                input: lines.collect(),
+                output: placement(&step.map),
+                stderr: String::new(),
+            });
+            since = now;
+        }
+        Some(ClusterPast {
+            past: VERSION,
+            cluster: "0".into(),
+            taken: 0,
+            items,
+            check: Some(FailedCheck {
+                rule: String::new(),
+                headline: format!(
+                    "Simulation failed: profile {}, seed {}.",
+                    self.profile.name, self.seed
+                ),
+                detail,
+                lesson: None,
+                captions,
+            }),
+        })
+    }
+
+    /// The last ticks in which the group or the range map changed, and the final state.
+    fn last_steps(&self, group: u32) -> VecDeque<Step> {
+        let mut steps = VecDeque::<Step>::new();
+        let outcome = self.run_with(&mut |cluster| {
+            let is_new = |step: &Step| steps.back().is_none_or(|last| last.differs_from(step));
+            let step = Step::of(cluster, group).filter(is_new);
+            steps.extend(step);
+            if steps.len() == MAX_STEPS {
+                steps.pop_front();
+            }
+        });
+        // After a panic, the cluster may be too inconsistent to read.
+        if let Ok(Some(last)) = catch_panic(|| Step::of(&outcome.cluster, group)) {
+            steps.retain(|step| step.view.now < last.view.now);
+            steps.push_back(last);
+        }
+        steps
+    }
+}
+
+struct Step {
+    view: ClusterView,
+    map: RangeMap,
+}
+
+impl Step {
+    fn of(cluster: &Cluster, group: u32) -> Option<Step> {
+        cluster.groups().contains(&group).then(|| Step {
+            view: cluster.world(group).view(cluster.now()),
+            map: cluster.map().clone(),
+        })
+    }
+
+    fn differs_from(&self, other: &Step) -> bool {
+        let state = |card: &NodeCard| {
+            let node = card.view.as_ref();
+            (
+                card.condition,
+                node.map(|it| (it.role, it.term, it.log.last, it.commit)),
+            )
+        };
+        let (ours, theirs) = (&self.view, &other.view);
+        self.map.generation != other.map.generation
+            || ours.cuts != theirs.cuts
+            || ours
+                .nodes
+                .iter()
+                .map(state)
+                .ne(theirs.nodes.iter().map(state))
+    }
+
+    /// What live nodes in this state would report at the playback time `clock`.
+    fn items(&self, shown: &BTreeSet<u64>, clock: u64) -> Vec<FromSupervisor> {
+        let (mut items, mut nodes) = (Vec::new(), Vec::new());
+        for card in self.view.nodes.iter().filter(|it| shown.contains(&it.id)) {
+            let node = card.id;
+            let cuts = self.view.cuts.iter().filter(|cut| cut.0 == node);
+            let to = cuts.map(|cut| cut.1).collect();
+            let view = card.view.clone().map(|mut view| {
+                // Timers would run at the speed of playback.
+                (view.election, view.heartbeat, view.check_quorum) = (None, None, None);
+                (view.lease, view.quiet, view.clock) = (None, None, clock);
+                ReportKind::View(Box::new(view))
+            });
+            for kind in view.into_iter().chain([ReportKind::Cuts { to }]) {
+                items.push(FromSupervisor::Node(Box::new(Report {
+                    node,
+                    boot: 0,
+                    number: 0,
+                    clock,
+                    kind,
+                })));
+            }
+            nodes.push(ProcessView {
+                node,
+                condition: card.condition,
+                pid: None,
+                url: String::new(),
+            });
+        }
+        items.insert(
+            0,
+            FromSupervisor::Processes {
+                nodes,
+                chaos: false,
+            },
+        );
+        items
+    }
+}
+
+/// A running replica and its voters. This leaves out the replicas that were removed long ago.
+fn relevant_replicas(card: &NodeCard) -> Vec<u64> {
+    match &card.view {
+        Some(view) if card.condition != NodeCondition::Crashed => {
+            [&view.voters[..], &[card.id]].concat()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The first `group N` in a violation.
+fn named_group(violation: &str) -> Option<u32> {
+    let number = |rest: &str| {
+        rest.split(|c: char| !c.is_ascii_digit())
+            .next()?
+            .parse()
+            .ok()
+    };
+    violation.split("group ").skip(1).find_map(number)
+}
+
+fn placement(map: &RangeMap) -> String {
+    let mut text = "group 0: main\n".to_string();
+    for range in map.groups() {
+        let replicas = range
+            .replicas
+            .iter()
+            .map(|it| format!("S{} on node {}", it.id, it.node));
+        let replicas = Vec::from_iter(replicas).join(", ");
+        text += &format!(
+            "group {}: {} ({}..{}), {replicas}\n",
+            range.group, range.name, range.from, range.to
+        );
+    }
+    if let Some(state) = &map.hand_over {
+        text += &format!(
+            "migration from group {} to {}: {:?}",
+            state.source, state.target, state.phase
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violation_selects_its_group() {
+        assert_eq!(named_group("Log matching in group 12: group 3"), Some(12));
+        assert_eq!(named_group("a group is stuck: { group: 4 }"), None);
+    }
+
+    #[test]
+    fn a_failure_is_recorded_with_its_actions_and_states() {
+        let text = "profile ranges\nseed 1\nat 1000ms Crash 2\nheal 1500ms";
+        let mut script: Script = text.parse().unwrap();
+        assert!(script.recording().is_none());
+        script.expected.push("migrations.aborted".into());
+        let past = script.recording().unwrap();
+        let check = past.check.unwrap();
+        assert!(check.detail.contains("migrations.aborted"));
+        let crash = check
+            .captions
+            .iter()
+            .find(|it| it.input == "1000 ms: Crash(2)\n");
+        let age = crash.unwrap().age + MARGIN;
+        let item = &past.items.iter().find(|it| it.age == age).unwrap().item;
+        assert!(
+            matches!(item, FromSupervisor::Processes { nodes, .. } if nodes[1].condition == NodeCondition::Crashed)
+        );
+    }
+}
