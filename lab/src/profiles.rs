@@ -8,6 +8,7 @@ pub(crate) mod clusters;
 use crate::plugins::backups::Backups;
 use crate::plugins::bootstrap::{self, Bootstrap};
 use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
+use crate::plugins::faults::GrayFailures;
 use crate::plugins::leases::Leases;
 use crate::plugins::ledger::LedgerChecker;
 use crate::plugins::locks::Locks;
@@ -54,6 +55,8 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             BACKUPS.in_percent(75),
             MIGRATIONS.in_percent(90),
             PLACEMENT.in_percent(60),
+            plugin("clock-drift", |seed| Box::new(faults::clock_drift(seed))).in_percent(50),
+            plugin("gray-failures", |seed| Box::new(GrayFailures::new(seed))).in_percent(40),
             OUTAGES.in_percent(90),
             QUORUM_LOSS.in_percent(60),
         ],

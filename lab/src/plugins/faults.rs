@@ -1,7 +1,13 @@
 //! Random machine and network faults.
 
 use super::schedule::{Choice, Picker, Schedule};
-use raftwerk_sim::ranges::Event;
+use crate::runner::{Context, Plugin};
+use raftwerk_sim::Intervention::{Clog, Cut, Restore, ResumeDisk, RunClock, StallDisk, Unclog};
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::{Intervention, Purpose, Stream};
+
+/// The bound on clock drift that all nodes are configured with.
+pub const DRIFT_PPM: u32 = 50_000;
 
 /// Crashes, pauses, partitions and power failures of the whole cluster.
 pub fn outages(seed: u64) -> Schedule {
@@ -24,4 +30,53 @@ fn repairs(pick: &mut Picker) -> Vec<Event> {
     let starts = pick.cluster.nodes().map(|(id, _)| Event::Start(id));
     let all = starts.chain([Event::CutOff(Vec::new())]);
     all.filter(|_| pick.rng.below(3) == 0).collect()
+}
+
+/// Runs clocks at either end of the drift bound.
+pub fn clock_drift(seed: u64) -> Schedule {
+    let drift: Choice = (30, |pick| {
+        let rate = 1_000_000 - DRIFT_PPM + 2 * DRIFT_PPM * pick.rng.below(2) as u32;
+        vec![Event::Machine(RunClock {
+            node: pick.node(),
+            rate,
+        })]
+    });
+    Schedule::new(seed, 4, &[drift], &[])
+}
+
+/// Faults that leave a machine partly working: one-way cuts, congested links and stalled disks.
+pub struct GrayFailures {
+    /// The actions that end the current faults, with their times.
+    repairs: Vec<(u64, Intervention)>,
+    rng: Stream,
+}
+
+impl GrayFailures {
+    pub fn new(seed: u64) -> GrayFailures {
+        GrayFailures {
+            repairs: Vec::new(),
+            rng: Stream::new(seed, Purpose::Ranges, 99),
+        }
+    }
+}
+
+impl Plugin for GrayFailures {
+    fn actions(&mut self, cx: &Context) -> Vec<Event> {
+        let (rng, cluster) = (&mut self.rng, &cx.cluster);
+        let due = self.repairs.extract_if(.., |(at, _)| *at <= cluster.now());
+        let mut actions = Vec::from_iter(due.map(|(_, repair)| Event::Machine(repair)));
+        if rng.below(60) == 0 {
+            let mut pick = Picker { rng, cluster };
+            let (from, to) = (pick.node(), pick.node());
+            let (fault, repair) = match pick.rng.below(3) {
+                0 => (Cut { from, to }, Restore { from, to }),
+                1 => (Clog { from, to }, Unclog { from, to }),
+                _ => (StallDisk(from), ResumeDisk(from)),
+            };
+            self.repairs
+                .push((cluster.now() + pick.rng.within(TICK, 2_000_000), repair));
+            actions.push(Event::Machine(fault));
+        }
+        actions
+    }
 }

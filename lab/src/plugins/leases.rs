@@ -4,6 +4,7 @@
 //! acknowledged once `main` has logged it, even if other groups are unavailable. No copy may then be missing
 //! until the TTL has passed. No renewal may succeed after expiry, and a revocation must delete every key.
 
+use super::faults::DRIFT_PPM;
 use super::ledger::Ledger;
 use crate::runner::{Context, Phase, Plugin};
 use crate::service::on_ranges::await_expiry;
@@ -16,8 +17,8 @@ use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
 const CLIENTS: [Habit; 3] = [Habit::Steady, Habit::Revoking, Habit::Stalling];
 const SECONDS: u64 = 1;
-/// A call begins at the time of its world's last event, which may be this long before the cluster's time.
-const EARLIER: u64 = 100_000;
+/// The TTL as the fastest clock measures it, in microseconds.
+const SHORTEST_TTL: u64 = SECONDS * (1_000_000 - DRIFT_PPM as u64);
 /// How long a client waits for a reply.
 const TIMEOUT: u64 = 300_000;
 
@@ -144,7 +145,7 @@ impl Plugin for Leases {
 
 impl Client {
     fn choose(&mut self, cluster: &Cluster, number: u64, habit: Habit, rng: &mut Stream) {
-        self.sent = cluster.now().saturating_sub(EARLIER);
+        self.sent = cluster.now();
         if !self.is_at_home(cluster) {
             self.home = self
                 .keys
@@ -195,7 +196,7 @@ impl Client {
                 read(search, Subject::Renewal(lease))
             }
             Some(Step::LogRenewal(search, _)) => {
-                self.sent = cluster.now().saturating_sub(EARLIER);
+                self.sent = cluster.now();
                 (0, write(shared(LeaseStep::Renew, search.lease())))
             }
             Some(Step::Renew(search, _) | Step::Find(search, _)) => read(search, Subject::Store),
@@ -318,9 +319,7 @@ impl Client {
         {
             return Err(format!("lease {} is renewed after its end", self.lease));
         }
-        ledger
-            .promised
-            .insert(self.lease, self.sent + SECONDS * 1_000_000);
+        ledger.promised.insert(self.lease, self.sent + SHORTEST_TTL);
         Ok(())
     }
 

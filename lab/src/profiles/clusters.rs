@@ -1,7 +1,7 @@
 //! Random cluster configurations, and the openings that precede the random actions.
 
 use super::OpeningStep;
-use crate::plugins::CLIENTS;
+use crate::plugins::{CLIENTS, faults::DRIFT_PPM};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Purpose, Setup, Stream};
 use raftwerk_wire::ranges::RangeChange;
@@ -75,6 +75,7 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Cluster {
     let zones = [0, 0, 2, 3][rng.below(4) as usize];
     let mut setup = Setup::playground(sizes[rng.below(sizes.len() as u64) as usize], seed);
     (setup.clients, setup.as_server) = (CLIENTS, rng.below(100) < server_percent);
+    setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = rng.below(2) == 0;
     let mut rate = |most| (rng.below(2) * rng.below(most)) as u32;
     setup.network.loss_per_million = rate(100_000);
