@@ -8,8 +8,7 @@
 //! | `profiles` | what a run contains                                              |
 //! | `runner`   | runs a cluster with plug-ins; scripts and shrinking              |
 //! | `plugins`  | workloads, faults and checkers for clusters                      |
-//! | `courses`  | single-group profiles                                            |
-//! | `storm`    | runs a single group under the history and trace checkers         |
+//! | `group_run`| runs a single group under the history and trace checkers         |
 //! | `service`  | clients that use leases, locks, lists and watches                |
 //! | `linear`   | the linearizability checker                                      |
 //! | `refine`   | validates traces against Figure 2 of the paper                   |
@@ -18,9 +17,9 @@
 //! | `figures`  | the paper's own experiment: time without a leader                |
 //! | `sabotage` | how each rule of the core is broken, and which check must notice |
 
-mod courses;
 pub mod explore;
 pub mod figures;
+mod group_run;
 pub mod linear;
 mod plugins;
 pub mod profiles;
@@ -30,8 +29,7 @@ pub mod runner;
 pub mod sabotage;
 pub mod scenario;
 mod service;
-mod storm;
 
-pub use courses::{COURSES, Course};
+pub use group_run::{CheckOptions, Checked, Report, replay, run_setup, run_world};
 pub use plugins::readers::Readers;
-pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};
+pub use profiles::groups::{GROUP_PROFILES, GroupProfile};

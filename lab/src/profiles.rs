@@ -4,6 +4,7 @@
 //! implement [`Plugin`] and add a line to a list below. Plug-ins run in list order.
 
 pub(crate) mod clusters;
+pub(crate) mod groups;
 
 use crate::plugins::backups::Backups;
 use crate::plugins::bootstrap::{self, Bootstrap};
@@ -21,7 +22,7 @@ use crate::plugins::wal::{self, RealWal};
 use crate::plugins::{faults, operator};
 use crate::runner::{Counters, Plugin};
 use crate::service::{on_ranges::RangeClients, witness::Watches};
-use crate::{COURSES, Course, Effort};
+use crate::{CheckOptions, GROUP_PROFILES, GroupProfile};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Purpose, Stream};
 
@@ -207,7 +208,7 @@ impl PluginEntry {
 #[derive(Clone, Copy)]
 pub enum Profile {
     /// One Raft group. A failure shrinks to a playground link.
-    Group(&'static Course),
+    Group(&'static GroupProfile),
     /// Whole nodes with any number of groups. A failure shrinks to a script.
     Cluster(&'static ClusterProfile),
 }
@@ -216,7 +217,7 @@ impl Profile {
     /// All profiles.
     pub fn all() -> impl Iterator<Item = Profile> {
         let clusters = CLUSTER_PROFILES.iter().map(Profile::Cluster);
-        clusters.chain(COURSES.iter().map(Profile::Group))
+        clusters.chain(GROUP_PROFILES.iter().map(Profile::Group))
     }
 
     /// Looks up a profile.
@@ -225,7 +226,7 @@ impl Profile {
         let cluster = CLUSTER_PROFILES.iter().find(|it| it.name == name);
         cluster
             .map(Profile::Cluster)
-            .or(Course::named(name).map(Profile::Group))
+            .or(GroupProfile::named(name).map(Profile::Group))
     }
 
     /// The name for `--profile`.
@@ -252,7 +253,7 @@ pub fn run(name: &str, seed: u64) -> Result<Counters, String> {
             outcome.violation.map_or(Ok(outcome.counters), Err)
         }
         Profile::Group(profile) => {
-            let report = profile.judged(seed, DEFAULT_STEPS, &Effort::default());
+            let report = profile.run(seed, DEFAULT_STEPS, &CheckOptions::default());
             let violation = report
                 .violation
                 .map(|it| format!("{}: {}", it.check, it.detail));

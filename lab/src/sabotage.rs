@@ -7,9 +7,9 @@ mod lessons;
 pub mod manifest;
 pub mod page;
 
-use crate::courses::Course;
+use crate::GroupProfile;
+use crate::group_run::{CheckOptions, replay};
 use crate::runner::catch_panic;
-use crate::storm::{Effort, replay};
 pub use lessons::{Lesson, lessons};
 use raftwerk_core::{Rule, Switches};
 use raftwerk_kv::sabotage::{Guard, Patch, activate};
@@ -186,8 +186,8 @@ impl Mutant {
 
     /// The profile and a seed's setup, if the profile simulates a single group.
     #[must_use]
-    pub fn setup(&self, seed: u64) -> Option<(&'static Course, Setup)> {
-        let profile = Course::named(self.profile)?;
+    pub fn setup(&self, seed: u64) -> Option<(&'static GroupProfile, Setup)> {
+        let profile = GroupProfile::named(self.profile)?;
         let mut setup = (profile.setup)(seed);
         let nodes = match self.on_all_nodes {
             true => (1 << (setup.nodes + 1)) - 2,
@@ -252,7 +252,7 @@ impl Mutant {
         (profile.play)(&mut world, steps);
         let fails = |run: &Run| {
             let mut world = World::recorded(&run.setup, false);
-            let seen = replay(&mut world, run, &Effort::default()).violation?;
+            let seen = replay(&mut world, run, &CheckOptions::default()).violation?;
             (seen.check == self.check).then(|| Run::of(&world))
         };
         Some(shrink(&Run::of(&world), tries, &fails)?.run)

@@ -1,7 +1,7 @@
-//! Plays a scenario without a screen, as a golden test: every goal is checked, and both judges watch.
+//! Plays a scenario without a screen, as a golden test: every goal is checked, and both checkers watch.
 
+use crate::group_run::{CheckOptions, Checkers};
 use crate::linear::Limit;
-use crate::storm::{Effort, Judges};
 use raftwerk_sim::scenario::{Directive, File, Line, Player};
 use raftwerk_sim::{Watch, World};
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use std::sync::Arc;
 /// Most events of one scenario with all its forks.
 const MAX_EVENTS: u64 = 200_000;
 
-/// Every scenario is judged completely: its trace by the reference machine, and the answers of its
+/// Every scenario is checked completely: its trace by the reference machine, and the answers of its
 /// clients for linearizability.
-const EFFORT: Effort = Effort {
+const CHECKS: CheckOptions = CheckOptions {
     order: true,
     refine: true,
     limit: Limit::DEFAULT,
@@ -29,9 +29,9 @@ pub fn run(file: File) -> Result<String, (String, String)> {
     let title = file.text("en", "title").unwrap_or_default();
     let mut trace = vec![format!("{}: {title}", file.id)];
     let mut world = World::traced(&setup);
-    let mut judges = Judges::new(&world, &EFFORT);
-    judges.look(&mut world);
-    let played = play(&mut world, Player::new(file), &mut judges, &mut trace, "");
+    let mut checkers = Checkers::new(&world, &CHECKS);
+    checkers.look(&mut world);
+    let played = play(&mut world, Player::new(file), &mut checkers, &mut trace, "");
     let trace = trace.join("\n") + "\n";
     match played {
         Ok(()) => Ok(trace),
@@ -42,7 +42,7 @@ pub fn run(file: File) -> Result<String, (String, String)> {
 fn play(
     world: &mut World,
     mut player: Player,
-    judges: &mut Judges,
+    checkers: &mut Checkers,
     trace: &mut Vec<String>,
     indent: &str,
 ) -> Result<(), String> {
@@ -63,20 +63,20 @@ fn play(
             Directive::Fork(fork) => {
                 trace.push(format!("{indent}-- fork {}", fork.name));
                 let branch = player.fork(&fork, world);
-                let (mut copy, mut seen) = (world.clone(), judges.clone());
+                let (mut copy, mut seen) = (world.clone(), checkers.clone());
                 play(&mut copy, branch, &mut seen, trace, &format!("{indent}  "))
                     .map_err(|why| format!("fork {:?}, {why}", fork.name))?;
                 trace.push(format!("{indent}-- end of fork {}", fork.name));
             }
             Directive::End => break,
         }
-        judges.look(world);
+        checkers.look(world);
         holds(world, step)?;
         if world.events() > MAX_EVENTS {
             return Err(format!("step {step}: more than {MAX_EVENTS} events"));
         }
     }
-    judges.verdict(world);
+    checkers.verdict(world);
     holds(world, player.step())
 }
 

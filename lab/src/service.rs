@@ -39,7 +39,7 @@ mod watchers;
 pub(crate) mod witness;
 mod writers;
 
-use crate::storm::{rage, settle};
+use crate::group_run::{heal_and_check, run_fault_phase};
 use commands::Commands;
 use hints::Hints;
 use leases::LeaseJudge;
@@ -110,9 +110,9 @@ impl Clients {
 
     fn play(&mut self, world: &mut World, steps: u64) {
         world.run_processes();
-        rage(world, steps, self);
+        run_fault_phase(world, steps, self);
         self.rest(world);
-        settle(world, self);
+        heal_and_check(world, self);
         if world.violation().is_none() {
             abandoned::play(world, self);
         }

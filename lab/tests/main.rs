@@ -1,9 +1,10 @@
 //! The tests of the laboratory, in one program, so that they are compiled once and run in parallel.
 //! `cargo test -p raftwerk-lab scenarios::` runs those of one file.
 
+mod cli;
 mod clocks;
-mod courses;
 mod explore;
+mod group_profiles;
 mod late_yes;
 mod linear;
 mod profiles;
@@ -13,5 +14,4 @@ mod sabotage;
 mod scenarios;
 mod scripts;
 mod shrink;
-mod storm;
 mod transactions;

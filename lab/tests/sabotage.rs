@@ -5,7 +5,7 @@
 use crate::late_yes;
 use raftwerk_core::Rule;
 use raftwerk_lab::explore::{Scope, explore, scopes};
-use raftwerk_lab::{Effort, replay};
+use raftwerk_lab::{CheckOptions, replay};
 use raftwerk_sim::{Run, Sabotage, World};
 use std::process::{Command, Output};
 
@@ -49,7 +49,7 @@ fn a_link_opens_the_run_without_the_rule() {
     let claim = run.claim.clone().expect("it says what it comes to");
     assert_eq!(claim.check, "Elected by a majority");
     let mut world = World::recorded(&run.setup, false);
-    let seen = replay(&mut world, &run, &Effort::default())
+    let seen = replay(&mut world, &run, &CheckOptions::default())
         .violation
         .unwrap();
     assert_eq!((seen.check, seen.detail), (&*claim.check, claim.detail));
@@ -58,7 +58,7 @@ fn a_link_opens_the_run_without_the_rule() {
     let mut kept = run.clone();
     kept.setup.sabotage = None;
     let mut world = World::recorded(&kept.setup, false);
-    let seen = replay(&mut world, &kept, &Effort::default()).violation;
+    let seen = replay(&mut world, &kept, &CheckOptions::default()).violation;
     assert_eq!(seen.map(|seen| seen.detail), None);
 }
 

@@ -1,32 +1,32 @@
-//! A failing storm becomes a few interventions that fail in the same way, in a word that a page can
+//! A failing run becomes a few interventions that fail in the same way, in a word that a page can
 //! open. What it opens ends in the same state with the same violation.
 
-use raftwerk_lab::{Effort, replay};
+use raftwerk_lab::{CheckOptions, replay};
 use raftwerk_sim::{History, Intervention, Run, Setup, SmallerRun, World, shrink};
 
 const STEPS: u64 = 20_000;
 
-fn effort(check: &str) -> Effort {
-    Effort {
+fn checks(check: &str) -> CheckOptions {
+    CheckOptions {
         order: check == "Linearizable history",
         refine: check == "Refinement of Figure 2",
-        ..Effort::default()
+        ..CheckOptions::default()
     }
 }
 
 /// The interventions that really happened, if this check fails in the run.
 fn again(run: &Run, check: &str) -> Option<Run> {
-    let effort = effort(check);
-    let mut world = World::recorded(&run.setup, effort.refine);
-    let report = replay(&mut world, run, &effort);
+    let checks = checks(check);
+    let mut world = World::recorded(&run.setup, checks.refine);
+    let report = replay(&mut world, run, &checks);
     let same = report.violation.is_some_and(|seen| seen.check == check);
     same.then(|| Run::of(&world))
 }
 
 fn shrunk(setup: &Setup, most: u64) -> (Run, SmallerRun) {
     let mut world = World::recorded(setup, false);
-    let effort = Effort::default();
-    let report = raftwerk_lab::storm_in(&mut world, STEPS, &effort);
+    let checks = CheckOptions::default();
+    let report = raftwerk_lab::run_world(&mut world, STEPS, &checks);
     let violation = report.violation.expect("this storm fails");
     let whole = Run::of(&world);
     let shrunk = shrink(&whole, most, &|run| again(run, violation.check));
@@ -59,12 +59,12 @@ fn what_was_done_by_dice_can_be_done_by_hand() {
     let (mut faults, mut asked) = (0, 0);
     for seed in 0..60 {
         let mut world = World::recorded(&Setup::storm(seed), false);
-        let effort = Effort::default();
-        let report = raftwerk_lab::storm_in(&mut world, 3_000, &effort);
+        let checks = CheckOptions::default();
+        let report = raftwerk_lab::run_world(&mut world, 3_000, &checks);
         assert_eq!(report.violation, None);
         let run = Run::of(&world);
         let mut same = World::recorded(&run.setup, false);
-        let second = replay(&mut same, &run, &effort);
+        let second = replay(&mut same, &run, &checks);
         let counts = |report: &raftwerk_lab::Report| {
             let counts = report.counts;
             (
@@ -132,7 +132,7 @@ mod broken_rules {
             let setup = |seed| mutant.setup(seed).expect("a single group").1;
             let fails = |seed: &u64| {
                 let mut world = raftwerk_sim::World::new(&setup(*seed));
-                let report = raftwerk_lab::storm_in(&mut world, STEPS, &Effort::default());
+                let report = raftwerk_lab::run_world(&mut world, STEPS, &CheckOptions::default());
                 report.violation.is_some()
             };
             let seed = (0..50).find(fails).expect("some seed shows it");

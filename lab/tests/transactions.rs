@@ -1,7 +1,7 @@
-//! Storms in which clients compare in transactions, so that the stores keep versions, and their
+//! Runs in which clients compare in transactions, so that the stores keep versions, and their
 //! snapshots, too.
 
-use raftwerk_lab::{Effort, storm_of};
+use raftwerk_lab::{CheckOptions, run_setup};
 use raftwerk_sim::Setup;
 
 #[test]
@@ -11,7 +11,7 @@ fn transactions_are_linearizable_in_storms() {
         let mut setup = Setup::storm(seed);
         setup.workload.transactions = true;
         setup.workload.compare = 8;
-        let report = storm_of(&setup, 6_000, &Effort::default());
+        let report = run_setup(&setup, 6_000, &CheckOptions::default());
         assert_eq!(report.violation, None, "seed {seed}");
         assert!(report.counts.commits > 0, "seed {seed}");
         installed += report.counts.installs;
@@ -26,6 +26,6 @@ fn a_change_of_members_ends_in_time_though_only_a_disk_reports() {
     let mut setup = Setup::storm(371);
     setup.workload.transactions = true;
     setup.workload.compare = 8;
-    let report = storm_of(&setup, 10_000, &Effort::default());
+    let report = run_setup(&setup, 10_000, &CheckOptions::default());
     assert_eq!(report.violation, None);
 }

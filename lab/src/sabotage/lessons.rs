@@ -2,7 +2,7 @@
 //! check that it is about, and the event at which that check fails.
 //!
 //! A scenario is scripted message by message, with one delay for all messages and one for all
-//! writes. It meets what a storm may meet, and nothing else, so all checks that fail in it are
+//! writes. It meets what a run may meet, and nothing else, so all checks that fail in it are
 //! known. Some fail besides the named one, and the row says why: either they check how a promise is
 //! kept, and so notice the cause earlier, or they see the same harm in another form. With the rule
 //! kept no check fails; most scenarios cannot reach their end then.

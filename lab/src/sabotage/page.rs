@@ -1,7 +1,7 @@
 //! Renders the manifest and the lessons as `lab/SABOTAGE.md`.
 
 use super::{Lesson, Mutant, lessons, manifest};
-use crate::courses::COURSES;
+use crate::GROUP_PROFILES;
 use crate::profiles::CLUSTER_PROFILES;
 use raftwerk_sim::statements;
 use std::collections::BTreeSet;
@@ -73,7 +73,7 @@ pub fn render(rows: &[Mutant]) -> String {
     page.extend(lessons().iter().map(lesson_row));
     page += "\n## Profiles\n\n";
     let clusters = CLUSTER_PROFILES.iter().map(|it| (it.name, it.about));
-    for (name, about) in clusters.chain(COURSES.iter().map(|it| (it.name, it.about))) {
+    for (name, about) in clusters.chain(GROUP_PROFILES.iter().map(|it| (it.name, it.about))) {
         let _ = writeln!(page, "- *{name}*: {about}");
     }
     page += "\n## Checks\n\n";

@@ -1,4 +1,4 @@
-//! Traces of storms with one change: a term, an index, a vote, a missing event. Most are rejected.
+//! Traces of runs with one change: a term, an index, a vote, a missing event. Most are rejected.
 //! Some cannot be, because other events say the same, or because no rule is about the changed
 //! number.
 
@@ -187,10 +187,10 @@ fn most_mutants_are_rejected() {
         let setup = Setup::storm(seed);
         let trace = trace(&mut World::traced(&setup), EVENTS);
         // No later event could contradict a change near the end.
-        let judged = &trace[..trace.len() - trace.len() / 5];
+        let checked = &trace[..trace.len() - trace.len() / 5];
         for (number, change) in CHANGES.iter().enumerate() {
             let instead = |(place, event)| (change.of)(event).map(|instead| (place, instead));
-            let places: Vec<_> = judged.iter().enumerate().filter_map(instead).collect();
+            let places: Vec<_> = checked.iter().enumerate().filter_map(instead).collect();
             let spread = (places.len() / PLACES).max(1);
             for (place, instead) in places.iter().step_by(spread) {
                 tried[number] += 1;

@@ -2,7 +2,7 @@
 
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Event, Kind, VoteRefusal};
-use raftwerk_lab::COURSES;
+use raftwerk_lab::GROUP_PROFILES;
 use raftwerk_lab::refine::{Machine, Rejection};
 use raftwerk_sim::{Intervention, Op, Setup, World};
 
@@ -21,7 +21,7 @@ fn hear(world: &World, trace: &mut Vec<Event>) {
 }
 
 /// A trace uses the world's time, but a promise lasts by the node's own clock. If these differ,
-/// only the judge inside a storm can judge promises.
+/// only the judge inside a run can judge promises.
 pub fn machine(setup: &Setup) -> Machine {
     let silence = setup.silence().filter(|_| !setup.faults.clocks.is_on());
     Machine::new(&setup.first_members()).with_silence(silence)
@@ -70,8 +70,10 @@ fn traces_of_storms_are_accepted() {
 /// With leases on, and nodes that restart and transfer leadership all the time.
 #[test]
 fn promises_of_silence_are_kept() {
-    let course = COURSES.iter().find(|course| course.name == "leases");
-    let setups = (0..).map(course.expect("there is one").setup);
+    let profile = GROUP_PROFILES
+        .iter()
+        .find(|profile| profile.name == "leases");
+    let setups = (0..).map(profile.expect("there is one").setup);
     let right = setups.filter(|setup| !setup.faults.clocks.is_on());
     let (mut silent, mut handed) = (0, 0);
     for setup in right.take(12) {

@@ -4,7 +4,7 @@
 //! validator. A checker is worth its time only if it catches something that a cheaper one misses.
 
 use crate::{Options, each};
-use raftwerk_lab::Effort;
+use raftwerk_lab::CheckOptions;
 use raftwerk_lab::sabotage::Mutant;
 use raftwerk_sim::World;
 use serde_json::{Value, json};
@@ -27,14 +27,14 @@ const CHECKERS: [(Checker, &str); 3] = [
 
 /// Whether this checker alone catches a mutant with this seed.
 fn catches(checker: Checker, mutant: &Mutant, seed: u64, steps: u64) -> bool {
-    let effort = Effort {
+    let checks = CheckOptions {
         order: checker == Checker::Linearizability,
         refine: checker == Checker::Trace,
-        ..Effort::default()
+        ..CheckOptions::default()
     };
     let (profile, setup) = mutant.setup(seed).expect("a single-group profile");
     let _active = mutant.activate();
-    let mut world = if effort.refine {
+    let mut world = if checks.refine {
         World::traced(&setup)
     } else {
         World::new(&setup)
@@ -43,7 +43,7 @@ fn catches(checker: Checker, mutant: &Mutant, seed: u64, steps: u64) -> bool {
         world.mute_checks();
     }
     // A core that stops itself was caught by no checker, but one may have failed before.
-    let play = AssertUnwindSafe(|| _ = profile.judged_in(&mut world, steps, &effort));
+    let play = AssertUnwindSafe(|| _ = profile.run_in(&mut world, steps, &checks));
     let _ = catch_unwind(play);
     world.violation().is_some()
 }

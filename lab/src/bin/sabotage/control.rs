@@ -1,19 +1,19 @@
-//! The control: with nothing broken, no check may fail in any course.
+//! The control: with nothing broken, no check may fail in any profile.
 
 use crate::{Options, each};
 use raftwerk_lab::runner::catch_panic;
-use raftwerk_lab::{Course, Effort};
+use raftwerk_lab::{CheckOptions, GroupProfile};
 use serde_json::{Value, json};
 
-/// Plays this many seeds of some courses, with the judges of a storm watching. Returns what fails,
+/// Plays this many seeds of some profiles, with the checkers of a run watching. Returns what fails,
 /// each with a command that reproduces it, shrinks it, and ends in a link.
-pub fn control(options: &Options, seeds: u64, courses: &[Course]) -> (Vec<String>, Value) {
-    let name = |course: &Course| course.name;
-    let wrong = each(courses, options.threads, name, |course, progress| {
+pub fn control(options: &Options, seeds: u64, profiles: &[GroupProfile]) -> (Vec<String>, Value) {
+    let name = |profile: &GroupProfile| profile.name;
+    let wrong = each(profiles, options.threads, name, |profile, progress| {
         let play = |seed| {
             progress(seed);
-            let what = wrong(course, seed, options.steps)?;
-            let (name, steps) = (course.name, options.steps);
+            let what = wrong(profile, seed, options.steps)?;
+            let (name, steps) = (profile.name, options.steps);
             let storm = "cargo run --release -p raftwerk-lab --bin storm --";
             Some([
                 format!("nothing is broken; {name}, seed {seed}: {what}"),
@@ -24,7 +24,7 @@ pub fn control(options: &Options, seeds: u64, courses: &[Course]) -> (Vec<String
     });
     let wrong = wrong.concat();
     let object = json!({
-        "courses": courses.len(),
+        "courses": profiles.len(),
         "seeds": seeds,
         "violations": wrong.len(),
     });
@@ -32,14 +32,14 @@ pub fn control(options: &Options, seeds: u64, courses: &[Course]) -> (Vec<String
 }
 
 /// What fails with one seed, or what could not be decided.
-fn wrong(course: &Course, seed: u64, steps: u64) -> Option<String> {
-    let effort = Effort {
+fn wrong(profile: &GroupProfile, seed: u64, steps: u64) -> Option<String> {
+    let checks = CheckOptions {
         refine: true,
-        ..Effort::default()
+        ..CheckOptions::default()
     };
-    match catch_panic(|| course.judged(seed, steps, &effort)) {
+    match catch_panic(|| profile.run(seed, steps, &checks)) {
         Err(why) => Some(format!("panic: {why}")),
-        Ok(report) => match (report.violation, report.judged.gave_up) {
+        Ok(report) => match (report.violation, report.checked.gave_up) {
             (Some(violation), _) => Some(format!("{}: {}", violation.check, violation.detail)),
             (None, Some(why)) => Some(format!("the search for an order was cut off at {why}")),
             (None, None) => None,
@@ -63,15 +63,15 @@ mod tests {
 
     #[test]
     fn what_fails_is_reported_with_the_line_that_shows_it_again() {
-        let course = |name, setup| Course {
+        let profile = |name, setup| GroupProfile {
             name,
             about: "For a test.",
             setup,
             play: |world, steps| while world.events() < steps && world.step() {},
         };
         let options = Options::parse_from(["sabotage", "--steps", "4000", "--threads", "1"]);
-        let courses = [course("honest", Setup::storm), course("lying", lying)];
-        let (wrong, object) = control(&options, 6, &courses);
+        let profiles = [profile("honest", Setup::storm), profile("lying", lying)];
+        let (wrong, object) = control(&options, 6, &profiles);
         assert_eq!(object["violations"].as_u64(), Some(wrong.len() as u64 / 2));
         assert!(!wrong.is_empty());
         for lines in wrong.chunks(2) {

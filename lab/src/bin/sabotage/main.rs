@@ -5,7 +5,7 @@ mod control;
 mod search;
 
 use clap::{Args, Parser, value_parser};
-use raftwerk_lab::COURSES;
+use raftwerk_lab::GROUP_PROFILES;
 use raftwerk_lab::sabotage::{Lesson, Mutant, lessons, manifest, page};
 use raftwerk_sim::IN_ADDRESS;
 use search::Outcome;
@@ -120,7 +120,9 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let (errors, summary) = match options.mode {
         Mode { checkers: true, .. } => (Vec::new(), checkers::compare(&options)),
-        Mode { control: true, .. } => control::control(&options, options.max_seeds, &COURSES),
+        Mode { control: true, .. } => {
+            control::control(&options, options.max_seeds, &GROUP_PROFILES)
+        }
         _ => run(&options),
     };
     errors.iter().for_each(|line| println!("{line}"));
@@ -162,7 +164,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
             errors.push("lab/SABOTAGE.md is out of date; --mend writes it".into());
         }
         // The default profile has its own test step.
-        errors.extend(control::control(options, CONTROL_SEEDS, &COURSES[1..]).0);
+        errors.extend(control::control(options, CONTROL_SEEDS, &GROUP_PROFILES[1..]).0);
     }
     let mut summary = json!({ "rows": rows.len(), "wrong": errors.len() });
     if !options.mode.check {

@@ -2,7 +2,7 @@
 
 use crate::options::{COMMAND, Options};
 use raftwerk_lab::runner::catch_panic;
-use raftwerk_lab::{Course, Effort, Report, replay};
+use raftwerk_lab::{CheckOptions, GroupProfile, Report, replay};
 use raftwerk_sim::{
     Claim, History, IN_ADDRESS, PANIC, Recording, Run, Setup, SmallerRun, World, shrink,
 };
@@ -19,11 +19,11 @@ pub fn replay_run(text: &str) -> Result<ExitCode, String> {
         Ok(file) => Recording::from_file(&file)?.run(),
         Err(_) => Run::from_word(text)?,
     };
-    let effort = Effort {
+    let checks = CheckOptions {
         refine: true,
-        ..Effort::default()
+        ..CheckOptions::default()
     };
-    let done = replayed(&run, &effort);
+    let done = replayed(&run, &checks);
     let done = done.ok_or("This run panics at startup.")?;
     let done = with_state(done);
     describe(&done).iter().for_each(|line| println!("{line}"));
@@ -45,8 +45,12 @@ pub fn replay_run(text: &str) -> Result<ExitCode, String> {
 }
 
 /// Runs in a recorded world. The recording survives a panic, except for one at startup.
-fn play(setup: &Setup, effort: &Effort, how: impl FnOnce(&mut World) -> Report) -> Option<Run> {
-    let mut world = catch_panic(|| World::recorded(setup, effort.refine)).ok()?;
+fn play(
+    setup: &Setup,
+    checks: &CheckOptions,
+    how: impl FnOnce(&mut World) -> Report,
+) -> Option<Run> {
+    let mut world = catch_panic(|| World::recorded(setup, checks.refine)).ok()?;
     let failed = catch_panic(|| how(&mut world)).err();
     let mut run = Run::of(&world);
     if let (Some(detail), None) = (failed, &run.claim) {
@@ -61,8 +65,8 @@ fn play(setup: &Setup, effort: &Effort, how: impl FnOnce(&mut World) -> Report) 
 }
 
 /// The result of replaying a run.
-fn replayed(run: &Run, effort: &Effort) -> Option<Run> {
-    play(&run.setup, effort, |world| replay(world, run, effort))
+fn replayed(run: &Run, checks: &CheckOptions) -> Option<Run> {
+    play(&run.setup, checks, |world| replay(world, run, checks))
 }
 
 /// Adds the hash of the last state before a panic.
@@ -81,24 +85,24 @@ pub fn with_state(mut run: Run) -> Run {
 /// Describes a failing seed with a link, after shrinking it if requested.
 pub fn reproduction(
     options: &Options,
-    profile: &Course,
+    profile: &GroupProfile,
     seed: u64,
     check: &str,
     shrinks: bool,
 ) -> Vec<String> {
-    let effort = Effort {
+    let checks = CheckOptions {
         order: check == "Linearizable history",
         refine: check == "Refinement of Figure 2",
-        ..Effort::default()
+        ..CheckOptions::default()
     };
-    let whole = play(&(profile.setup)(seed), &effort, |world| {
-        profile.judged_in(world, options.steps, &effort)
+    let whole = play(&(profile.setup)(seed), &checks, |world| {
+        profile.run_in(world, options.steps, &checks)
     });
     let Some(whole) = whole else {
         return vec!["  no link: the run panics at startup".to_string()];
     };
     let fails = |run: &Run| {
-        let run = replayed(run, &effort)?;
+        let run = replayed(run, &checks)?;
         let same = run.claim.as_ref().is_some_and(|claim| claim.check == check);
         same.then_some(run)
     };
@@ -110,7 +114,7 @@ pub fn reproduction(
     let before = whole.deeds();
     let Some(SmallerRun { run, tries }) = again else {
         let label = "it does not fail when its faults are replayed as actions";
-        let by_hand = replayed(&whole, &effort).map_or(whole, with_state);
+        let by_hand = replayed(&whole, &checks).map_or(whole, with_state);
         return vec![link(&by_hand, label, &options.page)];
     };
     let run = with_state(run);

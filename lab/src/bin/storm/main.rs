@@ -56,7 +56,7 @@ fn search(options: &Options) -> ExitCode {
     let (mut last, mut has_failed) = (Total::default(), false);
     for batch in options.batches() {
         let mut total = run_batch(options, &batch, &|seed| match batch.profile {
-            Profile::Group(it) => it.judged(seed, options.steps, &options.effort(seed)),
+            Profile::Group(it) => it.run(seed, options.steps, &options.checks(seed)),
             Profile::Cluster(it) => scripts::summarize(it.run(seed)),
         });
         println!("{}", total.summary(&batch));

@@ -2,7 +2,7 @@
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, value_parser};
-use raftwerk_lab::Effort;
+use raftwerk_lab::CheckOptions;
 use raftwerk_lab::profiles::{DEFAULT_STEPS, Profile};
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -153,12 +153,12 @@ impl Options {
     }
 
     /// The checkers for a single-group seed.
-    pub fn effort(&self, seed: u64) -> Effort {
+    pub fn checks(&self, seed: u64) -> CheckOptions {
         let one_in = |number: u64| number > 0 && seed.is_multiple_of(number);
-        Effort {
+        CheckOptions {
             order: one_in(self.linearizability),
             refine: one_in(self.refine),
-            ..Effort::default()
+            ..CheckOptions::default()
         }
     }
 }

@@ -21,7 +21,7 @@ pub fn summarize(outcome: Outcome) -> Report {
     Report {
         seed: outcome.script.seed,
         counts,
-        stormy: counts,
+        before_healing: counts,
         time: cluster.now(),
         counters: outcome.counters,
         violation: outcome.violation.map(|detail| Violation {

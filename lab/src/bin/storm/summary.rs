@@ -28,7 +28,7 @@ pub struct Total {
     pub counters: Counters,
     pub counts: Counts,
     /// Commits before healing. Without any, the runs prove nothing.
-    pub stormy: u64,
+    pub before_healing: u64,
     pub time: u64,
     /// Injected faults by class.
     pub struck: FaultCounts,
@@ -37,7 +37,7 @@ pub struct Total {
     pub gave_up: Vec<(u64, String)>,
     /// Seeds whose traces were validated, and the events in those traces.
     pub refined: u64,
-    pub judged: u64,
+    pub checked: u64,
     pub failures: Vec<Failure>,
 }
 
@@ -69,14 +69,14 @@ impl Total {
 
     fn count(&mut self, seed: u64, report: &Report) {
         add_counts(&mut self.counts, report.counts);
-        self.stormy += report.stormy.commits;
+        self.before_healing += report.before_healing.commits;
         self.counters.merge(&report.counters);
         self.time += report.time;
         self.struck.add(&report.struck);
-        self.operations += report.judged.operations;
-        self.refined += u64::from(report.judged.events > 0);
-        self.judged += report.judged.events;
-        let gave_up = report.judged.gave_up.clone();
+        self.operations += report.checked.operations;
+        self.refined += u64::from(report.checked.events > 0);
+        self.checked += report.checked.events;
+        let gave_up = report.checked.gave_up.clone();
         self.gave_up.extend(gave_up.map(|why| (seed, why)));
     }
 
@@ -114,7 +114,7 @@ impl Total {
         }
         // `--steps 1 --migrations 1` is a way to skip the classic profile.
         let is_skipped = self.seeds == 0 || (options.steps == 1 && options.migrations > 0);
-        if self.failures.is_empty() && self.stormy == 0 && !is_skipped {
+        if self.failures.is_empty() && self.before_healing == 0 && !is_skipped {
             let message = "no run committed anything before healing; use more steps";
             lines.push(message.to_string());
         }
@@ -175,7 +175,7 @@ impl Total {
         if let Profile::Group(_) = batch.profile {
             lines.push(format!(
                 "  checked: {} operations for linearizability ({} inconclusive), {} trace events of {} seeds",
-                self.operations, self.gave_up.len(), self.judged, self.refined,
+                self.operations, self.gave_up.len(), self.checked, self.refined,
             ));
             let faults = self.struck.each().map(|(name, n)| format!("{name} {n}"));
             lines.push(format!("  faults: {}", Vec::from_iter(faults).join(", ")));
@@ -217,7 +217,7 @@ impl Total {
             "operations_ordered": self.operations,
             "searches_cut_off": self.gave_up.len(),
             "seeds_refined": self.refined,
-            "trace_events_judged": self.judged,
+            "trace_events_judged": self.checked,
             "faults": self.struck.each().collect::<BTreeMap<_, _>>(),
             "counters": self.counters.iter().collect::<BTreeMap<_, _>>(),
             "simulated_seconds": self.time / 1_000_000,
@@ -255,7 +255,7 @@ pub fn coverage(counters: &Counters) -> impl Iterator<Item = String> {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use raftwerk_lab::Judgement;
+    use raftwerk_lab::Checked;
     use raftwerk_sim::Violation;
 
     /// Options that shrink nothing.
@@ -293,16 +293,16 @@ pub mod tests {
     #[test]
     fn a_search_that_was_cut_off_is_no_violation_and_not_well() {
         let mut total = Total::default();
-        let judged = Judgement {
+        let checked = Checked {
             operations: 9,
             gave_up: Some("key k1, after 7 states".to_string()),
-            ..Judgement::default()
+            ..Checked::default()
         };
         let mut report = Report {
-            judged,
+            checked,
             ..Report::default()
         };
-        report.stormy.commits = 1;
+        report.before_healing.commits = 1;
         total.add(4, Ok(report.clone()));
         assert_eq!(total.findings(&options(), classic()), Vec::<String>::new());
         let message =

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::summary::tests::classic;
-use raftwerk_lab::Course;
+use raftwerk_lab::GroupProfile;
 use raftwerk_sim::{Claim, History, IN_ADDRESS, PANIC, Run, Setup, Violation, World};
 
 fn options(first: u64, seeds: u64) -> Options {
@@ -28,7 +28,7 @@ fn play(seed: u64) -> Report {
         violation,
         ..Report::default()
     };
-    (report.counts.events, report.stormy.commits) = (100, 1);
+    (report.counts.events, report.before_healing.commits) = (100, 1);
     report
 }
 
@@ -84,7 +84,7 @@ fn what_does_not_fail_again_by_hand_is_linked_all_the_same() {
 }
 
 /// Nothing is broken except the disks, which forget what they reported as synced.
-static LYING: Course = Course {
+static LYING: GroupProfile = GroupProfile {
     name: "lying",
     about: "For a test.",
     setup: |seed| {
@@ -106,7 +106,7 @@ fn every_failure_that_is_reported_has_a_link_and_the_first_is_made_smaller() {
         ..options(0, 8)
     };
     let mut total = run_batch(&options, &options.batches()[0], &|seed| {
-        LYING.judged(seed, options.steps, &options.effort(seed))
+        LYING.run(seed, options.steps, &options.checks(seed))
     });
     let printed = total.report(&options, Profile::Group(&LYING));
     let failed = total.failures.len();

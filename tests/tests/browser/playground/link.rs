@@ -1,19 +1,19 @@
-//! The link that a failing storm prints: the page opens it and stands at the event where the
+//! The link that a failing run prints: the page opens it and stands at the event where the
 //! check failed, in the state that the simulator was in; and a link that is damaged says so.
 
 use super::visit::opened_at;
 use anyhow::{Context, Result};
-use raftwerk_lab::{Effort, replay, storm_in};
+use raftwerk_lab::{CheckOptions, replay, run_world};
 use raftwerk_sim::{Claim, IN_ADDRESS, Run, Setup, World, shrink};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 
-/// A storm on disks that lie, which fails.
+/// A run on disks that lie, which fails.
 fn failing() -> Result<Run> {
     let mut setup = Setup::storm(4);
     setup.disk.lies = 8;
-    let effort = Effort::default();
+    let checks = CheckOptions::default();
     let mut world = World::recorded(&setup, false);
-    let report = storm_in(&mut world, 20_000, &effort);
+    let report = run_world(&mut world, 20_000, &checks);
     let check = report
         .violation
         .context("disks that lie are found out")?
@@ -21,7 +21,7 @@ fn failing() -> Result<Run> {
     // What dice did is done by hand, and less of it.
     let fails = |run: &Run| {
         let mut world = World::recorded(&run.setup, false);
-        let seen = replay(&mut world, run, &effort).violation?;
+        let seen = replay(&mut world, run, &checks).violation?;
         (seen.check == check).then(|| Run::of(&world))
     };
     let shrunk = shrink(&Run::of(&world), 300, &fails).context("it fails again")?;

@@ -3,8 +3,8 @@
 //! was taken (S10), an entry lost in a crash when nothing new is written (R11), a disk that lied
 //! (R5). And one that is common, but looks like any other election: a leadership transfer (E13).
 
-use super::calm::{act, idle, play, put, put_by, started, until};
-use crate::storm::Judges;
+use super::availability::{act, idle, play, put, put_by, started, until};
+use crate::group_run::Checkers;
 use raftwerk_core::Limits;
 use raftwerk_sim::{Intervention, Setup, World};
 
@@ -128,7 +128,7 @@ pub(super) fn lied(world: &mut World, _: u64) {
     act(world, Intervention::StallDisk(leader));
     world.let_disk_lie(node, 1);
     // Figure 2 assumes honest disks.
-    Judges::close_the_paper(world);
+    Checkers::stop_trace_validation(world);
     put(world, leader, "late");
     let timing = world.setup().timing;
     play(world, timing.heartbeat.0);

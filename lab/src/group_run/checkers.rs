@@ -1,10 +1,8 @@
-//! The judges that watch a storm from outside. They share nothing with the checks inside.
+//! Checkers that share no code with the simulator's invariants.
 //!
-//! One records the clients' operations and answers, and in the end checks them for linearizability
-//! ([`linear`](crate::linear), thesis 6.3). The other reads every trace event as it happens and
-//! decides whether Figure 2 of the paper allows it ([`refine`](crate::refine)). The linearizability
-//! check has a limit. If it is cut off, it has proved neither an error nor correctness, so it is
-//! counted separately and never passes: `storm` ends with status 1.
+//! One records client operations and checks them for [linearizability](crate::linear) (thesis 6.3). The other
+//! [validates](crate::refine) each trace event against Figure 2 of the paper. A linearizability search that
+//! reaches its limit is inconclusive, and the run does not pass.
 
 use crate::linear::{self, Limit, Recorder, Verdict};
 use crate::refine::Machine;
@@ -12,21 +10,21 @@ use raftwerk_sim::{Onlooker, Watch, World};
 use raftwerk_wire::view::show_bytes;
 use std::any::Any;
 
-/// How much the judges do for a storm.
+/// Selects the checkers for a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Effort {
+pub struct CheckOptions {
     /// Whether the answers are checked for linearizability.
     pub order: bool,
-    /// Whether the trace is judged, which takes about as long as the run itself.
+    /// Whether the trace is checked, which takes about as long as the run itself.
     pub refine: bool,
     /// Limit of the linearizability check.
     pub limit: Limit,
 }
 
-impl Default for Effort {
-    /// Checks linearizability; the trace is not judged.
-    fn default() -> Effort {
-        Effort {
+impl Default for CheckOptions {
+    /// Checks linearizability; the trace is not checked.
+    fn default() -> CheckOptions {
+        CheckOptions {
             order: true,
             refine: false,
             limit: Limit::DEFAULT,
@@ -34,9 +32,9 @@ impl Default for Effort {
     }
 }
 
-/// What the judges covered.
+/// What the checkers covered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Judgement {
+pub struct Checked {
     /// Operations of clients.
     pub operations: u64,
     /// Trace events that were allowed.
@@ -45,70 +43,69 @@ pub struct Judgement {
     pub gave_up: Option<String>,
 }
 
-/// All judges.
+/// All checkers.
 #[derive(Clone, Debug)]
-pub(crate) struct Judges {
+pub(crate) struct Checkers {
     recorder: Recorder,
     machine: Option<Machine>,
-    /// The last trace event that was judged.
+    /// The last trace event that was checked.
     seen: u64,
-    effort: Effort,
+    checks: CheckOptions,
 }
 
-impl Judges {
-    /// Judges of a world that has just begun; it must be traced if its trace is to be judged.
-    pub fn new(world: &World, effort: &Effort) -> Judges {
+impl Checkers {
+    /// Checkers of a world that has just begun; it must be traced if its trace is to be checked.
+    pub fn new(world: &World, checks: &CheckOptions) -> Checkers {
         let setup = world.setup();
         let machine = || Machine::new(&setup.first_members()).with_silence(setup.silence());
-        Judges {
+        Checkers {
             recorder: Recorder::default(),
-            machine: effort.refine.then(machine),
+            machine: checks.refine.then(machine),
             seen: 0,
-            effort: *effort,
+            checks: *checks,
         }
     }
 
-    /// From here on something happens that the paper rules out, so the reference machine of the
-    /// judges inside this world stops reading.
-    pub fn close_the_paper(world: &mut World) {
+    /// Stops trace validation, before a fault that the paper rules out.
+    pub fn stop_trace_validation(world: &mut World) {
         let onlooker = world.onlooker().map(|onlooker| onlooker as &mut dyn Any);
-        if let Some(judges) = onlooker.and_then(|onlooker| onlooker.downcast_mut::<Judges>()) {
-            judges.machine = None;
+        if let Some(checkers) = onlooker.and_then(|onlooker| onlooker.downcast_mut::<Checkers>()) {
+            checkers.machine = None;
         }
     }
 
     /// The end of the run: are the clients' answers linearizable?
-    pub fn verdict(&self, world: &mut World) -> Judgement {
-        let mut judged = Judgement {
+    pub fn verdict(&self, world: &mut World) -> Checked {
+        let mut checked = Checked {
             events: self.machine.as_ref().map_or(0, |m| m.accepted() as u64),
-            ..Judgement::default()
+            ..Checked::default()
         };
-        if world.violation().is_some() || !self.effort.order {
-            return judged;
+        if world.violation().is_some() || !self.checks.order {
+            return checked;
         }
         let history = self.recorder.history(world);
-        judged.operations = history.len() as u64;
-        match linear::check(&history, self.effort.limit) {
+        checked.operations = history.len() as u64;
+        match linear::check(&history, self.checks.limit) {
             Verdict::Linearizable => {}
             Verdict::Impossible(found) => world.report_history(found.to_string()),
             Verdict::GaveUp { key, states } => {
                 let key = show_bytes(&key);
-                judged.gave_up = Some(format!("key {key}, after {states} states"));
+                checked.gave_up = Some(format!("key {key}, after {states} states"));
             }
         }
-        judged
+        checked
     }
 }
 
-impl Onlooker for Judges {
+impl Onlooker for Checkers {
     fn copy(&self) -> Box<dyn Onlooker> {
         Box::new(self.clone())
     }
 }
 
-impl Watch for Judges {
+impl Watch for Checkers {
     fn look(&mut self, world: &mut World) {
-        if self.effort.order {
+        if self.checks.order {
             self.recorder.look(world);
         }
         let Some(machine) = &mut self.machine else {
@@ -140,24 +137,24 @@ mod tests {
     use super::*;
     use raftwerk_sim::Setup;
 
-    /// A storm whose trace is judged from an event on.
-    fn judged(limit: Limit, from: u64) -> (World, Judges) {
+    /// A run whose trace is checked from an event on.
+    fn checked(limit: Limit, from: u64) -> (World, Checkers) {
         let mut setup = Setup::storm(1);
         (setup.workload.read_leader, setup.workload.keys) = (5, 1);
         let mut world = World::traced(&setup);
-        let effort = Effort {
+        let checks = CheckOptions {
             order: true,
             refine: true,
             limit,
         };
-        let mut judges = Judges::new(&world, &effort);
-        judges.look(&mut world);
+        let mut checkers = Checkers::new(&world, &checks);
+        checkers.look(&mut world);
         while world.events() < 6_000 && world.violation().is_none() && world.step() {
             if world.events() >= from {
-                judges.look(&mut world);
+                checkers.look(&mut world);
             }
         }
-        (world, judges)
+        (world, checkers)
     }
 
     fn check(world: &World) -> Option<&'static str> {
@@ -166,17 +163,17 @@ mod tests {
 
     #[test]
     fn nothing_is_found_where_nothing_is_wrong() {
-        let (mut world, judges) = judged(Effort::default().limit, 0);
-        let judged = judges.verdict(&mut world);
-        assert_eq!((world.violation(), judged.gave_up), (None, None));
-        assert!(judged.operations > 50 && judged.events > 1_000);
+        let (mut world, checkers) = checked(CheckOptions::default().limit, 0);
+        let checked = checkers.verdict(&mut world);
+        assert_eq!((world.violation(), checked.gave_up), (None, None));
+        assert!(checked.operations > 50 && checked.events > 1_000);
     }
 
     #[test]
     fn a_read_that_misses_a_write_is_reported() {
-        let (mut world, mut judges) = judged(Effort::default().limit, 0);
-        judges.recorder.lose_last_read();
-        judges.verdict(&mut world);
+        let (mut world, mut checkers) = checked(CheckOptions::default().limit, 0);
+        checkers.recorder.lose_last_read();
+        checkers.verdict(&mut world);
         assert_eq!(check(&world), Some("Linearizable history"));
         let detail = &world.violation().unwrap().detail;
         assert!(detail.contains("read nothing"), "{detail}");
@@ -185,7 +182,7 @@ mod tests {
     /// Whoever missed the election cannot explain what its winner does.
     #[test]
     fn an_event_that_may_not_happen_is_reported() {
-        let (world, _) = judged(Effort::default().limit, 3_000);
+        let (world, _) = checked(CheckOptions::default().limit, 3_000);
         assert_eq!(check(&world), Some("Refinement of Figure 2"));
         let detail = &world.violation().unwrap().detail;
         assert!(detail.contains("(P"), "{detail}");
@@ -194,9 +191,9 @@ mod tests {
     #[test]
     fn a_search_that_is_cut_off_is_no_verdict() {
         let (states, bytes) = (1, 1 << 20);
-        let (mut world, judges) = judged(Limit { states, bytes }, 0);
-        let judged = judges.verdict(&mut world);
+        let (mut world, checkers) = checked(Limit { states, bytes }, 0);
+        let checked = checkers.verdict(&mut world);
         assert_eq!(world.violation(), None);
-        assert!(judged.gave_up.unwrap().starts_with("key k1, after "));
+        assert!(checked.gave_up.unwrap().starts_with("key k1, after "));
     }
 }

@@ -37,23 +37,23 @@ fn one_seed_runs_alone() {
     assert_eq!(last["seeds_refined"], 0);
 }
 
-/// Every course can be played like the storm, with the same judges.
+/// The history and trace checkers run with every single-group profile.
 #[test]
 fn courses_are_played_and_judged() {
-    for course in &raftwerk_lab::COURSES {
+    for profile in &raftwerk_lab::GROUP_PROFILES {
         let steps = ["--steps", "3000", "--json"];
-        let words = ["--course", course.name, "--seeds", "2"];
+        let words = ["--course", profile.name, "--seeds", "2"];
         let output = storm(&[&words[..], &steps].concat());
         let message = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{}: {message}", course.name);
+        assert!(output.status.success(), "{}: {message}", profile.name);
         let last: serde_json::Value =
             serde_json::from_str(message.lines().last().unwrap()).unwrap();
         // Figure 2 does not hold on a disk that lies.
-        let is_outside = course.name == "lied";
+        let is_outside = profile.name == "lied";
         let read = if is_outside { 0 } else { 2 };
-        assert_eq!(last["seeds_refined"], read, "{}", course.name);
-        let idle = course.name == "deaf";
-        assert_eq!(last["operations_ordered"] == 0, idle, "{}", course.name);
+        assert_eq!(last["seeds_refined"], read, "{}", profile.name);
+        let idle = profile.name == "deaf";
+        assert_eq!(last["operations_ordered"] == 0, idle, "{}", profile.name);
     }
 }
 

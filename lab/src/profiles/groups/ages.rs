@@ -4,7 +4,7 @@
 //! new half alone could confirm a leader, the old leader would report a state as younger than it
 //! is.
 
-use super::calm::{act, idle, play, put, started, until};
+use super::availability::{act, idle, play, put, started, until};
 use raftwerk_core::{Span, Timing};
 use raftwerk_sim::{Intervention, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;

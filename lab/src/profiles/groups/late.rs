@@ -2,15 +2,15 @@
 //! of a transfer that is over (E13), an append with a hole (R7), a term that no node can have
 //! reached (E18).
 //!
-//! Each course has one such message in a calm world, so whatever follows is due to one missing
+//! Each profile has one such message in a fault-free world, so whatever follows is due to one missing
 //! rule.
 
-use super::calm::{act, idle, play, put, started, stays, until};
+use super::availability::{act, idle, play, put, started, stays, until};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{AppendResult, Body, Entry, Message, NodeId, Term};
 use raftwerk_sim::{Intervention, Setup, World};
 
-/// A calm world with a client that writes nothing by itself.
+/// A fault-free world with a client that writes nothing by itself.
 pub(super) fn setup(seed: u64) -> Setup {
     Setup {
         clients: 1,

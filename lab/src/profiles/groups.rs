@@ -1,23 +1,24 @@
-//! Courses: ways to look for violations, each a world drawn from a seed and a plan for its run.
+//! Single-group profiles: a setup derived from a seed, and a function that runs it.
 //!
-//! The storm is one of them. The others cover what a storm reaches too rarely, or not at all. None
-//! may find a violation while every rule of the core is kept.
+//! `classic` injects random faults. The others cover situations that it reaches rarely or never.
 
 mod ages;
-mod calm;
+mod availability;
 mod commit_notice;
 mod hard;
 mod late;
 
+use crate::group_run::{
+    CheckOptions, Checkers, Report, heal_and_check, report, run_fault_phase, run_world,
+};
 use crate::service;
-use crate::storm::{Effort, Judges, Report, rage, report, settle, storm_in};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
 use std::any::Any;
 
-/// A way to look for violations.
+/// A profile that simulates one Raft group.
 #[derive(Debug)]
-pub struct Course {
-    /// Its name.
+pub struct GroupProfile {
+    /// The name for `--profile`.
     pub name: &'static str,
     /// What it does, in one sentence.
     pub about: &'static str,
@@ -27,129 +28,129 @@ pub struct Course {
     pub play: fn(&mut World, u64),
 }
 
-/// All of them.
-pub static COURSES: [Course; 20] = [
-    Course {
+/// All single-group profiles.
+pub static GROUP_PROFILES: [GroupProfile; 20] = [
+    GroupProfile {
         name: "classic",
         about: "A random cluster under random faults, followed by healing and a liveness check.",
         setup: Setup::storm,
         play: random,
     },
-    Course {
+    GroupProfile {
         name: "reads",
         about: "Clients read and write while leaders are paused, partitioned and asked to change \
                 the membership.",
         setup: reads,
         play: random,
     },
-    Course {
+    GroupProfile {
         name: "leases",
         about: "Like `reads`, with lease reads and restarts.",
         setup: leases,
         play: random,
     },
-    Course {
+    GroupProfile {
         name: "return",
         about: "An isolated follower reconnects. The leader must not change.",
-        setup: calm::setup,
-        play: calm::comes_back,
+        setup: availability::setup,
+        play: availability::comes_back,
     },
-    Course {
+    GroupProfile {
         name: "deaf",
         about: "A follower in an idle cluster stops receiving messages. The leader must not \
                 change.",
-        setup: calm::idle,
-        play: calm::is_deaf,
+        setup: availability::idle,
+        play: availability::is_deaf,
     },
-    Course {
+    GroupProfile {
         name: "aside",
         about: "The leader is partitioned with a minority. It must step down, and another node \
                 must be elected.",
-        setup: calm::setup,
-        play: calm::is_aside,
+        setup: availability::setup,
+        play: availability::is_aside,
     },
-    Course {
+    GroupProfile {
         name: "told",
         about: "A commit notification arrives before its entry. The entry must be applied on \
                 arrival.",
         setup: commit_notice::setup,
         play: commit_notice::play,
     },
-    Course {
+    GroupProfile {
         name: "late-answer",
         about: "A response arrives after the leader learns that the sender's log is corrupted. \
                 It must be ignored.",
         setup: late::setup,
         play: late::answer,
     },
-    Course {
+    GroupProfile {
         name: "late-word",
         about: "TimeoutNow arrives after its leadership transfer was abandoned. The leader must \
                 not change.",
         setup: late::setup,
         play: late::word,
     },
-    Course {
+    GroupProfile {
         name: "hole",
         about: "AppendEntries arrives with a gap. It must be rejected, and the entries sent \
                 again.",
         setup: late::setup,
         play: late::hole,
     },
-    Course {
+    GroupProfile {
         name: "handed-over",
         about: "Leadership is transferred. The target must take over immediately.",
         setup: late::setup,
         play: hard::handed_over,
     },
-    Course {
+    GroupProfile {
         name: "lied",
         about: "A disk loses acknowledged entries despite an fsync. The leader must stop \
                 counting that node.",
         setup: hard::three,
         play: hard::lied,
     },
-    Course {
+    GroupProfile {
         name: "half",
         about: "During joint consensus, a leader reaches only the new voters while the old \
                 voters have another leader. It must not report its state as fresh.",
         setup: ages::setup,
         play: ages::half,
     },
-    Course {
+    GroupProfile {
         name: "absurd-term",
         about: "A response carries an impossibly high term. The leader must not change.",
         setup: late::setup,
         play: late::term,
     },
-    Course {
+    GroupProfile {
         name: "last-copy",
         about: "The leader stops when only a removed node has the entry that removes it. A new \
                 leader must be elected.",
         setup: hard::four,
         play: hard::last_copy,
     },
-    Course {
+    GroupProfile {
         name: "unheard",
         about: "All clients write to an isolated leader.",
         setup: hard::many_clients,
         play: hard::unheard,
     },
-    Course {
+    GroupProfile {
         name: "forgotten",
         about: "A follower loses entries in a crash. They must be sent again, even without new \
                 writes.",
         setup: late::setup,
         play: hard::forgotten,
     },
-    Course {
+    GroupProfile {
         name: "overtaken",
         about: "Each snapshot reaches a lagging node after a newer one was taken. The node must \
                 still catch up.",
         setup: hard::often,
         play: hard::overtaken_snapshots,
     },
-    Course {
+    GroupProfile {
         name: "service",
         about: "Random faults with server options. Clients use leases, locks, lists, watches, \
                 transactions, compaction and permissions.",
@@ -159,8 +160,8 @@ pub static COURSES: [Course; 20] = [
 ];
 
 fn random(world: &mut World, steps: u64) {
-    rage(world, steps, &mut ());
-    settle(world, &mut ());
+    run_fault_phase(world, steps, &mut ());
+    heal_and_check(world, &mut ());
 }
 
 fn reads(seed: u64) -> Setup {
@@ -240,41 +241,40 @@ fn drift(setup: &mut Setup, draw: &mut Stream) {
     setup.faults.isolate += 4;
 }
 
-impl Course {
-    /// Plays a seed while the judges of a storm watch.
+impl GroupProfile {
+    /// Runs a seed under the history and trace checkers.
     #[must_use]
-    pub fn judged(&self, seed: u64, steps: u64, effort: &Effort) -> Report {
+    pub fn run(&self, seed: u64, steps: u64, checks: &CheckOptions) -> Report {
         let setup = (self.setup)(seed);
-        let mut world = if effort.refine {
+        let mut world = if checks.refine {
             World::traced(&setup)
         } else {
             World::new(&setup)
         };
-        self.judged_in(&mut world, steps, effort)
+        self.run_in(&mut world, steps, checks)
     }
 
-    /// The same in a world that has just begun. The world must be traced if the trace is to be
-    /// judged. If a course heals its world by itself, the counts before and after are not
-    /// separated.
-    pub fn judged_in(&self, world: &mut World, steps: u64, effort: &Effort) -> Report {
+    /// Like [`run`](Self::run), in a new world. Trace validation needs a traced world. Only `classic`
+    /// reports separate totals for its fault phase.
+    pub fn run_in(&self, world: &mut World, steps: u64, checks: &CheckOptions) -> Report {
         // Checkers inside the world would be cloned with it for the majority phase, which is slower.
         if self.name == "classic" {
-            return storm_in(world, steps, effort);
+            return run_world(world, steps, checks);
         }
-        let mut judges = Judges::new(world, effort);
-        judges.look(world);
-        world.watched_by(Some(Box::new(judges)));
+        let mut checkers = Checkers::new(world, checks);
+        checkers.look(world);
+        world.watched_by(Some(Box::new(checkers)));
         (self.play)(world, steps);
         let onlooker: Option<Box<dyn Any>> = world.watched_by(None).map(|onlooker| onlooker as _);
-        let judges = onlooker.and_then(|onlooker| onlooker.downcast::<Judges>().ok());
-        let judges = judges.expect("the judges stay until the end");
-        report(world, world.counts(), &judges)
+        let checkers = onlooker.and_then(|onlooker| onlooker.downcast::<Checkers>().ok());
+        let checkers = checkers.expect("the judges stay until the end");
+        report(world, world.counts(), &checkers)
     }
 
     /// Looks up a profile. `storm` is an alias for `classic`.
     #[must_use]
-    pub fn named(name: &str) -> Option<&'static Course> {
+    pub fn named(name: &str) -> Option<&'static GroupProfile> {
         let name = if name == "storm" { "classic" } else { name };
-        COURSES.iter().find(|course| course.name == name)
+        GROUP_PROFILES.iter().find(|profile| profile.name == name)
     }
 }

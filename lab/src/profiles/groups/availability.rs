@@ -1,8 +1,6 @@
-//! Courses of availability: worlds so calm that every wait has a known limit (thesis 4.2.3, 6.2,
-//! 9.6).
+//! Availability under a single fault (thesis 4.2.3, 6.2, 9.6).
 //!
-//! The only disturbance is the one that the course is about. So if there is no leader, or one that
-//! cannot lead, a rule is missing.
+//! The cluster is otherwise fault-free, so every wait has a known bound, and exceeding it is a bug.
 
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
@@ -11,7 +9,7 @@ use raftwerk_sim::{Intervention, NetworkModel, Op, Purpose, Setup, Stream, Workl
 /// By now there must be a leader and everything is quiet, in election timeouts.
 const STARTED: u64 = 20;
 
-/// A calm world of 3, 5 or 7 nodes; clients write now and then.
+/// A fault-free world of 3, 5 or 7 nodes; clients write now and then.
 pub(super) fn setup(seed: u64) -> Setup {
     let mut draw = Stream::new(seed, Purpose::Course, 2);
     let nodes = [3, 5, 7][draw.below(3) as usize];

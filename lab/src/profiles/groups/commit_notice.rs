@@ -9,12 +9,12 @@ use super::calm;
 use raftwerk_core::{Body, Message, NodeId, Span, Timing};
 use raftwerk_sim::{Intervention, Setup, World};
 
-/// Much longer than any wait in this course.
+/// Much longer than any wait in this profile.
 const HEARTBEAT: Span = Span::millis(1_000);
 
-/// A calm world with rare heartbeats, in which clients write nothing by themselves.
+/// A fault-free world with rare heartbeats, in which clients write nothing by themselves.
 pub(super) fn setup(seed: u64) -> Setup {
-    let calm = calm::idle(seed);
+    let calm = availability::idle(seed);
     Setup {
         clients: 1,
         timing: Timing {
@@ -31,28 +31,28 @@ pub(super) fn setup(seed: u64) -> Setup {
 /// a heartbeat has arrived. Then it arrives, and the follower must apply it before the next
 /// heartbeat.
 pub(super) fn play(world: &mut World, _: u64) {
-    let Some((leader, node, _)) = calm::started(world) else {
+    let Some((leader, node, _)) = availability::started(world) else {
         return;
     };
     // The first write also opens the client's session, which is one more entry.
-    calm::put(world, leader, "early");
-    calm::play(world, 2 * HEARTBEAT.0);
+    availability::put(world, leader, "early");
+    availability::play(world, 2 * HEARTBEAT.0);
     let before = world.committed();
-    calm::put(world, leader, "late");
+    availability::put(world, leader, "late");
     let sent = |world: &World| !appends(world, leader, node).is_empty();
-    calm::until(world, 200_000, sent);
+    availability::until(world, 200_000, sent);
     let late = appends(world, leader, node);
     for message in &late {
-        calm::act(world, Intervention::Hold(*message));
+        availability::act(world, Intervention::Hold(*message));
     }
-    calm::until(world, 200_000, |world| world.committed() > before);
-    calm::act(world, Intervention::Beat(leader));
+    availability::until(world, 200_000, |world| world.committed() > before);
+    availability::act(world, Intervention::Beat(leader));
     let longest = world.setup().network.delay_max;
-    calm::play(world, 2 * longest);
+    availability::play(world, 2 * longest);
     for message in late {
-        calm::act(world, Intervention::Release(message));
+        availability::act(world, Intervention::Release(message));
     }
-    calm::play(world, HEARTBEAT.0 / 2);
+    availability::play(world, HEARTBEAT.0 / 2);
     let (index, applied) = (
         world.committed(),
         world.applied_everywhere(world.committed()),
