@@ -15,17 +15,6 @@ use crate::range::Keys;
 use crate::table::{Row, Table};
 use std::sync::Arc;
 
-/// The upper 40 bits of a recovered lease's mark. Other marks are hashes. Since this needs no new
-/// format, it survives migrations, backups and older members.
-const RECOVERED: u64 = u64::MAX << 24;
-
-impl SharedLease {
-    /// Whether it must not be renewed. See [`Lease::set_recovered`].
-    pub fn is_recovered(self) -> bool {
-        self.mark >= RECOVERED
-    }
-}
-
 /// A lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -34,7 +23,7 @@ pub struct Lease {
     pub id: i64,
     /// How long it lasts after it was granted or kept alive.
     pub seconds: u64,
-    /// `None` until a key migration copies it, or a recovery marks it.
+    /// `None` until a hand-over copies it.
     pub copies: Option<Arc<Copies>>,
 }
 
@@ -103,14 +92,6 @@ impl Lease {
         {
             anchors.iter().for_each(|key| self.anchor(*mark, key));
         }
-    }
-
-    /// Marks a lease that may have lost keys in the recovery of `group`. Its next renewal revokes it, which
-    /// tells a lock holder to stop. Its remaining keys stay until then, or until it expires.
-    pub fn set_recovered(&mut self, group: u32) {
-        let mark = RECOVERED | self.mark().unwrap_or(group.into());
-        let anchors = self.anchors().to_vec();
-        self.copies = Some(Arc::new(Copies { mark, anchors }));
     }
 
     /// Adds an anchor. It gets `mark` unless it has one.

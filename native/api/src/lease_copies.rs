@@ -1,8 +1,8 @@
 //! Renews and revokes leases that key migrations have copied to other groups.
 //!
 //! The lease log in `main` (`raftwerk_kv::LeaseLog`) decides whether such a lease is alive. The copies are
-//! visited to check permissions and to delete their keys before the response. A renewal revokes a lease
-//! that may have lost keys, because a copy is missing or was recovered.
+//! visited to check permissions and to delete their keys before the response. A lease that has lost a copy
+//! cannot be renewed. Its other copies expire by TTL, because its holder may rely on their keys until then.
 //! While a member is too old for the lease log, every copy is updated directly.
 //!
 //! Each function fails with `old_map` while a migration is in its way, and may then be called again.
@@ -13,6 +13,7 @@ use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
+use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
@@ -85,7 +86,22 @@ impl Groups {
         Arc::clone(group)
     }
 
-    /// Renews a shared lease. Returns false if it has ended.
+    /// Whether a renewal has to check other groups before it restarts the TTL. To save ordinary leases a
+    /// round trip, this trusts a local replica that knows of no copies.
+    pub async fn may_lack_copy(&self, group: &Group, id: i64) -> Result<bool, ApiError> {
+        if self.was_never_sharded() {
+            return Ok(false);
+        }
+        if group.has_store()
+            && let Some(store) = Box::pin(group.store_now()).await
+            && store.shared_lease(id).is_none()
+        {
+            return Ok(false);
+        }
+        Box::pin(self.has_copies(group, id)).await
+    }
+
+    /// Renews a shared lease. Returns false if it has ended or lost a copy.
     pub async fn renew_copies(
         &self,
         group: &Group,
@@ -96,8 +112,8 @@ impl Groups {
         let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
-        if !search.has_gap() && !lease.is_recovered() {
-            match self.log(LeaseStep::Renew, vec![lease]).await? {
+        if !search.has_gap() {
+            match self.log(LeaseStep::Renew, lease).await? {
                 Some(true) => return Ok(true),
                 Some(false) => {}
                 None => {
@@ -114,33 +130,29 @@ impl Groups {
             }
         }
         if search.has_gap() {
-            // A copy has expired, unless a migration only makes it seem so.
+            // A copy is gone, unless a migration only makes it seem so.
             self.main.refresh_settings(true).await?;
             if search.meets_hand_over(&map)
                 || self.node.settings().ranges.hand_overs != map.hand_overs
             {
                 return Err(old_map());
             }
+            if !self.has_ended(lease).await? {
+                return Ok(false);
+            }
         }
         Box::pin(self.revoke_copies(group, Origin::NODE.caller, id)).await?;
         Ok(false)
     }
 
-    /// Ends the leases that a recovered range is about to import. Any of them may have lost a lock there.
-    ///
-    /// Shared leases are revoked now, because their renewals need not reach the range. The others are revoked
-    /// by their next renewal. So are all while a member is too old: their new mark leaves a gap.
-    pub async fn end_recovered(&self, group: &Group, leases: &mut [Lease]) -> Result<(), ApiError> {
-        let shared = leases.iter().filter_map(Lease::shared);
-        let shared = Vec::from_iter(shared.filter(|lease| !lease.is_recovered()));
-        let is_logged = !shared.is_empty() && self.log(LeaseStep::Revoke, shared).await?.is_some();
-        for lease in leases
-            .iter_mut()
-            .filter(|it| !is_logged || it.copies.is_none())
-        {
-            lease.set_recovered(group.number());
-        }
-        Ok(())
+    /// Whether the lease log records the expiry or revocation of a lease.
+    async fn has_ended(&self, lease: SharedLease) -> Result<bool, ApiError> {
+        let main = self.main.store(true).await?;
+        let scan = background::run(move || {
+            main.lease_log()
+                .is_some_and(|log| log.after(0).any(|it| it.lease == lease && it.has_ended))
+        });
+        scan.await.map_err(|_| ApiError::stopping())
     }
 
     /// Revokes a lease, shared or not. Returns `None` if it does not exist.
@@ -181,9 +193,9 @@ impl Groups {
         };
         let (mut search, mut map) = find(reach).await?;
         let lease = search.lease().ok_or_else(old_map)?;
-        let mut entry = shared_entry(LeaseStep::Release, vec![lease]);
+        let mut entry = shared_entry(LeaseStep::Release, lease);
         group.check_alarms(&entry).await?;
-        let was_alive = self.log(LeaseStep::Revoke, vec![lease]).await?;
+        let was_alive = self.log(LeaseStep::Revoke, lease).await?;
         if was_alive.is_none() {
             (search, map) = find(Reach::All).await?;
             entry = revocation(id);
@@ -204,15 +216,11 @@ impl Groups {
         Ok(was_alive.unwrap_or(existed).then_some(revoked))
     }
 
-    /// Writes to the lease log. Returns whether all leases were alive, or `None` if a member is too old.
-    async fn log(
-        &self,
-        step: LeaseStep,
-        leases: Vec<SharedLease>,
-    ) -> Result<Option<bool>, ApiError> {
+    /// Writes to the lease log. Returns whether the lease was alive, or `None` if a member is too old.
+    async fn log(&self, step: LeaseStep, lease: SharedLease) -> Result<Option<bool>, ApiError> {
         let applied = Box::pin(
             self.main
-                .write_despite_alarms(Origin::NODE, shared_entry(step, leases)),
+                .write_despite_alarms(Origin::NODE, shared_entry(step, lease)),
         )
         .await;
         match applied.map(|applied| applied.answer) {
@@ -224,7 +232,7 @@ impl Groups {
     }
 
     async fn has_copies(&self, group: &Group, lease: i64) -> Result<bool, ApiError> {
-        // Only a restore or recovery can leave a shared lease here, so the leader need not be asked.
+        // Only a restore can have brought a shared lease here, so the leader need not be asked.
         if self.was_never_sharded() {
             let store = self.main.store_now().await;
             return Ok(store.is_some_and(|store| store.shared_lease(lease).is_some()));
@@ -312,7 +320,8 @@ impl Groups {
     }
 }
 
-fn shared_entry(step: LeaseStep, leases: Vec<SharedLease>) -> Payload {
+fn shared_entry(step: LeaseStep, lease: SharedLease) -> Payload {
+    let leases = vec![lease];
     Request::from(Command::SharedLeases { step, leases })
         .encode()
         .into()

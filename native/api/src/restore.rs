@@ -88,7 +88,7 @@ impl Operation for Import<'_> {
         let (groups, group, preamble) = (cx.groups, cx.group, &self.preamble);
         let mut step = self.step.clone();
         if group.range.is_some() {
-            ranges::adapt(groups, group, &mut step).await?;
+            ranges::adapt(groups, &mut step).await?;
         }
         let entry = entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;

@@ -213,8 +213,7 @@ impl Survivor {
         let has_ranges = settings.ranges.groups().next().is_some();
         let mut stores = self.stores();
         reconcile(&mut settings.ranges, &mut stores);
-        for (group, mut store) in stores {
-            cluster::end_leases(&mut store, group);
+        for (group, store) in stores {
             self.replicas
                 .get_mut(&group)
                 .unwrap_or(&mut self.main)

@@ -1,7 +1,7 @@
 //! `recover`: turns the last data directory that is left into a new cluster of one node.
 
 use super::node::cluster_id;
-use super::output::{Failure, Output, complain};
+use super::output::{Failure, Output, complain, warn};
 use super::words::quoted;
 use clap::Args;
 use raftwerk_core::ClusterId;
@@ -30,6 +30,11 @@ forward, so watchers must list their keys again.
 
 Ranges with a replica in DIR or in a --ranges-from directory are recovered too. Other ranges stay
 unavailable until you run `raftwerk range recover NAME --from FILE`.";
+
+/// A lock holder that only renews its lease does not notice that the lock's key is lost.
+pub const LOST_LOCKS: &str = "lost writes can include locks. A holder may keep renewing its lease while \
+    another client takes its lock. Stop all lock holders and elected leaders that use this data before \
+    you continue, and restart them after the recovery";
 
 /// Flags of `raftwerk recover`.
 #[derive(Debug, Args)]
@@ -76,6 +81,7 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
                    continue with the remaining data";
         return Err(Failure::new("damaged", why));
     }
+    warn(LOST_LOCKS);
     if !flags.yes {
         confirm("Create a new single-node cluster from this node?")?;
     }

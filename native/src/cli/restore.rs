@@ -184,7 +184,7 @@ async fn whole_or_merge(
     Ok(output)
 }
 
-/// Restoring a single range replaces its leases. This keeps those that other groups share with it.
+/// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
 async fn relinked(
     to: &Endpoints,
     file: &BackupFile,
@@ -194,11 +194,12 @@ async fn relinked(
     if let Some(name) = &flags.reach.range {
         let view = range::look(&to.in_range(None)).await?;
         if let Some(range) = view.map.named(name) {
-            let mut copies = leases::copies_for(to, &view, range.group).await;
             if !view.awaits_keys(range) {
-                // It has lost nothing, so it needs only the leases that it is known to share.
-                copies.unavailable.clear();
+                file.preamble
+                    .leases
+                    .extend(leases::shared_in(to, name).await);
             }
+            let copies = leases::copies_for(to, &view, range.group).await;
             file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
         }
     }

@@ -123,14 +123,7 @@ pub async fn prepare_one(
 }
 
 /// Adapts a step that restores a single range while the rest of the cluster keeps running.
-pub async fn adapt(groups: &Groups, group: &Group, step: &mut ImportStep) -> Result<(), ApiError> {
-    if let ImportStep::Add { leases, .. } = step
-        && !leases.is_empty()
-        && !groups.main.store(true).await?.is_importing()
-        && count_keys(group).await?.is_none()
-    {
-        groups.end_recovered(group, leases).await?;
-    }
+pub async fn adapt(groups: &Groups, step: &mut ImportStep) -> Result<(), ApiError> {
     // The client's file may not know the lead.
     if let ImportStep::Finish { revision, .. } = step
         && let Some(lead) = groups.node.settings().revision_lead

@@ -10,7 +10,7 @@ use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::access::Right;
 
-/// Restarts the TTL of a lease. The reply has the lease, unless it has expired or was revoked.
+/// Restarts the TTL of a lease. The reply has the lease, unless it has expired, was revoked or has lost a copy.
 pub struct RenewLease(pub i64);
 
 impl Operation for RenewLease {
@@ -18,13 +18,24 @@ impl Operation for RenewLease {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.groups.serving_lease(cx.group, self.0).await;
-        let renewal =
-            group.read_checked(cx.origin, Some(ReadPath::Leader), Query::KeepAlive(self.0));
+        let renew_copies = || Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0));
+        let is_alive = match cx.groups.may_lack_copy(&group, self.0).await? {
+            true => Some(renew_copies().await?),
+            false => None,
+        };
+        // A rejected renewal must not restart the TTL, or retries would keep the keys forever.
+        let query = match is_alive {
+            Some(false) => Query::LeaseToChange(self.0),
+            _ => Query::KeepAlive(self.0),
+        };
+        let renewal = group.read_checked(cx.origin, Some(ReadPath::Leader), query);
         let mut renewed: Self::Reply = renewal.await?.typed();
         match &renewed.result {
-            Some(lease) if lease.copies.is_some() => {
-                let is_alive =
-                    Box::pin(cx.groups.renew_copies(&group, cx.origin.caller, self.0)).await?;
+            Some(lease) if is_alive.is_some() || lease.copies.is_some() => {
+                let is_alive = match is_alive {
+                    Some(known) => known,
+                    None => renew_copies().await?,
+                };
                 renewed.result.take_if(|_| !is_alive);
             }
             // A client that learns of the expiry must not find the keys at this node afterwards.

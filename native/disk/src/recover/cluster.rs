@@ -50,15 +50,6 @@ pub fn reconcile(map: &mut RangeMap, stores: &mut Stores) -> Vec<String> {
     lost
 }
 
-/// Keeps the leases of a surviving store from being renewed, since any of them may have lost a lock.
-pub(super) fn end_leases(store: &mut Store, group: u32) {
-    let mut leases = Vec::from_iter(store.leases());
-    leases
-        .iter_mut()
-        .for_each(|lease| lease.set_recovered(group));
-    store.adopt(leases, Vec::new());
-}
-
 /// Plans and updates one store. Returns the intervals in which it may lack keys.
 fn rebuild(
     map: &RangeMap,

@@ -1,7 +1,7 @@
 //! The leases of a recovered store.
 //!
-//! Guarantees: the store gets a copy of each lease that other groups may share with it, even if it was saved
-//! before the lease existed. Ending the recovered leases therefore ends them in every group.
+//! Guarantees: each saved lease is linked with its copies in other groups, and stays renewable. A shared lease
+//! that the saved data lacks is not recreated, so its holder learns of the loss at the next renewal.
 
 use super::plan::SavedStore;
 use crate::backup::{Bad, Digest, Sha256};
@@ -19,7 +19,7 @@ pub struct LeaseCopies {
 }
 
 impl LeaseCopies {
-    /// Links the saved leases of a group with their copies, and adds the copies that it lacks.
+    /// Links the saved leases of a group with their copies.
     #[must_use]
     pub fn relink(&self, map: &RangeMap, group: u32, saved: Vec<Lease>) -> Vec<Lease> {
         let mut leases = NewLeases::new(map, group, self);
@@ -55,18 +55,6 @@ impl<'a> NewLeases<'a> {
                     .current
                     .push(lease.clone());
             }
-        }
-        // An unavailable group may have passed its copy on to this one.
-        let is_down = |key: &Payload| copies.unavailable.contains(&map.group_of(key));
-        for lease in copies
-            .leases
-            .iter()
-            .filter(|it| it.anchors().iter().any(is_down))
-        {
-            by_id.entry(lease.id).or_insert_with(|| Candidates {
-                current: vec![lease.clone()],
-                ..Candidates::default()
-            });
         }
         NewLeases {
             map,
@@ -134,6 +122,7 @@ impl<'a> NewLeases<'a> {
     pub fn finish(self) -> Vec<Lease> {
         self.by_id
             .into_iter()
+            .filter(|(_, all)| !all.saved.is_empty())
             .map(|(id, all)| all.unite(id))
             .collect()
     }

@@ -215,7 +215,6 @@ fn copy(mark: u64, anchors: &str) -> Lease {
 fn saved_leases_are_linked_with_their_current_copies() {
     let (plain, shared) = (|| Lease::new(7, 9), || copy(5, "a m"));
     for (saved, leases, expected) in [
-        (vec![], vec![shared()], shared()),
         (vec![plain()], vec![shared()], shared()),
         (vec![copy(4, "a z")], vec![shared()], shared()),
         (vec![plain()], vec![copy(5, "0 m")], plain()),
@@ -227,6 +226,7 @@ fn saved_leases_are_linked_with_their_current_copies() {
             unavailable: Vec::new(),
         };
         assert_eq!(copies.relink(&map(None), 1, saved), [expected]);
+        assert_eq!(copies.relink(&map(None), 1, Vec::new()), []);
     }
 }
 
@@ -247,7 +247,7 @@ fn both_halves_of_a_split_share_a_lease_from_an_earlier_backup() {
 }
 
 #[test]
-fn a_survivor_gets_the_copies_of_only_the_migrations_that_it_missed() {
+fn a_survivor_links_its_leases_only_for_the_migrations_that_it_missed() {
     let step = |step| Command::HandOver { id: 1, step };
     let target = after(&[
         step(HandOverStep::Receive {
@@ -260,10 +260,14 @@ fn a_survivor_gets_the_copies_of_only_the_migrations_that_it_missed() {
         step(HandOverStep::Keep { revision: 9 }),
     ]);
     let regranted = vec![step(HandOverStep::Drop { fence: true }), leased().remove(0)];
-    for (commands, mark) in [(vec![], Some(5)), (leased(), Some(5)), (regranted, None)] {
+    for (commands, mark) in [
+        (vec![], None),
+        (leased(), Some(Some(5))),
+        (regranted, Some(None)),
+    ] {
         let (mut map, mut source) = (map(Some(Phase::Switched)), after(&commands));
         settle(&mut map, [(1, &mut source), (2, &mut target.clone())]);
-        assert_eq!(source.lease(7).unwrap().mark(), mark);
+        assert_eq!(source.lease(7).map(|lease| lease.mark()), mark);
     }
 }
 
@@ -275,31 +279,4 @@ fn an_old_key_in_the_target_does_not_hide_the_keys_of_an_unsealed_source() {
         [(1, &mut source), (2, &mut target)],
     );
     assert_eq!((target.keys(), target.keys_of_lease(7).count()), (2, 1));
-}
-
-#[test]
-fn a_lease_is_included_if_an_unavailable_group_may_have_passed_it_on() {
-    for (unavailable, expected) in [(vec![], vec![]), (vec![1], vec![copy(5, "0 a")])] {
-        let leases = vec![copy(5, "0 a")];
-        let copies = LeaseCopies {
-            leases,
-            unavailable,
-        };
-        assert_eq!(copies.relink(&map(None), 2, Vec::new()), expected);
-    }
-}
-
-#[test]
-fn recovered_leases_keep_their_keys_and_end_together_only_if_they_were_shared() {
-    for lease in [Lease::new(7, 9), copy(5, "a m")] {
-        let [low, high] = [1, 2].map(|group| {
-            let mut store = after(&leased());
-            store.adopt(vec![lease.clone()], Vec::new());
-            super::cluster::end_leases(&mut store, group);
-            assert_eq!(store.keys_of_lease(7).count(), 1);
-            store.shared_lease(7).unwrap()
-        });
-        assert!(low.is_recovered() && high.is_recovered());
-        assert_eq!(low == high, lease.copies.is_some());
-    }
 }

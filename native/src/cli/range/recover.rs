@@ -10,7 +10,7 @@ use crate::cli::backup::{BackupFile, Kind, accepting_all, begin, save};
 use crate::cli::endpoints::{Endpoints, read};
 use crate::cli::older_versions;
 use crate::cli::output::{Failure, Output, complain, warn};
-use crate::cli::recover::confirm;
+use crate::cli::recover::{LOST_LOCKS, confirm};
 use crate::cli::restore::leases::copies_for;
 use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
@@ -103,13 +103,7 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         compare_backup(to, name, file, &planner, !survivors.is_empty()).await?;
     }
     let copies = copies_for(to, &view, range.group).await;
-    let shared = copies.relink(&view.map, range.group, Vec::new()).len();
-    if shared > 0 {
-        complain(&format!(
-            "This revokes {} that may have lost keys, and deletes the attached keys in all groups.",
-            counted(shared, "shared lease")
-        ));
-    }
+    warn(LOST_LOCKS);
     if !flags.yes {
         confirm("Are its failed nodes permanently lost?")?;
     }

@@ -19,23 +19,26 @@ pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseC
         if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
             copies.unavailable.push(other);
         }
-        if is_empty {
-            continue;
-        }
-        match leases_in(to, name).await {
-            Ok(leases) => copies
-                .leases
-                .extend(leases.into_iter().filter(|it| it.copies.is_some())),
-            Err(Failure { detail, .. }) => {
-                copies.unavailable.push(other);
-                complain(&format!(
-                    "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
-                     lost, start one of its nodes first, or leases shared with it may be revoked"
-                ));
-            }
+        if !is_empty {
+            copies.leases.extend(shared_in(to, name).await);
         }
     }
     copies
+}
+
+/// The shared leases of a group. Warns and returns none if they cannot be read.
+pub async fn shared_in(to: &Endpoints, name: &str) -> Vec<Lease> {
+    let mut leases = leases_in(to, name)
+        .await
+        .unwrap_or_else(|Failure { detail, .. }| {
+            complain(&format!(
+                "warning: cannot read the leases of {name}: {detail}. Leases shared with it may \
+                 expire. If its nodes are only stopped, start one of them first"
+            ));
+            Vec::new()
+        });
+    leases.retain(|lease| lease.copies.is_some());
+    leases
 }
 
 /// Reads a backup of the group only as far as its leases, which come before the keys.

@@ -105,7 +105,7 @@ async fn copies_are_one_lease_after_a_restore() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_has_lost_a_copy_is_revoked_by_its_next_renewal() {
+async fn a_lease_that_has_lost_a_copy_is_not_renewed_but_keeps_its_keys() {
     let cluster = Cluster::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
     cluster.run_all(&["put a leased --lease 7", "range add high m.."]);
     let file = cluster.data(9).display().to_string();
@@ -129,8 +129,32 @@ async fn a_lease_that_has_lost_a_copy_is_revoked_by_its_next_renewal() {
         kept["result"].is_object() && kept["result"]["TTL"].is_null(),
         "{kept}"
     );
+    assert_eq!(new.run(1, "get n").unwrap(), "leased");
+    new.run_all(&["lease revoke 7 --range high"]);
     assert_eq!(new.all_keys(1).await.len(), 1);
     assert_eq!(new.run(1, "get b").unwrap(), "other");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_renewals_neither_shorten_nor_extend_the_ttl() {
+    let old = Cluster::after(&["lease grant 8 --id 7", "put n leased --lease 7"]).await;
+    let file = old.data(9).display().to_string();
+    old.run_all(&["range add high m..", &format!("backup {file}")]);
+
+    // `main` lacks its copy, and one node has no replica of `high`.
+    let new = Cluster::start(4, &[]);
+    new.leader().await;
+    new.run_all(&["range add high m.."]);
+    let start = std::time::Instant::now();
+    new.run_all(&[&format!("restore {file} --range high")]);
+    wait_for("the lease expires", async || {
+        for node in new.ids() {
+            assert_eq!(new.renewal_status(node, "high", 7).await, 404);
+        }
+        new.client(1).get("/v1/kv/n").await.status == 404
+    })
+    .await;
+    assert!(start.elapsed().as_secs() >= 8);
 }
 
 #[tokio::test(flavor = "multi_thread")]

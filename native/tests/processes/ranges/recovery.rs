@@ -11,6 +11,8 @@ use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 use serde_json::Value;
 
+const LOCK_ADVICE: &str = "Stop all lock holders";
+
 /// The nodes of a range.
 pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
     let range = view.map.groups().find(|range| range.name == name).unwrap();
@@ -76,7 +78,7 @@ impl Cluster {
     }
 
     /// The HTTP status of a renewal.
-    async fn renewal_status(&self, node: u64, range: &str, lease: i64) -> u16 {
+    pub(super) async fn renewal_status(&self, node: u64, range: &str, lease: i64) -> u16 {
         let client = self.client(node).with_headers(&[("raftwerk-range", range)]);
         client
             .post(&format!("/v1/leases/{lease}"), "")
@@ -85,12 +87,11 @@ impl Cluster {
             .as_u16()
     }
 
-    async fn wait_for_keys(&self, node: u64, keys: &[&str]) {
-        let is_done = async || {
-            self.run(node, "list --keys")
-                .is_ok_and(|all| all.lines().eq(keys.iter().copied()))
-        };
-        wait_for("the keys of ended leases are deleted", is_done).await;
+    /// Renewals skip a range until its leader has reported.
+    async fn wait_for_leader_of_low(&self, node: u64) {
+        let has_reported =
+            |view: &RangesView| view.report(view.map.named("low").unwrap().group).is_some();
+        self.until(node, has_reported).await;
     }
 
     /// The revision of a new write.
@@ -136,7 +137,11 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
 
     let folder = tempfile::tempdir().unwrap();
     let line = format!("range recover low --save-to {}", folder.path().display());
-    assert!(cluster.run(survivor, &line).unwrap_err().contains("--yes"));
+    let unconfirmed = cluster.run(survivor, &line).unwrap_err();
+    assert!(
+        unconfirmed.contains("--yes") && unconfirmed.contains(LOCK_ADVICE),
+        "{unconfirmed}"
+    );
     let nowhere = cluster.run(survivor, &format!("{line}/missing --yes --accept-loss"));
     assert!(nowhere.unwrap_err().contains("Use --save-to"));
     cluster.run(survivor, &format!("{line} --yes")).unwrap();
@@ -264,6 +269,13 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     } else {
         (1, 2)
     };
+    let mut command = std::process::Command::new(PROGRAM);
+    let output = command.arg("recover").arg(cluster.data(node)).output();
+    let unconfirmed = String::from_utf8(output.unwrap().stderr).unwrap();
+    assert!(
+        unconfirmed.contains("--yes") && unconfirmed.contains(LOCK_ADVICE),
+        "{unconfirmed}"
+    );
     let _node = cluster.recover_cluster(node, &[other]);
     for (key, value) in [("a", "1"), ("c", "5"), ("n", "1")] {
         assert_eq!(cluster.run(node, &format!("get {key}")).unwrap(), value);
@@ -271,9 +283,8 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     }
     let view = cluster.until(node, |view| view.reports.len() == 2).await;
     assert_eq!(nodes(&view, "low"), [node]);
+    assert_eq!(cluster.renewal_status(node, "main", 7).await, 200);
     assert_eq!(cluster.run(node, "get z").unwrap(), "leased");
-    assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
-    assert!(cluster.run(node, "get z").is_err());
 }
 
 /// `low` grows by a merge and shrinks by a split after the backups, so each has too many keys and too few.
@@ -321,7 +332,7 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_from_a_backup_before_the_split_ends_with_its_copy() {
+async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
     let cluster = &mut Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let file = cluster.data(9).display().to_string();
@@ -347,14 +358,17 @@ async fn a_lease_from_a_backup_before_the_split_ends_with_its_copy() {
     cluster
         .recover(survivor, &format!("low --from {file}"))
         .unwrap();
-    cluster.wait_for_keys(survivor, &["d", "z"]).await;
-    assert_eq!(cluster.renewal_status(survivor, "main", 7).await, 404);
+    let renewed = cluster.client(survivor).post("/v1/leases/7", "");
+    assert_eq!(renewed.await.status, 200);
+    assert_eq!(cluster.run(survivor, "get n").unwrap(), "leased");
+    cluster.run(survivor, "lease revoke 7 --range low").unwrap();
+    assert!(cluster.run(survivor, "get n").is_err());
     cluster.run(survivor, "lease revoke 8 --range low").unwrap();
     assert_eq!(cluster.run(survivor, "get z").unwrap(), "other");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_lease_that_may_have_lost_a_lock_is_renewed_after_a_recovery() {
+async fn a_recovered_range_renews_exactly_the_leases_in_its_backup() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     let file = cluster.data(9).display().to_string();
@@ -381,18 +395,19 @@ async fn no_lease_that_may_have_lost_a_lock_is_renewed_after_a_recovery() {
     cluster
         .recover(node, &format!("low --from {file}"))
         .unwrap();
-    cluster.wait_for_keys(node, &["a9", "c7"]).await;
-    for range in ["main", "low"] {
-        for lease in 6..=8 {
-            assert_eq!(cluster.renewal_status(node, range, lease).await, 404);
+    cluster.wait_for_leader_of_low(node).await;
+    for (lease, in_main, in_low) in [(6, 200, 200), (7, 404, 200), (8, 404, 404), (9, 200, 404)] {
+        for (range, expected) in [("low", in_low), ("main", in_main)] {
+            let status = cluster.renewal_status(node, range, lease).await;
+            assert_eq!(status, expected, "lease {lease} in {range}");
         }
     }
-    assert_eq!(cluster.renewal_status(node, "main", 9).await, 200);
-    assert_eq!(cluster.all_keys(node).await.len(), 1);
+    let keys = Vec::from_iter(cluster.all_keys(node).await.into_keys());
+    assert_eq!(keys, ["a6", "a8", "a9", "c", "c7"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_that_the_survivor_lacks_is_revoked_in_all_groups() {
+async fn a_lease_that_the_survivor_lacks_is_not_renewed_but_keeps_its_other_keys() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     cluster.run_all(&["range add low b..f", "put c kept"]);
@@ -428,8 +443,10 @@ async fn a_lease_that_the_survivor_lacks_is_revoked_in_all_groups() {
     };
     cluster.until(node, has_noticed).await;
     cluster.recover(node, "low --accept-loss").unwrap();
-    cluster.wait_for_keys(node, &["c"]).await;
+    cluster.wait_for_leader_of_low(node).await;
     assert_eq!(cluster.renewal_status(node, "main", 7).await, 404);
+    let keys = Vec::from_iter(cluster.all_keys(node).await.into_keys());
+    assert_eq!(keys, ["a", "c"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
