@@ -89,7 +89,7 @@ pub use kv::session;
 pub use backup::BackupSchedule;
 pub use groups::old_map;
 pub use options::{ApiOptions, NodeInfo, PageFn};
-pub use restore::users_of;
+pub use restore::{HEADER_REVISION_LEAD, users_of};
 
 use crate::limits::PEER_READ_BYTES;
 use axum::Router;

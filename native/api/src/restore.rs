@@ -25,6 +25,9 @@ use raftwerk_wire::problem::ErrorKind;
 use std::fmt::Display;
 use std::sync::Arc;
 
+/// How far the cluster's revisions are ahead of the clock. The client's backup may predate this lead.
+pub const HEADER_REVISION_LEAD: &str = "raftwerk-revision-lead";
+
 /// `POST /v1/restore?do=&id=&keys=&revision=&hand_over=`.
 pub async fn restore(
     State(groups): State<Arc<Groups>>,
@@ -64,12 +67,13 @@ pub async fn restore(
         hand_over: query.number("hand_over")?,
     };
     let (_, done) = groups.request(&call, &import).await?;
-    Ok(stamped(
-        no_content(done.node),
-        done.node,
-        done.term,
-        done.revision,
-    ))
+    let mut response = no_content(done.node);
+    if let Some(lead) = groups.node.settings().revision_lead {
+        response
+            .headers_mut()
+            .insert(HEADER_REVISION_LEAD, lead.into());
+    }
+    Ok(stamped(response, done.node, done.term, done.revision))
 }
 
 /// One step of a restore.
@@ -86,14 +90,11 @@ impl Operation for Import<'_> {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let (groups, group, preamble) = (cx.groups, cx.group, &self.preamble);
-        let mut step = self.step.clone();
-        if group.range.is_some() {
-            ranges::adapt(groups, &mut step).await?;
-        }
+        let step = &self.step;
         let entry = entry(self.id, step.clone())?;
         group.check_alarms(&entry).await?;
         let mut origin = cx.origin;
-        let lead = match step {
+        let lead = match *step {
             ImportStep::Finish { revision, .. } => {
                 let now = RevisionClock::covering(revision).now();
                 revision.saturating_sub(now).max(preamble.head.lead)

@@ -10,7 +10,7 @@ use crate::groups::{Groups, Scope, old_map};
 use crate::ranges::Ranges;
 use crate::service::{Context, Internal, Operation};
 use futures_util::future::try_join_all;
-use raftwerk_disk::backup::{RevisionClock, SavedRange};
+use raftwerk_disk::backup::SavedRange;
 use raftwerk_kv::{ImportStep, Keys};
 use raftwerk_net::problem::ApiError;
 
@@ -120,19 +120,6 @@ pub async fn prepare_one(
         Some(command) => group.execute(command).await.map(drop),
         None => Ok(()),
     }
-}
-
-/// Adapts a step that restores a single range while the rest of the cluster keeps running.
-pub async fn adapt(groups: &Groups, step: &mut ImportStep) -> Result<(), ApiError> {
-    // The client's file may not know the lead.
-    if let ImportStep::Finish { revision, .. } = step
-        && let Some(lead) = groups.node.settings().revision_lead
-    {
-        *revision = RevisionClock::covering(*revision)
-            .after_loss(0, lead)
-            .max(*revision);
-    }
-    Ok(())
 }
 
 /// Ends the imports of these ranges, each with its number of keys and at its revision.

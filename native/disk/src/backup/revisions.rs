@@ -83,7 +83,8 @@ impl RevisionClock {
         match backup.created {
             0 if backup.version.is_empty() => lead_at(ETCD_CREATED)
                 .div_ceil(ETCD_LEAD_STEP)
-                .saturating_mul(ETCD_LEAD_STEP),
+                .saturating_mul(ETCD_LEAD_STEP)
+                .max(backup.lead),
             // The creation time is rounded down.
             time @ 1.. if lead_at(time.saturating_add(1)) > backup.lead => lead_at(time),
             _ => backup.lead,

@@ -11,7 +11,7 @@ use crate::cli::progress::Progress;
 use crate::cli::{older_versions, range};
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_api::BackupSchedule;
+use raftwerk_api::{BackupSchedule, HEADER_REVISION_LEAD};
 use raftwerk_disk::backup::{self, Bad, Head, Preamble, RevisionClock, SavedRange};
 use raftwerk_disk::identity::new_id;
 use raftwerk_kv::Lease;
@@ -50,6 +50,8 @@ pub enum NextRevision {
 pub struct Restore {
     to: Endpoints,
     id: u64,
+    /// How far the target cluster is ahead of the clock.
+    lead: u64,
 }
 
 /// Why a cluster cannot take a whole backup. Nothing was changed.
@@ -71,7 +73,7 @@ impl Restore {
         let random = new_id().map_err(|why| Failure::new("runtime", why))?;
         let (to, head) = (to.repeating(), &file.preamble.head);
         let id = head.restore_id(random);
-        let mut restore = Restore { to, id };
+        let mut restore = Restore { to, id, lead: 0 };
         let ranges = piece(head.ranges.clone(), Vec::new(), 0);
         let begin = hand_over.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
         let Err(failure) = restore.step(&begin, ranges).await else {
@@ -112,7 +114,6 @@ impl Restore {
         file: &BackupFile,
         start: NextRevision,
     ) -> Result<Output, Failure> {
-        let head = &file.preamble.head;
         let prepared = async {
             self.add_all(file).await?;
             self.highest_known(file).await
@@ -124,6 +125,10 @@ impl Restore {
                 AGAIN,
             )
         })?;
+        let head = &Head {
+            lead: file.preamble.head.lead.max(self.lead),
+            ..file.preamble.head.clone()
+        };
         let clock = RevisionClock::of(head).max(RevisionClock::covering(highest));
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         let by_clock = clock.after_restore(head, highest, now);
@@ -203,7 +208,7 @@ impl Restore {
         let mut ranges = Vec::new();
         for store in &file.ranges {
             let to = range::naming(&self.to, &store.preamble.head.range)?;
-            let mut restore = Restore { to, id: self.id };
+            let mut restore = Restore { to, ..*self };
             restore.step("begin", Vec::new()).await?;
             ranges.push((restore, store));
         }
@@ -250,9 +255,9 @@ impl Restore {
         let path = format!("/v1/restore?id={}&do={step}", self.id);
         let (url, answer) = self.to.ask(Method::POST, &path, body.into()).await?;
         self.to = self.to.first(url);
-        let revision = answer.headers.get(HEADER_REVISION);
-        let revision = revision.and_then(|text| text.to_str().ok()?.parse().ok());
-        revision.ok_or_else(|| not_understood("it has no revision"))
+        let number = |name: &str| answer.headers.get(name)?.to_str().ok()?.parse::<u64>().ok();
+        self.lead = self.lead.max(number(HEADER_REVISION_LEAD).unwrap_or(0));
+        number(HEADER_REVISION).ok_or_else(|| not_understood("it has no revision"))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{PROGRAM, done, items, raftwerk, ready, said, text};
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
-use raftwerk_disk::backup::Reader;
+use raftwerk_disk::backup::{Preamble, Reader};
 use raftwerk_kv::MAX_KEY_BYTES;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -120,7 +120,6 @@ async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_lease_ends_and_revisions_continue_on_request() {
-    use raftwerk_disk::backup::Preamble;
     use raftwerk_kv::{KeyValue, Lease};
     let mut backup = Preamble::default();
     backup.head.revision = 50;
@@ -350,4 +349,43 @@ async fn all_backups_of_a_cluster_that_is_ahead_of_the_clock_share_its_lead() {
         assert_eq!(save(&cluster, &third), lead);
         last = revision;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lead_raises_only_revisions_that_come_from_the_clock() {
+    const LEAD: u64 = 50_000_000_000_000;
+    let dir = tempfile::tempdir().unwrap();
+    let save = |name: &str, range: &str, lead| {
+        let (mut backup, file) = (Preamble::default(), dir.path().join(name));
+        let head = &mut backup.head;
+        (head.revision, head.range, head.lead) = (50, range.into(), lead);
+        std::fs::write(&file, backup.with_keys(&[])).unwrap();
+        file
+    };
+    let (ahead, older) = (save("ahead", "", LEAD), save("older", "high", 0));
+    let cluster = Cluster::start(1, &[]);
+    cluster.leader_of(&[1]).await;
+    let url = cluster.url(1);
+    let restore = |args: &[&str]| {
+        let output = json(&[&["restore", "--endpoint", &url], args].concat());
+        output["new_revision"].as_u64().unwrap()
+    };
+    assert_eq!(restore(&[text(&ahead), "--continue-revisions"]), 51);
+    assert_eq!(restore(&[text(&older), "--revision", "5000"]), 5_000);
+
+    done(&["range", "add", "high", "m..", "--endpoint", &url]);
+    let client = cluster
+        .client(1)
+        .with_headers(&[("raftwerk-range", "high")]);
+    assert_eq!(
+        client.post("/v1/restore?id=5&do=begin", "").await.status,
+        204
+    );
+    let finish = "/v1/restore?id=5&do=finish&keys=0&revision=9000";
+    let finished = client
+        .post(finish, &Preamble::default().with_keys(&[]))
+        .await;
+    assert_eq!(finished.headers["raftwerk-revision"], "9000");
+
+    assert!(restore(&[text(&older), "--range", "high"]) > LEAD);
 }
