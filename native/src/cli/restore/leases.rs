@@ -11,19 +11,34 @@ use raftwerk_wire::ranges::RangesView;
 
 /// Any replica of a group will do. A group that has none left must not block the recovery.
 pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseCopies {
-    let (mut copies, unread) = LeaseCopies::begin(view, group);
-    for other in unread {
-        let name = view.map.name_of(other);
-        let leases = leases_in(to, name).await;
-        if let Err(Failure { detail, .. }) = &leases {
-            complain(&format!(
-                "warning: cannot read the leases of {name}: {detail}. Unless it is permanently \
-                 lost, start one of its nodes first, or leases shared with it may be revoked"
-            ));
+    let (map, mut copies) = (&view.map, LeaseCopies::default());
+    let groups = map.ranges.iter().map(|range| range.group).chain([0]);
+    for other in groups.filter(|other| *other != group) {
+        let (name, range) = (map.name_of(other), map.group(other));
+        let is_empty = range.is_some_and(|range| view.awaits_keys(range));
+        if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
+            copies.unavailable.push(other);
         }
-        copies.add(other, leases.ok());
+        if !is_empty {
+            copies.leases.extend(shared_in(to, name).await);
+        }
     }
     copies
+}
+
+/// The shared leases of a group. Warns and returns none if they cannot be read.
+pub async fn shared_in(to: &Endpoints, name: &str) -> Vec<Lease> {
+    let mut leases = leases_in(to, name)
+        .await
+        .unwrap_or_else(|Failure { detail, .. }| {
+            complain(&format!(
+                "warning: cannot read the leases of {name}: {detail}. Leases shared with it may \
+                 expire. If its nodes are only stopped, start one of them first"
+            ));
+            Vec::new()
+        });
+    leases.retain(|lease| lease.copies.is_some());
+    leases
 }
 
 /// Reads a backup of the group only as far as its leases, which come before the keys.
