@@ -125,13 +125,8 @@ impl Locks {
             State::Waiting(wait) => self.follow(cx, client, wait, news)?,
             State::Holding if is_valid => {
                 client.check_holder(cx)?;
-                cx.count(
-                    "locks.held_during_migration",
-                    cx.ledger
-                        .travelling()
-                        .any(|it| it.lease == client.lease)
-                        .into(),
-                );
+                let is_moving = cx.ledger.travelling().any(|it| it.lease == client.lease);
+                cx.count("locks.held_during_migration", is_moving.into());
                 if !is_due {
                     return Ok(State::Holding);
                 }

@@ -29,7 +29,7 @@ pub struct GroupProfile {
 }
 
 /// All single-group profiles.
-pub static GROUP_PROFILES: [GroupProfile; 20] = [
+pub static GROUP_PROFILES: [GroupProfile; 19] = [
     GroupProfile {
         name: "classic",
         about: "A random cluster under random faults, followed by healing and a liveness check.",

@@ -7,7 +7,7 @@
 use super::Clients;
 use crate::runner::{Context, Phase, Plugin};
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_sim::{GroupView, Onlooker, World};
+use raftwerk_sim::{GroupView, Onlooker};
 use std::any::Any;
 
 impl Onlooker for Clients {

@@ -387,8 +387,8 @@ impl<F: Files> Wal<F> {
             done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(until)
         })?;
-        let synced = self.file.sync();
-        synced.map_err(sync_error(format_args!(
+        let result = self.file.sync();
+        result.map_err(sync_error(format_args!(
             "syncing the log file {}",
             self.name
         )))?;

@@ -147,7 +147,7 @@ impl Messages {
     fn note(&mut self, first: bool) {
         let (copy, passages) = (&self.copy, &mut self.passages);
         let (event, time) = (copy.events(), copy.now());
-        let flights = copy.network.flights();
+        let flights = copy.network.flights(copy.index);
         // Whoever hears a heartbeat answers at once.
         let mut beat = first;
         self.under_way.retain(|id| {

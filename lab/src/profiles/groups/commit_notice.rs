@@ -5,7 +5,7 @@
 //! `r20-forget-commit` breaks both. A leader that breaks only the first does no harm, since
 //! followers remember the index. Heartbeats are rare here, because each would repeat it.
 
-use super::calm;
+use super::availability;
 use raftwerk_core::{Body, Message, NodeId, Span, Timing};
 use raftwerk_sim::{Intervention, Setup, World};
 

@@ -330,7 +330,7 @@ fn a_deposed_leader_that_serves_reads_is_seen() {
                 age: None,
             },
         };
-        let (now, from, to) = (world.now(), Place::Node(leader), Place::Client(1));
+        let (from, to) = (Place::Node(leader), Place::Client(1));
         let content = Content::Reply(reply);
         world.network.model.delay_max = world.network.model.delay_min;
         world.transmit(from, to, content);
