@@ -209,7 +209,10 @@ impl Hosts {
     }
 
     fn send(&self, world: &mut World, from: Name, to: Name, message: discovery::Message) {
-        if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to)) {
+        // The machine of a host that has just got its ID may not exist yet.
+        if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to))
+            && world.glance(receiver.machine).is_some()
+        {
             world.send(
                 sender.machine,
                 receiver.machine,

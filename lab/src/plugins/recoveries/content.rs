@@ -47,7 +47,10 @@ impl Content {
         let (mut copies, unread) = LeaseCopies::begin(cluster.view(), range.group);
         for group in unread {
             let newest = survivors(cluster, group).max_by_key(|(_, store)| store.applied());
-            copies.add(group, newest.map(|(_, store)| store.leases().collect()));
+            let leases = newest.into_iter().flat_map(|(_, store)| store.leases());
+            copies
+                .leases
+                .extend(leases.filter(|it| it.copies.is_some()));
         }
         let (plan, mut items) = (planner.plan(), Vec::new());
         let scanned = plan.scan(&mut |item| {

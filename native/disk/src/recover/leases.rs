@@ -19,8 +19,8 @@ pub struct LeaseCopies {
 }
 
 impl LeaseCopies {
-    /// Starts the collection for a recovery of `group`. Also returns the groups whose leases the caller
-    /// must read and [`add`](Self::add).
+    /// Starts the collection for a recovery of `group`. Also returns the groups whose shared leases the
+    /// caller must add.
     #[must_use]
     pub fn begin(view: &RangesView, group: u32) -> (LeaseCopies, Vec<u32>) {
         let (mut copies, mut unread) = (LeaseCopies::default(), Vec::new());
@@ -36,16 +36,6 @@ impl LeaseCopies {
             }
         }
         (copies, unread)
-    }
-
-    /// Adds the leases of a group, or `None` if none of its replicas could be read.
-    pub fn add(&mut self, group: u32, leases: Option<Vec<Lease>>) {
-        match leases {
-            Some(leases) => self
-                .leases
-                .extend(leases.into_iter().filter(|it| it.copies.is_some())),
-            None => self.unavailable.push(group),
-        }
     }
 
     /// Links the saved leases of a group with their copies.

@@ -11,17 +11,10 @@ use raftwerk_wire::ranges::RangesView;
 
 /// Any replica of a group will do. A group that has none left must not block the recovery.
 pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseCopies {
-    let (map, mut copies) = (&view.map, LeaseCopies::default());
-    let groups = map.ranges.iter().map(|range| range.group).chain([0]);
-    for other in groups.filter(|other| *other != group) {
-        let (name, range) = (map.name_of(other), map.group(other));
-        let is_empty = range.is_some_and(|range| view.awaits_keys(range));
-        if is_empty || range.is_some_and(|range| view.has_lost_majority(range)) {
-            copies.unavailable.push(other);
-        }
-        if !is_empty {
-            copies.leases.extend(shared_in(to, name).await);
-        }
+    let (mut copies, unread) = LeaseCopies::begin(view, group);
+    for other in unread {
+        let name = view.map.name_of(other);
+        copies.leases.extend(shared_in(to, name).await);
     }
     copies
 }
