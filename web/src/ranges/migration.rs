@@ -77,6 +77,7 @@ fn is_ready(state: &State, action: &Event) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use crate::action::Course;
     use crate::driver::{Driver, Sharded};
     use crate::ranges::Link;
     use raftwerk_sim::seal;
@@ -143,6 +144,20 @@ mod tests {
         assert!(driver.history().position() > 200);
         let map = driver.state().cluster.map();
         assert!(map.named("goods").is_some() && map.named("kits").is_some());
+    }
+
+    #[test]
+    fn completed_lessons_from_version_1_still_reach_their_last_step() {
+        for text in [
+            "1\tscaling\t1\t484\t484\t3018180083\n0\tj\n111\tj\n220\tl\t5\n299\tx\t1",
+            "1\tpartitioned-store\t1\t297\t297\t41318682\n0\tw\tzebra\n14\ta\tcarts\ta\tg\n28\tw\tcup\n\
+             42\ta\torders\tm\ts\n56\td\t1\n104\tp\tcarts\tc\tgoods\n122\tx\t2",
+        ] {
+            let mut driver = open(text);
+            driver.teach(&Course::Skip).unwrap();
+            let (step, steps) = driver.lesson_view().unwrap().place;
+            assert_eq!(step, steps);
+        }
     }
 
     #[test]
