@@ -51,7 +51,10 @@ fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
         recoveries.from_backup recoveries.from_survivors recoveries.during_migration
         watches.events_in_main watches.compacted_in_main";
     assert_reaches("migrations", 1, names);
-    assert_reaches("mixed", 1, names);
+    let more =
+        "bootstrap.clusters_created wal.power_cuts_during_migration wal.torn_tails wal.io_errors
+        locks.held_during_migration locks.granted_after_migration leases.regranted";
+    assert_reaches("mixed", 1, &format!("{names} {more}"));
     assert_reaches(
         "migrations",
         10,

@@ -87,6 +87,31 @@ fn a_failure_shrinks_to_its_cause() {
     assert_eq!((script.actions.len(), script.plugins), (2, vec!["fragile"]));
 }
 
+#[cfg(feature = "sabotage")]
+#[test]
+fn a_migration_bug_shrinks_to_a_short_script() {
+    let _active = raftwerk_lab::sabotage::Mutant::named("keys-old-revision")
+        .unwrap()
+        .activate();
+    let mixed = CLUSTER_PROFILES
+        .iter()
+        .find(|it| it.name == "mixed")
+        .unwrap();
+    let fails = |it: &Outcome| {
+        it.violation
+            .iter()
+            .any(|it| it.contains("revision that falls"))
+    };
+    let mut outcomes = (0..50).map(|seed| mixed.run(seed));
+    let long = outcomes
+        .find(|it| fails(it) && it.script.actions.len() > 12)
+        .unwrap()
+        .script;
+    let short = long.shrink(100, &fails);
+    println!("{} actions shrink to:\n{short}", long.actions.len());
+    assert!(short.actions.len() <= 5 && fails(&short.run()));
+}
+
 #[test]
 fn invalid_scripts_are_explained() {
     for (text, message) in [
