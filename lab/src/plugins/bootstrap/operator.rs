@@ -84,7 +84,7 @@ impl Plugin for Operator {
         for _ in 0..DISASTER_TICKS {
             with_hosts(cx, Hosts::tick)?;
             for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
-                if rng.below(50) == 0 {
+                if rng.below(80) == 0 {
                     cx.act(Event::Start(machine));
                 }
             }
@@ -232,9 +232,10 @@ impl Hosts {
         for machine in machines {
             self.kill(machine);
         }
+        // The empty hosts start first, while nobody can tell them about the old cluster.
         self.hosts
             .values_mut()
-            .for_each(|host| host.restarts = false);
+            .for_each(|host| host.restarts = host.data.identity.is_none());
         self.injects_crashes = true;
     }
 }
