@@ -72,7 +72,8 @@ fn the_wal_meets_io_errors_torn_writes_trimming_and_full_disks() {
 fn nodes_bootstrap_join_leave_and_lose_disks() {
     let names =
         "bootstrap.crashes_at_writes bootstrap.ids_reserved bootstrap.removals bootstrap.rejoins
-        bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected";
+        bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected
+        bootstrap.old_peers_disconnected";
     assert_reaches("joining", 20, names);
 }
 

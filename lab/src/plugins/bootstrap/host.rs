@@ -214,10 +214,14 @@ impl Hosts {
         self.check_node(world, id);
         let (node, raft) = (self.at(id)?.node()?, world.raft(id)?);
         let (view, is_removed) = (raft.view(), world.admission(id)?.is_removed());
-        let mut is_unconfirmed = false;
+        let mut was_addition_lost = false;
         let is_joining = node.is_joining.get_or_insert_with(|| {
             let reason = asks_to_join(raft, is_removed);
-            is_unconfirmed = reason == Some(Joining::Unconfirmed);
+            let entry = view.membership().map(|it| it.id).unwrap_or_default();
+            let is_replaced = world
+                .committed_term(entry.index.0)
+                .is_some_and(|term| term != entry.term.0);
+            was_addition_lost = reason == Some(Joining::Unconfirmed) && is_replaced;
             reason.is_some()
         });
         let committed = view.membership().filter(|it| it.index() <= view.commit());
@@ -227,9 +231,9 @@ impl Hosts {
             node.next_tick = world.now() + TICK;
             self.run_background_tasks(world, id, is_joining);
         }
-        if is_unconfirmed {
+        if was_addition_lost && !self.checker.members.contains(NodeId(id)) {
             self.counters
-                .add("bootstrap.restarts_before_addition_commits", 1);
+                .add("bootstrap.restarts_after_lost_addition", 1);
         }
         world
             .roster(id)
