@@ -62,7 +62,7 @@ impl Script {
             taken: 0,
             items,
             check: Some(FailedCheck {
-                rule: String::new(),
+                rule: "Violation".into(),
                 headline: format!(
                     "Simulation failed: profile {}, seed {}.",
                     self.profile.name, self.seed
