@@ -2,7 +2,6 @@
 //! side by side. `cargo test -p raftwerk-core traps::` runs those of one file.
 
 mod autopilot;
-mod churn;
 mod eviction;
 mod failover;
 mod found;

@@ -4,12 +4,13 @@
 //! that come after their `Apply`, and the node's own invariants; here the schedules are random,
 //! and several inputs come before one drain.
 
-mod acts;
+mod actions;
+mod churn;
 mod quorum;
 mod world;
 
 use crate::kit::*;
-use acts::{Act, Setup, act, setup};
+use actions::{Action, Setup, act, setup};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
@@ -18,22 +19,26 @@ use raftwerk_core::*;
 use std::collections::BTreeMap;
 use world::World;
 
-fn schedule() -> impl Strategy<Value = Vec<Act>> {
+fn schedule() -> impl Strategy<Value = Vec<Action>> {
     prop::collection::vec(act(), 1..250)
 }
 
+fn any_run() -> impl Strategy<Value = (Setup, Vec<Action>)> {
+    prop_oneof![(setup(), schedule()), (churn::setup(), churn::schedule())]
+}
+
 /// Runs a schedule, calling `after` after each act.
-fn run(setup: Setup, acts: &[Act], diaries: bool, mut after: impl FnMut(&World)) -> World {
+fn run(setup: Setup, actions: &[Action], diaries: bool, mut after: impl FnMut(&World)) -> World {
     let mut world = World::new(setup);
     if diaries {
         world.cluster.diaries = true;
         for id in 1..=setup.size + setup.joiners {
             // A new life, written down from its beginning.
-            world.act(&Act::Restart(id));
+            world.act(&Action::Restart(id));
         }
         world.cluster.past.clear();
     }
-    for act in acts {
+    for act in actions {
         world.act(act);
         after(&world);
     }
@@ -64,15 +69,15 @@ fn same_from_here(left: &Raft, right: &Raft, now: Time, world: &World) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
     /// Whatever happens, in whatever portions: every drain is legal, at most one leads a term,
     /// all state machines agree; and when the faults end, every ticket has ended once.
     #[test]
     fn every_schedule_is_legal_and_every_ticket_ends_once(
-        setup in setup(), acts in schedule()
+        setup in setup(), actions in schedule()
     ) {
-        let mut world = run(setup, &acts, false, |_| {});
+        let mut world = run(setup, &actions, false, |_| {});
         world.heal();
         world.check_end();
     }
@@ -80,8 +85,8 @@ proptest! {
     /// The same inputs give the same outputs and the same digests, whether the trace is on, off, or
     /// on from time to time.
     #[test]
-    fn equal_inputs_give_equal_outputs_whoever_listens(setup in setup(), acts in schedule()) {
-        let mut world = run(setup, &acts, true, |_| {});
+    fn equal_inputs_give_equal_outputs_whoever_listens(setup in setup(), actions in schedule()) {
+        let mut world = run(setup, &actions, true, |_| {});
         world.heal();
         let nodes = world.cluster.nodes.values();
         for diary in nodes.clone().map(|node| &node.diary).chain(&world.cluster.past) {
@@ -97,10 +102,8 @@ proptest! {
     /// A drain leaves nothing for a second one, and `expire` before the deadline does nothing,
     /// now or later.
     #[test]
-    fn draining_again_and_expiring_too_early_change_nothing(
-        setup in setup(), acts in schedule()
-    ) {
-        run(setup, &acts, false, |world| {
+    fn draining_again_and_expiring_too_early_change_nothing((setup, actions) in any_run()) {
+        run(setup, &actions, false, |world| {
             let now = world.cluster.now;
             for node in world.cluster.nodes.values() {
                 let mut raft = node.raft.clone();
@@ -119,8 +122,8 @@ proptest! {
     /// A node that is called at its deadline has a later one afterwards, so a host that sleeps
     /// until the deadline never spins.
     #[test]
-    fn what_was_due_is_due_no_more(setup in setup(), acts in schedule()) {
-        run(setup, &acts, false, |world| {
+    fn what_was_due_is_due_no_more((setup, actions) in any_run()) {
+        run(setup, &actions, false, |world| {
             for node in world.cluster.nodes.values() {
                 let mut raft = node.raft.clone();
                 let due = raft.deadline().max(world.cluster.now);
@@ -141,8 +144,8 @@ fn the_schedules_meet_everything() {
     let mut met: BTreeMap<String, usize> = BTreeMap::new();
     for _ in 0..200 {
         let tree = (setup(), schedule()).new_tree(&mut runner);
-        let (setup, acts) = tree.expect("a schedule").current();
-        let world = run(setup, &acts, false, |_| {});
+        let (setup, actions) = tree.expect("a schedule").current();
+        let world = run(setup, &actions, false, |_| {});
         for node in world.cluster.nodes.values() {
             let kinds = node.events.iter().map(|event| format!("{:?}", event.kind));
             let outcomes = node

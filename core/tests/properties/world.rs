@@ -1,7 +1,6 @@
-//! A small cluster that carries out the acts of a random schedule, and what must hold after each of
-//! them.
+//! Applies random actions to a small cluster, and checks its safety after each one.
 
-use super::acts::*;
+use super::actions::*;
 use crate::kit::*;
 use raftwerk_core::trace::Role;
 use raftwerk_core::*;
@@ -15,15 +14,25 @@ pub struct World {
     commands: BTreeSet<Ticket>,
     /// What every state machine has in common.
     agreed: Vec<Entry>,
+    /// For each agreed entry, a term by which it was committed.
+    committed_by: Vec<Term>,
     leaders: BTreeMap<Term, u64>,
 }
 
 impl World {
     pub fn new(setup: Setup) -> World {
-        let mut cluster = Cluster::with(setup.size, |config| {
+        let first = Members::of_voters((1..=setup.size).map(NodeId));
+        let disks = (1..=setup.size + setup.joiners).map(|id| match id <= setup.size {
+            true => (id, Durable::bootstrap(&first)),
+            false => (id, Durable::default()),
+        });
+        let mut cluster = Cluster::on(disks, |config| {
             config.switches.pre_vote = setup.pre_vote;
             config.switches.check_quorum = setup.check_quorum;
             config.switches.stickiness = setup.stickiness;
+            if let Some(rounds) = setup.catch_up_rounds {
+                config.limits.catch_up_rounds = rounds;
+            }
             if setup.tight {
                 config.limits.append_bytes = 100;
                 config.limits.window_bytes = 200;
@@ -33,9 +42,6 @@ impl World {
                 config.limits.open_reads = 3;
             }
         });
-        for id in 1..=setup.joiners {
-            cluster.join(setup.size + id);
-        }
         cluster.fast_disk = setup.fast_disk;
         cluster.fast_apply = setup.fast_apply;
         World {
@@ -44,76 +50,97 @@ impl World {
             tickets: 0,
             commands: BTreeSet::new(),
             agreed: Vec::new(),
+            committed_by: Vec::new(),
             leaders: BTreeMap::new(),
         }
     }
 
     /// Does one thing and checks everything.
-    pub fn act(&mut self, act: &Act) {
+    pub fn act(&mut self, act: &Action) {
         let size = self.cluster.nodes.len() as u64;
         let node = |id: u64| (id - 1) % size + 1;
         match act {
-            Act::Feed(id, morsels) => {
+            Action::Feed(id, stimuli) => {
                 let id = node(*id);
-                let inputs: Vec<Input> = morsels
+                let inputs: Vec<Input> = stimuli
                     .iter()
-                    .filter_map(|morsel| self.input(id, *morsel))
+                    .filter_map(|stimulus| self.input(id, *stimulus))
                     .collect();
                 self.cluster.feed(id, inputs);
             }
-            Act::Lead(morsels) => {
-                if let Some(leader) = self.cluster.leaders().last() {
-                    self.act(&Act::Feed(*leader, morsels.clone()));
+            Action::Deliver(pick, duplicates) => {
+                if let Some(at) = pick.checked_rem(self.cluster.mail.len()) {
+                    let message = match duplicates {
+                        true => self.cluster.mail[at].clone(),
+                        false => self.cluster.mail.remove(at),
+                    };
+                    self.cluster.deliver(message);
                 }
             }
-            Act::Calm => {
+            Action::Isolate(id) => {
+                let id = id.or(self.cluster.leaders().pop()).map_or(1, node);
+                let others: Vec<u64> = (1..=size).filter(|other| *other != id).collect();
+                self.cluster.partition(&[id], &others);
+            }
+            Action::Lead(highest, stimuli) => {
+                let leaders = self.cluster.leaders();
+                let leader = if *highest {
+                    leaders.last()
+                } else {
+                    leaders.first()
+                };
+                if let Some(leader) = leader {
+                    self.act(&Action::Feed(*leader, stimuli.clone()));
+                }
+            }
+            Action::Flush => {
                 self.cluster.deliver_if(|_| true);
                 for id in 1..=size {
                     self.finish(id);
                 }
             }
-            Act::Pass(millis) => {
+            Action::Pass(millis) => {
                 self.cluster.now = self.cluster.now + Span::millis(*millis);
                 self.cluster.expire_due();
             }
-            Act::Oversleep(millis) => {
+            Action::Oversleep(millis) => {
                 self.cluster.now = self.cluster.now + Span::millis(*millis);
             }
-            Act::Lose(pick) => {
+            Action::Lose(pick) => {
                 if let Some(at) = pick.checked_rem(self.cluster.mail.len()) {
                     self.cluster.mail.remove(at);
                 }
             }
-            Act::Cut(from, to) => {
+            Action::Cut(from, to) => {
                 self.cluster.cut.insert((node(*from), node(*to)));
             }
-            Act::Heal => self.cluster.cut.clear(),
-            Act::Restart(id) => self.cluster.restart(node(*id)),
-            Act::FailDisk(id) => self.fail_disk(node(*id)),
-            Act::Rot(id, from) => self.rot(node(*id), *from),
+            Action::Heal => self.cluster.cut.clear(),
+            Action::Restart(id) => self.cluster.restart(node(*id)),
+            Action::FailDisk(id) => self.fail_disk(node(*id)),
+            Action::Rot(id, from) => self.rot(node(*id), *from),
         }
         self.check();
     }
 
-    fn input(&mut self, id: u64, morsel: Morsel) -> Option<Input> {
-        match morsel {
-            Morsel::Mail(pick) => Some(Input::Receive(self.mail_to(id, pick, false)?)),
-            Morsel::Copy(pick) => Some(Input::Receive(self.mail_to(id, pick, true)?)),
-            Morsel::Propose(length) => Some(self.proposal(length)),
-            Morsel::Read(path) => Some(Input::Read(self.ticket(), path)),
-            Morsel::Expire => Some(Input::Expire),
-            Morsel::Fire(timer) => Some(Input::Fire(timer)),
-            Morsel::Disk => {
+    fn input(&mut self, id: u64, stimulus: Stimulus) -> Option<Input> {
+        match stimulus {
+            Stimulus::Mail(pick) => Some(Input::Receive(self.mail_to(id, pick, false)?)),
+            Stimulus::Copy(pick) => Some(Input::Receive(self.mail_to(id, pick, true)?)),
+            Stimulus::Propose(length) => Some(self.proposal(length)),
+            Stimulus::Read(path) => Some(Input::Read(self.ticket(), path)),
+            Stimulus::Expire => Some(Input::Expire),
+            Stimulus::Fire(timer) => Some(Input::Fire(timer)),
+            Stimulus::Disk => {
                 let waits = !self.cluster.node(id).writes.is_empty();
                 waits.then(|| Input::Persisted(self.cluster.perform_oldest(id)))
             }
-            Morsel::Apply => {
+            Stimulus::Apply => {
                 let handed_out = self.cluster.node(id).applied.len() as u64;
                 Some(Input::Applied(Index(handed_out)))
             }
-            Morsel::Link(peer, up) => Some(Input::Link(NodeId(peer), up)),
-            Morsel::Transfer(to) => Some(Input::Transfer(self.ticket(), to.map(NodeId))),
-            Morsel::Reconfigure(voters, learners) => {
+            Stimulus::Link(peer, up) => Some(Input::Link(NodeId(peer), up)),
+            Stimulus::Transfer(to) => Some(Input::Transfer(self.ticket(), to.map(NodeId))),
+            Stimulus::Reconfigure(voters, learners) => {
                 let all = self.cluster.nodes.len() as u64;
                 let chosen = |bits: u8| (0..all).filter(move |bit| bits & (1 << bit) != 0);
                 let mut members = Members::of_voters(chosen(voters).map(|bit| NodeId(bit + 1)));
@@ -134,7 +161,7 @@ impl World {
         Input::Propose(ticket, command(ticket, length))
     }
 
-    fn ticket(&mut self) -> Ticket {
+    pub fn ticket(&mut self) -> Ticket {
         self.tickets += 1;
         Ticket(self.tickets)
     }
@@ -190,19 +217,35 @@ impl World {
         }
     }
 
-    /// Election safety and state machine safety. (What each node owes alone, the kit checks.)
-    fn check(&mut self) {
+    /// Election safety, leader completeness, state machine safety and legal membership steps.
+    pub fn check(&mut self) {
         for (id, node) in &self.cluster.nodes {
-            let view = node.raft.view();
-            if view.role() == Role::Leader {
-                let leader = *self.leaders.entry(view.term()).or_insert(*id);
-                assert_eq!(leader, *id, "two leaders in term {}", view.term());
-            }
             for (at, entry) in node.applied.iter().enumerate() {
                 if at == self.agreed.len() {
+                    step_is_legal(&self.agreed, entry);
                     self.agreed.push(entry.clone());
+                    self.committed_by.push(node.raft.view().term());
                 }
                 assert_eq!(&self.agreed[at], entry, "S{id} applies something else");
+            }
+        }
+        for (id, node) in &self.cluster.nodes {
+            let view = node.raft.view();
+            if view.role() != Role::Leader {
+                continue;
+            }
+            let leader = *self.leaders.entry(view.term()).or_insert(*id);
+            assert_eq!(leader, *id, "two leaders in term {}", view.term());
+            // A deposed leader may lack entries that were committed in later terms.
+            let committed = self.agreed.iter().zip(&self.committed_by);
+            for (entry, _) in committed.filter(|(_, term)| **term <= view.term()) {
+                let mine = view.term_at(entry.id.index);
+                assert_eq!(
+                    mine,
+                    Some(entry.id.term),
+                    "S{id} leads without {}",
+                    entry.id
+                );
             }
         }
     }
@@ -220,8 +263,10 @@ impl World {
         // Long enough for a new voter that is not heard to be given up.
         let limits = config(1).limits.catch_up_rounds;
         let longest = 2 * limits * config(1).timing.election_max.0;
-        self.cluster.run(Span(longest.max(3_000_000)));
-        self.check();
+        for _ in 0..longest.max(5_000_000).div_ceil(100_000) {
+            self.cluster.run(Span::millis(100));
+            self.check();
+        }
     }
 
     /// After healing: every ticket has ended, none for the wrong entry, and every node that can has
@@ -280,4 +325,31 @@ fn command(ticket: Ticket, length: usize) -> Payload {
     let mut bytes = ticket.0.to_be_bytes().to_vec();
     bytes.resize(8 + length, 0);
     Payload::from(bytes)
+}
+
+/// Each committed membership is one step from the one before (paper 6, thesis 4.1).
+fn step_is_legal(before: &[Entry], entry: &Entry) {
+    let members = |entry: &Entry| match &entry.body {
+        EntryBody::Membership(members) => Some((**members).clone()),
+        _ => None,
+    };
+    let Some(next) = members(entry) else {
+        return;
+    };
+    let Some(last) = before.iter().rev().find_map(members) else {
+        return;
+    };
+    let differ = |left: &Members, right: &Members| {
+        left.voters
+            .iter()
+            .filter(|node| !right.voters.contains(node))
+            .count()
+    };
+    let legal = match (last.is_joint(), next.is_joint()) {
+        (false, false) => differ(&last, &next) + differ(&next, &last) <= 1,
+        (false, true) => next.outgoing == last.voters,
+        (true, false) => next.voters == last.voters,
+        (true, true) => false,
+    };
+    assert!(legal, "{last:?} is followed by {next:?}");
 }

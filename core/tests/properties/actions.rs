@@ -1,4 +1,4 @@
-//! What can be done to a small cluster, drawn at random: its setup, and the acts of a schedule.
+//! Random setups and actions for a small cluster.
 
 use proptest::prelude::*;
 use raftwerk_core::ReadPath;
@@ -6,7 +6,7 @@ use raftwerk_core::trace::Timer;
 
 /// One thing that is fed to a node. What it is made of is looked up when it happens.
 #[derive(Clone, Copy, Debug)]
-pub enum Morsel {
+pub enum Stimulus {
     /// A message that waits for it, counted from any end.
     Mail(usize),
     /// The same, and a copy stays on the way.
@@ -29,13 +29,17 @@ pub enum Morsel {
 
 /// One step of a schedule.
 #[derive(Clone, Debug)]
-pub enum Act {
+pub enum Action {
     /// Feeds a node, everything before one drain.
-    Feed(u64, Vec<Morsel>),
-    /// Feeds a leader, everything before one drain.
-    Lead(Vec<Morsel>),
+    Feed(u64, Vec<Stimulus>),
+    /// Feeds the leader with the highest ID, or else the lowest. A deposed leader may still be running.
+    Lead(bool, Vec<Stimulus>),
+    /// Delivers any message, and optionally leaves a duplicate in flight.
+    Deliver(usize, bool),
+    /// Cuts off a node, or else the leader.
+    Isolate(Option<u64>),
     /// Everything on the way arrives, is answered or not, and disks finish what they have.
-    Calm,
+    Flush,
     /// Milliseconds pass; what is due is fired.
     Pass(u64),
     /// Milliseconds pass and no node is called.
@@ -66,6 +70,8 @@ pub struct Setup {
     pub changes: bool,
     /// Nodes that start with an empty disk.
     pub joiners: u64,
+    /// Overrides the default limit.
+    pub catch_up_rounds: Option<u64>,
 }
 
 pub fn setup() -> impl Strategy<Value = Setup> {
@@ -80,11 +86,12 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         stickiness: on[4] || (on[6] && !on[2]),
         tight: on[5],
         changes: on[6],
+        catch_up_rounds: None,
         joiners: if on[6] { joiners.min(5 - size) } else { 0 },
     })
 }
 
-fn morsel() -> impl Strategy<Value = Morsel> {
+fn stimulus() -> impl Strategy<Value = Stimulus> {
     let path = prop_oneof![
         Just(ReadPath::Leader),
         Just(ReadPath::Follower),
@@ -96,42 +103,42 @@ fn morsel() -> impl Strategy<Value = Morsel> {
         1 => Just(Timer::CheckQuorum)
     ];
     prop_oneof![
-        12 => any::<usize>().prop_map(Morsel::Mail),
-        2 => any::<usize>().prop_map(Morsel::Copy),
+        12 => any::<usize>().prop_map(Stimulus::Mail),
+        2 => any::<usize>().prop_map(Stimulus::Copy),
         4 => request(),
-        2 => path.prop_map(Morsel::Read),
-        2 => Just(Morsel::Expire),
-        1 => timer.prop_map(Morsel::Fire),
-        5 => Just(Morsel::Disk),
-        3 => Just(Morsel::Apply),
-        1 => (1..=5u64, any::<bool>()).prop_map(|(peer, up)| Morsel::Link(peer, up)),
+        2 => path.prop_map(Stimulus::Read),
+        2 => Just(Stimulus::Expire),
+        1 => timer.prop_map(Stimulus::Fire),
+        5 => Just(Stimulus::Disk),
+        3 => Just(Stimulus::Apply),
+        1 => (1..=5u64, any::<bool>()).prop_map(|(peer, up)| Stimulus::Link(peer, up)),
     ]
 }
 
 /// What a leader is asked for.
-fn request() -> impl Strategy<Value = Morsel> {
+fn request() -> impl Strategy<Value = Stimulus> {
     let members = any::<(u8, u8)>();
     prop_oneof![
-        10 => (0usize..400).prop_map(Morsel::Propose),
-        2 => Just(Morsel::Read(ReadPath::Leader)),
-        1 => prop::option::of(1..=5u64).prop_map(Morsel::Transfer),
-        3 => members.prop_map(|(voters, rest)| Morsel::Reconfigure(voters, rest)),
+        10 => (0usize..400).prop_map(Stimulus::Propose),
+        2 => Just(Stimulus::Read(ReadPath::Leader)),
+        1 => prop::option::of(1..=5u64).prop_map(Stimulus::Transfer),
+        3 => members.prop_map(|(voters, rest)| Stimulus::Reconfigure(voters, rest)),
     ]
 }
 
-pub fn act() -> impl Strategy<Value = Act> {
-    let morsels = prop::collection::vec(morsel(), 1..6);
+pub fn act() -> impl Strategy<Value = Action> {
+    let stimuli = prop::collection::vec(stimulus(), 1..6);
     prop_oneof![
-        30 => (1..=5u64, morsels).prop_map(|(node, morsels)| Act::Feed(node, morsels)),
-        7 => prop::collection::vec(request(), 1..5).prop_map(Act::Lead),
-        12 => Just(Act::Calm),
-        8 => (1..120u64).prop_map(Act::Pass),
-        1 => (1..1_000u64).prop_map(Act::Oversleep),
-        2 => any::<usize>().prop_map(Act::Lose),
-        1 => (1..=5u64, 1..=5u64).prop_map(|(from, to)| Act::Cut(from, to)),
-        1 => Just(Act::Heal),
-        1 => (1..=5u64).prop_map(Act::Restart),
-        4 => (1..=5u64).prop_map(Act::FailDisk),
-        1 => (1..=5u64, any::<usize>()).prop_map(|(node, from)| Act::Rot(node, from)),
+        30 => (1..=5u64, stimuli).prop_map(|(node, stimuli)| Action::Feed(node, stimuli)),
+        7 => prop::collection::vec(request(), 1..5).prop_map(|requests| Action::Lead(true, requests)),
+        12 => Just(Action::Flush),
+        8 => (1..120u64).prop_map(Action::Pass),
+        1 => (1..1_000u64).prop_map(Action::Oversleep),
+        2 => any::<usize>().prop_map(Action::Lose),
+        1 => (1..=5u64, 1..=5u64).prop_map(|(from, to)| Action::Cut(from, to)),
+        1 => Just(Action::Heal),
+        1 => (1..=5u64).prop_map(Action::Restart),
+        4 => (1..=5u64).prop_map(Action::FailDisk),
+        1 => (1..=5u64, any::<usize>()).prop_map(|(node, from)| Action::Rot(node, from)),
     ]
 }
