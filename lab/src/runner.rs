@@ -180,10 +180,10 @@ impl<'a> Runner<'a> {
     }
 
     fn record(&mut self, action: Event) {
-        // Recorded first, because the action may panic.
-        self.script.actions.push((self.now(), action.clone()));
-        if !self.cx.act(action) {
-            self.script.actions.pop();
+        // A rejected action is recorded too, because it may have consumed random numbers.
+        if !self.cx.is_redundant(&action) {
+            self.script.actions.push((self.now(), action.clone()));
+            self.cx.act(action);
         }
     }
 

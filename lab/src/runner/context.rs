@@ -92,11 +92,10 @@ impl Context {
 
     /// Performs an action without recording it. Returns false if it is impossible or already in effect.
     pub fn act(&mut self, action: Event) -> bool {
-        let is = |node: &u64, condition| self.cluster.nodes().any(|it| it == (*node, condition));
+        if self.is_redundant(&action) {
+            return false;
+        }
         match &action {
-            Event::Start(node) if is(node, Up) => return false,
-            Event::Crash(node) if is(node, Crashed) => return false,
-            Event::CutOff(nodes) if *nodes == self.partition => return false,
             Event::CutOff(nodes) => self.partition.clone_from(nodes),
             Event::Load(rate) => self.load = *rate,
             _ => {}
@@ -110,6 +109,17 @@ impl Context {
             self.count("crashes.during_move", is_moving.into());
         }
         is_done
+    }
+
+    pub(super) fn is_redundant(&self, action: &Event) -> bool {
+        let condition = |node: &u64| self.cluster.nodes().find(|it| it.0 == *node).map(|it| it.1);
+        match action {
+            Event::Start(node) => matches!(condition(node), None | Some(Up)),
+            Event::Crash(node) => matches!(condition(node), None | Some(Crashed)),
+            Event::Freeze(node) => condition(node) != Some(Up),
+            Event::CutOff(nodes) => *nodes == self.partition,
+            _ => false,
+        }
     }
 
     /// Sends a request to a replica. Returns the call ID, or `None` if the replica is not running.
