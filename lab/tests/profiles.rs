@@ -51,7 +51,10 @@ fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
         recoveries.from_backup recoveries.from_survivors recoveries.during_migration
         watches.events_in_main watches.compacted_in_main";
     assert_reaches("migrations", 1, names);
-    assert_reaches("mixed", 1, names);
+    let more =
+        "bootstrap.clusters_created wal.power_cuts_during_migration wal.torn_tails wal.io_errors
+        locks.held_during_migration locks.granted_after_migration leases.regranted";
+    assert_reaches("mixed", 1, &format!("{names} {more}"));
     assert_reaches(
         "migrations",
         10,
@@ -72,7 +75,8 @@ fn the_wal_meets_io_errors_torn_writes_trimming_and_full_disks() {
 fn nodes_bootstrap_join_leave_and_lose_disks() {
     let names =
         "bootstrap.crashes_at_writes bootstrap.ids_reserved bootstrap.removals bootstrap.rejoins
-        bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected";
+        bootstrap.used_ids_rejected bootstrap.lost_disks_detected bootstrap.old_peers_rejected
+        bootstrap.old_peers_disconnected";
     assert_reaches("joining", 20, names);
 }
 
