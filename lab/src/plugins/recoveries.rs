@@ -12,7 +12,7 @@ use super::ledger::{Ledger, awaits_keys};
 use crate::runner::{Context, Phase, Plugin};
 use content::{Content, save_best_survivor};
 use raftwerk_disk::backup::{Head, RevisionClock};
-use raftwerk_kv::{Answer, Command, ImportStep, Store};
+use raftwerk_kv::{Answer, Command, ImportStep, Keys, Store, StoreError};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Ending, Purpose, Stream, World};
 use raftwerk_wire::ranges::KeyRange;
@@ -39,6 +39,8 @@ struct Plan {
     content: Content,
     is_from_backup: bool,
     is_in_migration: bool,
+    /// The keys that the lost group rejected because they had migrated away.
+    fenced: Vec<&'static str>,
     /// How many recoveries of the range the operator has seen.
     recoveries: u64,
     /// What the new group has yet to execute, last first; and whether the next step was sent.
@@ -113,6 +115,9 @@ impl Recoveries {
         let survivor = save_best_survivor(cluster, range)?;
         let backup = backup.filter(|_| survivor.is_none() || self.rng.below(3) == 0);
         plan.is_from_backup = backup.is_some();
+        plan.fenced = cluster.storm_keys().to_vec();
+        plan.fenced
+            .retain(|key| rejection(cluster, range.group, key) == Some(StoreError::Moved));
         plan.content = Content::plan(cluster, range, backup.or(survivor.as_ref()))?;
         match backup {
             Some(_) => Ok(()),
@@ -153,6 +158,7 @@ impl Recoveries {
             } else {
                 plan.steps.clear();
                 check_revision(cluster, *group)?;
+                check_fence(cluster, *group, &plan.fenced)?;
             }
         }
         Ok(())
@@ -198,6 +204,25 @@ fn import(cluster: &Cluster, range: &KeyRange, content: &Content) -> Vec<Command
     let fence = cluster.map().after_recovery(range);
     let command = |step| Command::Import { id: 1, step };
     steps.into_iter().rev().map(command).chain(fence).collect()
+}
+
+fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError> {
+    let store = cluster.store_at(group, u64::MAX)?;
+    store.check_keys(&Keys::One(key.as_bytes().into())).err()
+}
+
+/// A node with a stale range map may still send these keys to the group.
+fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(), String> {
+    for key in fenced {
+        if cluster.map().group_of(key.as_bytes()) != group
+            && rejection(cluster, group, key).is_none()
+        {
+            return Err(format!(
+                "a recovery drops a fence: group {group} accepts {key}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
