@@ -67,6 +67,10 @@ impl Checks {
             }
             return;
         };
+        // A leader may raise any command to a format that starts the version history.
+        if Request::version_of(entry) >= raftwerk_kv::TRANSACTION_VERSION {
+            self.oracle.keep_versions();
+        }
         let tag = request.session;
         let (check, right) = match self.oracle.execute(index, request, answer) {
             ExpectedAnswer::First(right) => {

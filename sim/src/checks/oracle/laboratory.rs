@@ -46,9 +46,14 @@ impl Oracle {
         | Command::SetSettings { .. }
         | Command::HandOver { .. } = command
         {
-            let oldest = if self.revision == 1 { 0 } else { self.revision };
-            self.compacted.get_or_insert(oldest);
+            self.keep_versions();
         }
+    }
+
+    /// Starts the version history, unless it has started.
+    pub fn keep_versions(&mut self) {
+        let oldest = if self.revision == 1 { 0 } else { self.revision };
+        self.compacted.get_or_insert(oldest);
     }
 
     pub(super) fn compact(&mut self, at: u64) -> Answer {
