@@ -353,6 +353,8 @@ mod tests {
                 assert!(!text.contains(&format!(" S{replica}")), "{text}");
             }
         }
+        // In the first few events, the replicas have not been created yet.
+        while history.world().newest_leader().is_none() && history.forward() {}
         assert_eq!(ids(&shown(&history)), [7, 8, 9]);
     }
 
