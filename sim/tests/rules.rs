@@ -75,20 +75,22 @@ fn the_lines_shown_stand_in_the_source_and_are_those_that_change() {
         let rule = Rule::named(id);
         for source in sources {
             let text = std::fs::read_to_string(root.join(&source.file)).unwrap();
-            let mut real: Vec<&str> = text.lines().map(str::trim).collect();
-            if rule.is_none() {
-                // The source of the simulated host holds both variants, each behind its feature.
-                for new in side(lines(source), &['+']) {
-                    assert!(real.contains(&new), "{id}: {new}");
-                    real.retain(|line| *line != new && !line.starts_with("#[cfg"));
-                }
-            }
+            let real: Vec<&str> = text.lines().map(str::trim).collect();
             let shown = side(lines(source), &[' ', '-']);
             let stands = real.windows(shown.len()).any(|lines| lines == shown);
             assert!(stands, "{id}: {} has changed: {shown:#?}", source.file);
         }
-        let Some(rule) = rule else { continue };
-        let edits = rule.edits().iter().flat_map(|edit| edit.lines).copied();
+        let core = rule
+            .iter()
+            .flat_map(|rule| rule.edits())
+            .flat_map(|edit| edit.lines);
+        let patches = raftwerk_kv::MUTANTS.iter().chain(raftwerk_node::MUTANTS);
+        let others = patches
+            .filter(|it| it.name == id.as_str())
+            .flat_map(|it| it.diff.lines());
+        let edits = core
+            .copied()
+            .chain(others.filter(|line| !line.starts_with("---")));
         let mut woven = side(edits, &['-', '+']);
         let mut shown = side(sources.iter().flat_map(lines), &['-', '+']);
         woven.sort_unstable();
