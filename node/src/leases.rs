@@ -188,6 +188,8 @@ impl Deadlines {
         (self.ends, self.granted, self.renewed) = Default::default();
         self.sort_ends();
         self.grant_all(store, now);
+        // A lease may have ended while it was being imported.
+        self.rewind_lease_log();
     }
 
     fn grant_all(&mut self, store: &Store, now: Time) {

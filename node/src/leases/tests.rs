@@ -1,7 +1,7 @@
 //! One member, which follows or leads, and lease 7 of ten seconds. Times are in seconds.
 
 use super::*;
-use raftwerk_kv::{Command, Request};
+use raftwerk_kv::{Command, LeaseStep, Request, SharedLease};
 
 const LEASE: Lease = Lease::new(7, 10);
 
@@ -169,4 +169,28 @@ fn a_leader_that_loads_a_snapshot_forgets_the_times_that_it_had() {
     assert_eq!(member.lead(2, 5), 10);
     assert!(member.deadlines.over(at(14)).is_empty());
     assert_eq!(member.deadlines.over(at(15)), [7]);
+}
+
+#[test]
+fn an_import_rereads_the_lease_log() {
+    let mut member = Member::new();
+    member.lead(2, 0);
+    let end = Request::from(Command::SharedLeases {
+        step: LeaseStep::Expire { seen: 0 },
+        leases: vec![SharedLease { id: 8, mark: 1 }],
+    });
+    member.apply(&end.encode(), 1);
+    let (deadlines, store) = (&mut member.deadlines, &member.store);
+    deadlines.follow_lease_log(store.lease_log().unwrap(), store, at(1));
+    let position = |deadlines: &mut Deadlines| {
+        deadlines.leader.shared.overdue.insert(LEASE.id);
+        match deadlines.shared_expiry(store) {
+            Some(Command::SharedLeases { step, .. }) => step,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(position(deadlines), LeaseStep::Expire { seen: 1 });
+    // The import may contain lease 8, whose end this leader has already skipped.
+    deadlines.replace(store, at(2));
+    assert_eq!(position(deadlines), LeaseStep::Expire { seen: 0 });
 }
