@@ -1,17 +1,16 @@
-//! A device that lies about syncs: it reports writes as durable while they are in a cache that
-//! loses power. Raft does not survive that (thesis 3.8, 10.2.1), so checks may fail; it is here to
-//! show that they do.
+//! A volatile write cache that acknowledges fsyncs before the data is durable. Raft does not
+//! tolerate this (thesis 3.8, 10.2.1). The model exists to show that the checks detect it.
 
 use crate::disk::Device;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
-/// What a lying device has reported but not written. Empty, and free, for an honest one.
+/// Fsyncs that were acknowledged but are not durable. Empty for a correct device.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cache {
-    /// How many reported syncs are held back.
+    /// The number of acknowledged fsyncs that stay volatile.
     depth: usize,
-    /// The device as it was before each of them, oldest first.
+    /// The device state before each volatile fsync, oldest first.
     really: VecDeque<Device>,
 }
 
@@ -24,7 +23,7 @@ impl Cache {
         }
     }
 
-    /// A sync is about to be reported; `device` is what the device has really written.
+    /// Records the device state before an fsync is acknowledged.
     pub fn reports(&mut self, device: &Device) {
         if self.depth == 0 {
             return;
@@ -35,7 +34,7 @@ impl Cache {
         self.really.push_back(device.clone());
     }
 
-    /// Power is lost. Returns what the device really holds, if that is less than was reported.
+    /// Simulates power loss. Returns the durable state if acknowledged writes were lost.
     pub fn lost(&mut self) -> Option<Device> {
         let really = self.really.pop_front();
         self.really.clear();

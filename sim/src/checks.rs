@@ -1,12 +1,11 @@
-//! What must hold in every run, checked after every event.
+//! Invariants, checked after every event.
 //!
-//! The checks are incremental: each looks only at what the event changed, so all of them can stay
-//! on during a storm. What nodes did is compared with a ledger of the whole run ([`Ledger`]): which
-//! entry was seen under which id, what is committed, and the state machine's digest after each
-//! index. What clients were told is compared with a plain state machine ([`Oracle`]). At the end of
-//! a storm, [`Checks::everything`] looks at whole logs again. The disk of a crashed node still
-//! counts wherever disks are counted (trap X2), and an operation without an answer is unknown, not
-//! absent.
+//! The checks are incremental: each inspects only what the event changed, so all can stay enabled
+//! in every run. Node state is compared with a [`Ledger`] of the whole run: the entry seen under
+//! each log ID, the committed prefix, and the state machine digest at each index. Client responses
+//! are compared with a reference model ([`Oracle`]). At the end of a run, [`Checks::everything`]
+//! rechecks the full logs. A crashed node's disk still counts toward quorums (pitfall X2), and an
+//! operation without a response may have taken effect.
 
 mod ages;
 mod answers;
@@ -76,8 +75,7 @@ pub(crate) struct Checks {
     ledger: Ledger,
     /// (term, leader), in order of term.
     leaders: Vec<(u64, u64)>,
-    /// By node: the newest term in which it voted for a candidate, and for which one. Survives a
-    /// crash.
+    /// By node: its latest vote, as (term, candidate). Survives a crash.
     votes: Vec<(u64, NodeId)>,
     /// By node: the newest term in which it voted. Survives a crash.
     promised: Vec<u64>,
@@ -90,32 +88,32 @@ pub(crate) struct Checks {
     silence: Silence,
     /// By node: the writes its disk has not finished.
     writing: Vec<Writing>,
-    /// By node: the state of its leadership.
+    /// By node: its leader state.
     reigns: Vec<Reign>,
     /// Snapshots already checked: their last entry, and the hash of their bytes.
     snapshots: BTreeMap<LogId, u64>,
-    /// How often a node loaded a snapshot in place of its state machine.
+    /// The number of snapshots installed.
     installed: u64,
     /// Highest index that a finished linearizable operation reflects.
     floor: u64,
-    /// How the floor rose over time.
+    /// The history of `floor`.
     finished: FinishTimes,
     violation: Option<Violation>,
-    /// Whether only judges outside the world count: to see what they notice alone.
+    /// Whether only external checkers report violations, to measure what they catch alone.
     pub muted: bool,
-    /// Whether only checks of harm count.
+    /// Whether only safety violations are reported.
     pub only_harm: bool,
-    /// Every check that has failed, by its place in the list, in the order of failing.
+    /// Indexes into `ALL` of the failed checks, in order of failure.
     broken: Vec<usize>,
     /// Number of the current event, and its time.
     pub event: u64,
     pub now: u64,
-    /// For the checks of a laboratory.
+    /// Replica events for external checkers.
     pub node_events: NodeEvents,
 }
 
 impl Checks {
-    /// For a world that begins.
+    /// Creates the checks for a new run.
     pub fn of(setup: &Setup) -> Checks {
         Checks {
             #[cfg(feature = "sabotage")]
@@ -152,12 +150,12 @@ impl Checks {
         }
     }
 
-    /// The names of all checks that have failed, the first one first.
+    /// The names of all failed checks, in order of failure.
     pub fn broken(&self) -> Vec<&'static str> {
         self.broken.iter().map(|place| ALL[*place].1).collect()
     }
 
-    /// The checks that apply to every world, for a screen.
+    /// The built-in checks, for display.
     pub fn view(&self) -> Vec<CheckView> {
         let broken = self.violation.as_ref().map(|violation| violation.check);
         let view = |(_, name, statement): &(Check, &str, &'static str)| CheckView {
@@ -172,12 +170,12 @@ impl Checks {
         everywhere.map(view).collect()
     }
 
-    /// The newest members that are committed; `None` before anything is.
+    /// The latest committed membership, if any.
     pub fn members(&self) -> Option<&Members> {
         self.ledger.members().map(|(_, members)| members)
     }
 
-    /// The memberships named by entries above the committed ones.
+    /// The memberships in uncommitted entries.
     pub fn members_to_come(&self) -> impl Iterator<Item = &Members> {
         self.ledger.members_to_come()
     }
@@ -192,7 +190,7 @@ impl Checks {
         self.ledger.committed_term(index)
     }
 
-    /// Each revision of the settings that is applied somewhere, behind the index of its entry.
+    /// Each settings revision that any node has applied, as (log index, settings).
     pub fn settings(&self) -> &[(u64, raftwerk_kv::Payload)] {
         self.oracle.settings()
     }
@@ -212,7 +210,7 @@ impl Checks {
         self.leaders.last().map(|(_, node)| *node)
     }
 
-    /// What a read that begins now must cover.
+    /// The index that a read starting now must reflect.
     pub fn floor(&self) -> u64 {
         self.floor
     }
@@ -223,8 +221,8 @@ impl Checks {
         self.ledger.memory() + self.oracle.memory() + self.tickets.memory() + small as u64
     }
 
-    /// A node hands out something at `now` by its own clock. `reached` is the place in the order
-    /// that this drain has reached, `given` the last entry handed to the state machine.
+    /// Checks an output emitted at local time `now`. `reached` is the rank of this drain's previous
+    /// output, and `given` is the last index passed to the state machine.
     pub fn on_output(
         &mut self,
         node: u64,
@@ -248,7 +246,8 @@ impl Checks {
     }
 }
 
-/// Checks of what Raft guarantees and of what clients see; the others check how that is achieved.
+/// The safety checks: Raft's guarantees and client-visible behavior. The other checks cover the
+/// mechanisms behind them.
 pub const HARM: [&str; 9] = [
     "Election safety",
     "Log matching",
@@ -276,7 +275,7 @@ pub fn describe_check(name: &str) -> Option<(&'static str, &'static str)> {
     catalog.find(&format!("{key}.title")).zip(catalog.find(key))
 }
 
-/// Place of an output in the order that every drain follows.
+/// An output's position in the required drain order.
 fn rank(output: &Output) -> u8 {
     match output {
         Output::Write(_) => 0,

@@ -4,10 +4,10 @@
 //! the rest of its node (`process`), forwards requests (`peers`) and hosts ranges (`sharding`).
 //!
 //! One step takes one event from the queue, feeds it to one core (or everything that waits there,
-//! see `host`), drains that core completely, schedules the consequences, and runs the checks. The
-//! same setup and the same interventions give the same run on every platform, because nothing here
-//! uses a clock, a thread, a float or a hash map. A world is cheap to clone, which makes time
-//! travel possible.
+//! A step pops one event, feeds it to one core (a busy host feeds a batch, see `host`), drains that
+//! core, schedules the resulting events and runs the checks. The same setup and actions produce the
+//! same run on every platform, because nothing here uses real time, threads, floats or hash maps. A
+//! world is cheap to clone, which makes rewinding possible.
 
 mod act;
 mod admin;
@@ -52,10 +52,10 @@ pub use platform::{Handshake, HostAction, Platform};
 pub use real_files::SnapshotFiles;
 pub(crate) use sharding::Notice;
 
-/// A cluster at one moment, able to go one event further. Cheap to clone.
+/// The state of a simulated cluster, advanced one event at a time. Cheap to clone.
 ///
-/// Its methods address the *selected* [`Group`], to which it dereferences. That is `main` by default. An
-/// intervention at a node of `main` affects the whole machine.
+/// Its methods address the *selected* [`Group`], to which it dereferences. That is `main` by
+/// default. An action on a node of `main` affects the whole machine.
 #[derive(Clone, Debug)]
 pub struct World {
     pub(crate) now: u64,
@@ -73,12 +73,12 @@ pub struct World {
 
     pub(crate) faults: Faults,
 
-    /// Whether cores trace why they act.
+    /// Whether cores emit trace events.
     listening: bool,
-    /// Trace events of the last step, and their number in the whole run.
+    /// The last step's trace events, and the total count for the run.
     pub(crate) fresh: Vec<EventView>,
     pub(crate) traced: u64,
-    /// How often each class of faults has struck, except for those counted by network and nodes.
+    /// Injected faults by class, excluding those that the network and the nodes count.
     struck: FaultCounts,
 }
 
@@ -99,16 +99,16 @@ impl DerefMut for World {
 }
 
 impl World {
-    /// The cluster just started.
+    /// Creates and starts a cluster.
     ///
     /// # Panics
-    /// If the setup is invalid. Call [`Setup::validate`] first if it comes from outside.
+    /// If the setup is invalid. Call [`Setup::validate`] first on untrusted input.
     #[must_use]
     pub fn new(setup: &Setup) -> World {
         World::start(setup, false)
     }
 
-    /// The same, with trace events from every node.
+    /// Like [`World::new`], with tracing enabled on every node.
     #[must_use]
     pub fn traced(setup: &Setup) -> World {
         World::start(setup, true)
@@ -205,12 +205,12 @@ impl World {
 
     // ------------------------------------------------------------------ playing
 
-    /// Plays exactly one event; false if there are no more.
+    /// Processes one event. Returns false if the queue is empty.
     pub fn step(&mut self) -> bool {
         self.step_until(NEVER)
     }
 
-    /// Plays all events up to a time, and moves on to that time.
+    /// Processes all events up to `time`, then advances the clock to it.
     pub(crate) fn run_to(&mut self, time: u64) {
         while self.step_until(time) {}
         self.now = time;
@@ -248,7 +248,8 @@ impl World {
         true
     }
 
-    /// Handles an arrival, or `None` if a clog holds it back. Returns the machine that it was for.
+    /// Delivers a message and returns the receiving machine. `flight` is `None` if a clog delays
+    /// it.
     fn deliver(&mut self, flight: Option<Flight>) -> Option<u64> {
         let Some(flight) = flight else {
             self.event_in(0, |_| {});
@@ -276,7 +277,7 @@ impl World {
         });
     }
 
-    /// A new event begins at this time.
+    /// Starts a new event at `time`.
     fn begin(&mut self, time: u64) {
         self.now = self.now.max(time);
         self.events += 1;
@@ -291,7 +292,7 @@ impl World {
             .drop_stale(|place, seq| network.is_on_the_way(place, seq));
     }
 
-    /// Ends an event, and calls the onlooker.
+    /// Ends an event and notifies the observer.
     fn settle(&mut self) {
         self.drop_stale();
         if let Some(mut onlooker) = self.onlooker.take() {
@@ -303,7 +304,7 @@ impl World {
     fn fire(&mut self, slot: usize) {
         let (nodes, clients) = (self.nodes.len(), self.clients.len());
         if slot < nodes {
-            // The slot is moved only when it is due again, or it would fire for ever.
+            // Clear the slot until it is rescheduled, or it would fire forever.
             self.queue.set(self.group.selected, slot, NEVER);
             self.node_due(slot);
         } else if slot < nodes + clients {
@@ -362,13 +363,13 @@ impl World {
 
     // ------------------------------------------------------------------ ending
 
-    /// Checks every log and disk again, from the start; for the end of a run.
+    /// Rechecks every log and disk in full. Call this at the end of a run.
     pub fn check_everything(&mut self) {
         let group = &mut *self.group;
         group.checks.everything(&group.nodes, &self.machines);
     }
 
-    /// Reports requests that are still open although everything is quiet.
+    /// Reports requests that are still pending although the cluster is idle.
     pub fn report_open(&mut self) {
         self.checks.report_open();
     }
@@ -378,7 +379,7 @@ impl World {
         self.checks.fail(Check::Progress, detail);
     }
 
-    /// Drops data that only the last step needed; for copies that are kept.
+    /// Drops per-step data to make retained copies smaller.
     pub(crate) fn forget_step(&mut self) {
         self.fresh = Vec::new();
         self.network.fresh = Vec::new();

@@ -1,20 +1,21 @@
-//! The age that a stale read reports: the state must contain everything finished before that.
+//! Checks the age that a stale read reports: the read must reflect all operations that completed
+//! longer ago than that.
 
 use super::{Check, Checks};
 use crate::setup::MILLION;
 use std::collections::VecDeque;
 
-/// Most moments remembered.
+/// Maximum number of samples.
 const MOMENTS: usize = 512;
 
-/// Which operations were finished when: the highest index that a finished operation reflects, noted
-/// whenever it rises. When the list is full, every other of the older moments is dropped. Then
-/// slightly less is demanded of very old states, but nothing wrong.
+/// Samples of (time, highest index reflected by a completed operation), taken whenever the index
+/// rises. When the list is full, every second sample of the older half is dropped. This weakens the
+/// check for very old states but causes no false positives.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FinishTimes(VecDeque<(u64, u64)>);
 
 impl FinishTimes {
-    /// From `now` on, everything up to `index` is finished.
+    /// Records that all operations up to `index` have completed by `now`.
     pub fn raise(&mut self, now: u64, index: u64) {
         self.0.push_back((now, index));
         if self.0.len() > MOMENTS {
@@ -35,9 +36,8 @@ impl FinishTimes {
 }
 
 impl Checks {
-    /// A node answers with its current state, which covers everything up to `applied` and is, by
-    /// its own account, at most `age` microseconds old. Clocks may lose up to `drift_ppm` parts per
-    /// million.
+    /// Checks a stale read of the state at `applied`, which the node claims is at most `age`
+    /// microseconds old. Clocks may run slow by up to `drift_ppm` parts per million.
     pub fn on_stale(&mut self, node: u64, applied: u64, age: Option<u64>, drift_ppm: u32) {
         let Some(age) = age else {
             return;
@@ -58,7 +58,7 @@ impl Checks {
         }
     }
 
-    /// Everything up to this index is finished.
+    /// Marks all operations up to `index` as completed.
     pub(super) fn finish(&mut self, index: u64) {
         if index > self.floor {
             self.floor = index;

@@ -1,5 +1,4 @@
-//! Checks of the answers that clients get: against the committed log, the plain state machine, and
-//! real time.
+//! Checks client responses against the committed log, the reference model and real-time order.
 
 use super::oracle::ExpectedAnswer;
 use super::{Check, Checks, is_turned_away};
@@ -8,36 +7,37 @@ use raftwerk_core::LogId;
 use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
 use raftwerk_wire::view::show_bytes;
 
-/// A write, as its client sees it when the answer arrives.
+/// A write and the response that its client received.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriteAnswer<'a> {
-    /// The entry named in the answer.
+    /// The entry named in the response.
     pub id: LogId,
     pub answer: &'a Answer,
     /// `None` while the session is being opened.
     pub tag: Option<SessionTag>,
     pub command: &'a Command,
-    /// What was finished when the operation began.
+    /// The highest completed index when the operation began.
     pub floor: u64,
 }
 
-/// A read, as its client sees it when the answer arrives.
+/// A read and the response that its client received.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadAnswer<'a> {
     pub node: u64,
     pub key: &'a str,
     pub item: Option<&'a KeyValue>,
-    /// The core allowed the read to be served from this index on. That the node happened to have
-    /// applied more proves nothing about the core.
+    /// The core's read index. Freshness is checked against it, because a higher applied index could
+    /// hide a bug in the core.
     pub point: u64,
-    /// The state it was served from covers everything up to this index.
+    /// The applied index of the state that served the read.
     pub applied: u64,
-    /// What was finished when the operation began; `None` for a read without that guarantee.
+    /// The highest completed index when the operation began, or `None` for a stale read.
     pub floor: Option<u64>,
 }
 
 impl Checks {
-    /// A node applied a command: is the state the same everywhere, and the answer right?
+    /// Checks that an applied command yields the same state on every node, and the correct
+    /// response.
     pub fn on_apply(&mut self, node: u64, index: u64, digest: u64, entry: &[u8], answer: &Answer) {
         match self.ledger.digest(index) {
             None => {
@@ -58,7 +58,7 @@ impl Checks {
         }
     }
 
-    /// Runs once per index: all nodes with this digest gave this answer.
+    /// Runs once per index, since equal digests imply equal responses.
     fn execute(&mut self, node: u64, index: u64, entry: &[u8], answer: &Answer) {
         let Ok(request) = Request::decode(entry) else {
             if *answer != Answer::Malformed {
@@ -109,8 +109,7 @@ impl Checks {
         self.finish(index);
     }
 
-    /// A node commits another entry than the others. The answers of clients rest on everything
-    /// before it.
+    /// A node committed a conflicting entry. Fails if a client response depended on that index.
     pub(super) fn on_undone(&mut self, node: u64, id: LogId) {
         let reported = self.floor;
         if id.index.0 <= reported {
@@ -199,7 +198,8 @@ impl Checks {
         self.finish(applied);
     }
 
-    /// A core allows a read to be served from `index`; it has handed out entries up to `given`.
+    /// Checks that a core releases a read at `index` only after emitting the entries up to it.
+    /// `given` is the last emitted index.
     pub fn on_serve(&mut self, node: u64, given: u64, index: u64) {
         if given < index {
             self.fail(
@@ -210,7 +210,7 @@ impl Checks {
     }
 }
 
-/// An answer to a write, in words.
+/// Formats a write response for a violation message.
 fn said(answer: &Answer) -> String {
     let before = |previous: &Option<KeyValue>| match previous {
         Some(item) => format!("\"{}\" before", show_bytes(&item.value)),

@@ -1,8 +1,7 @@
-//! Checks of elections: which nodes may campaign, and whether the voters are a majority (paper 5.2
-//! and 6).
+//! Election checks: who may campaign, and whether the winner has a quorum (paper 5.2 and 6).
 //!
-//! Votes are counted as they left the voters. So a candidate that miscounts is detected even if no
-//! other node wins.
+//! Votes are counted when they are sent, so a candidate that miscounts is detected even if no other
+//! node wins.
 
 use super::halves::Halves;
 use super::{Check, Checks};
@@ -10,9 +9,9 @@ use crate::node::Node;
 use raftwerk_core::{NodeId, Raft};
 
 impl Checks {
-    /// A node starts to campaign: it must be a voter in the membership that it knows to be
-    /// committed. (A voter that an uncommitted change removes may still be needed, trap M5.) A learner
-    /// may campaign only if a candidate with a newer membership has treated it as a voter.
+    /// A candidate must be a voter in the membership that it knows to be committed. (A voter that
+    /// an uncommitted change removes may still be needed, pitfall M5.) A learner may campaign only
+    /// if a candidate with a newer membership has treated it as a voter.
     pub(super) fn on_campaign(&mut self, raft: &Raft) {
         let view = raft.view();
         let membership = view.membership();
@@ -29,7 +28,7 @@ impl Checks {
         }
     }
 
-    /// A node votes: one that knows no members may have lost its disk (trap M10).
+    /// A node without a membership must not vote: it may have lost its disk (pitfall M10).
     pub(super) fn on_vote_without_members(&mut self, raft: &Raft, to: NodeId) {
         if raft.view().membership().is_none() {
             let detail = format!("{} knows no members and votes for {to}", raft.view().id());
@@ -37,8 +36,8 @@ impl Checks {
         }
     }
 
-    /// A node leads: a majority of every half must have voted for it in this term. A node whose
-    /// newest vote is of a later term gets the benefit of the doubt.
+    /// A leader needs this term's votes from a majority of each voter set. A node that has since
+    /// voted in a later term is assumed to have voted for it.
     pub(super) fn on_votes(&mut self, nodes: &[Node], raft: &Raft, term: u64) {
         let (view, own) = (raft.view(), raft.view().id());
         let Some(membership) = view.membership() else {

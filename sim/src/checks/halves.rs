@@ -1,9 +1,9 @@
-//! Which nodes form a majority, as bit sets: small enough to keep with every committed entry.
+//! Voter sets as bit masks, small enough to store with every committed entry.
 
 use raftwerk_core::{Members, NodeId};
 use std::fmt;
 
-/// The voters of a membership. In a joint one both halves must agree (paper 6, thesis 4.3).
+/// A membership's voters. Joint consensus needs a majority of both sets (paper 6, thesis 4.3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Halves {
     voters: u32,
@@ -20,7 +20,7 @@ impl Halves {
         }
     }
 
-    /// Whether the nodes for which `has` holds are a majority of every half.
+    /// Whether the nodes for which `has` holds are a majority of each voter set.
     pub fn majority(self, has: impl Fn(NodeId) -> bool) -> bool {
         let set = ids(self.voters | self.outgoing)
             .filter(|node| has(NodeId(*node)))

@@ -1,8 +1,8 @@
-//! Interventions: changes to the world from outside.
+//! Applies external actions to the world.
 //!
-//! An intervention is validated completely before anything changes (`may`), so a refused one has no
-//! effect. Each one counts as an event and happens between the last event and the next. Random
-//! faults have the same effects, but follow a plan (`inflict`).
+//! An action is fully validated before anything changes (`may`), so a rejected action has no
+//! effect. Each action counts as an event, between the last event and the next. Random faults have
+//! the same effects but follow a plan (`inflict`).
 
 use super::World;
 
@@ -17,18 +17,18 @@ use raftwerk_node::{Input, Request, Subject};
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
 impl World {
-    /// Carries out an intervention now.
+    /// Applies an action now.
     ///
     /// # Errors
-    /// Why it is not possible, in one sentence; then nothing has changed.
+    /// Returns a one-sentence reason if the action is not possible. The world is then unchanged.
     pub fn act(&mut self, what: &Intervention) -> Result<(), String> {
         self.act_at(what, self.now)
     }
 
-    /// Carries out an intervention at a time, which is moved between now and the next event.
+    /// Applies an action at time `at`, clamped between now and the next event.
     ///
     /// # Errors
-    /// Why it is not possible, in one sentence; then nothing has changed.
+    /// Returns a one-sentence reason if the action is not possible. The world is then unchanged.
     pub fn act_at(&mut self, what: &Intervention, at: u64) -> Result<(), String> {
         self.may(what)?;
         self.begin_at(at);
@@ -52,20 +52,20 @@ impl World {
         }
     }
 
-    /// An event from outside begins at a time, which is moved between now and the next event.
+    /// Starts an external event at time `at`, clamped between now and the next event.
     pub(super) fn begin_at(&mut self, at: u64) {
         let latest = self.next_time().unwrap_or(u64::MAX - 1);
         self.begin(at.clamp(self.now, latest.max(self.now)));
     }
 
-    /// Ends every fault and prevents new ones: nodes run and are never busy for long, disks and
-    /// links work, no message is lost, clocks run right.
+    /// Ends all faults and stops injecting new ones: nodes run and are never busy for long, disks
+    /// and links work, no message is lost, and clocks do not drift.
     fn calm(&mut self) {
         self.faults.forgive();
         self.calm_but_gone();
     }
 
-    /// The same, but a node that died for good stays down.
+    /// Like `calm`, but a permanently failed node stays down.
     fn calm_but_gone(&mut self) {
         self.faults.stop();
         self.arrange_faults();
@@ -194,8 +194,7 @@ impl World {
         self.arrange_node(at);
     }
 
-    /// Messages that arrived while the node was frozen arrive now, one event each, before its
-    /// timer.
+    /// Resumes a frozen node. Its queued messages are delivered one per event, before its timer.
     fn thaw(&mut self, node: u64) {
         let at = node as usize - 1;
         self.nodes[at].condition = Up;
@@ -210,7 +209,7 @@ impl World {
         self.feed(node as usize - 1, 0, Input::Fire(Timer::Election));
     }
 
-    /// A hanging disk finishes no write; the current one completes soon after the disk continues.
+    /// A stalled disk completes no writes. The pending write completes soon after it resumes.
     pub(super) fn stall(&mut self, node: u64, stalled: bool) {
         let at = node as usize - 1;
         self.nodes[at].stalled = stalled;
@@ -245,7 +244,7 @@ impl World {
             .for_each(|(from, to)| self.network.set_cut(*from, *to, cut));
     }
 
-    /// A clogged direction releases all its messages.
+    /// Releases all messages queued in one direction of a link.
     pub(super) fn unclog(&mut self, from: u64, to: u64) {
         self.network.unclog(&mut self.queue, self.now, from, to);
     }

@@ -1,8 +1,8 @@
-//! Requests to leaders from outside: transfers (thesis 3.10) and membership changes (thesis 4).
-//! People send them as interventions, the fault plan as [`AdminRequest`]s.
+//! Admin requests: leadership transfers (thesis 3.10) and membership changes (thesis 4). Users send
+//! them as actions, and the fault plan sends them as [`AdminRequest`]s.
 //!
-//! The answer is not delivered, because the request does not come from a client. But an accepted
-//! request still gets a ticket, which must end.
+//! No client sent the request, so the response is discarded. An accepted request still gets a
+//! ticket, which must be resolved.
 
 use super::World;
 use crate::faults::{AdminAction, AdminRequest};
@@ -24,8 +24,8 @@ impl World {
         self.administer(node, machine::AdminRequest::Reconfigure(target.into()));
     }
 
-    /// Sends a request of the fault plan to a leader. False if there is nothing to ask for, or if
-    /// the cluster might not survive with the new members (`faults::atlas`).
+    /// Sends a planned request to a leader. Returns false if there is nothing to change, or if the
+    /// new membership might not tolerate the current faults (`faults::atlas`).
     pub(super) fn grant(&mut self, request: AdminRequest) -> bool {
         if let AdminAction::Transfer(to) = request.what {
             self.note_request(request, None);
@@ -43,7 +43,7 @@ impl World {
         true
     }
 
-    /// Whether a node would accept this now.
+    /// Dry-runs a request on a copy of the node's core.
     pub(super) fn would(
         &self,
         node: u64,

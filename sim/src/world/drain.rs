@@ -1,4 +1,4 @@
-//! One input and its drain: the outputs of a replica become writes, messages and answers.
+//! Feeds an input to a replica and turns its outputs into writes, messages and responses.
 
 use super::World;
 use crate::checks::Check;
@@ -10,7 +10,7 @@ use raftwerk_node::node::{ReplicaOutput, Step};
 use raftwerk_wire::view::EventView;
 
 impl World {
-    /// Gives one input to a running node and drains it. `cause` is the event that led to it.
+    /// Feeds one input to a running node and drains it. `cause` is the triggering event.
     pub(super) fn feed(&mut self, at: usize, cause: u64, input: Input) {
         self.give(at, cause, input);
         self.drain(at, cause);
@@ -91,11 +91,11 @@ impl World {
         group.nodes[at].summary = group.checks.on_drained(&group.nodes, &self.machines, at);
         let fenced = |raft: &Raft| raft.view().fenced().is_some();
         if self.nodes[at].failed && self.node(at).raft().is_some_and(fenced) {
-            // A server that has stopped for good ends its process.
+            // A fenced server exits.
             self.crash(self.nodes[at].id);
         }
         if self.nodes[at].spoiled {
-            // So does one that cannot load the state it needs; it is restarted at once.
+            // A server that cannot load its snapshot also exits. It is restarted immediately.
             self.crash(self.nodes[at].id);
             self.boot(at);
         }
@@ -106,7 +106,7 @@ impl World {
         let node = self.node(at);
         let replica = node.replica().expect("it was just polled");
         if replica.halted().is_some() {
-            // No memory rots in this world, and all nodes run one version.
+            // The simulator never corrupts memory, so every entry must be readable.
             let detail = format!("S{} has halted at an entry that it cannot read", node.id);
             self.checks.fail(Check::Node, detail);
             return false;
@@ -143,7 +143,7 @@ impl World {
             Output::Fenced(Fence::Storage) if node.failed => {}
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(why) => {
-                // Only its disk should ever stop a node.
+                // Only a disk fault may fence a node.
                 let detail = format!("S{} stopped for good: {why:?}", node.id);
                 group.checks.fail(Check::Node, detail);
             }
@@ -207,7 +207,7 @@ impl World {
         let mut node = self.group.host(at, &mut self.machines);
         let group = node.group;
         while let Some(mut event) = node.process_mut().and_then(|it| it.poll_event(group)) {
-            // A trace of many nodes uses their common time, the world's.
+            // Use simulation time, so that events of different nodes are comparable.
             event.at = Time(self.now);
             self.traced += 1;
             node.last_event = self.traced;

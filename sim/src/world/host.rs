@@ -1,9 +1,9 @@
-//! The host's loop around one core: what is due at a node, when it is taken up, what follows.
+//! The host's event loop around one core.
 //!
-//! An idle host processes each input as it arrives and drains the core. Now and then a host is
-//! *busy* ([`HostModel`](crate::HostModel)). Then all inputs wait, and later they are fed together
-//! before one drain, as the contract of the core allows (`raftwerk_core::io`). A frozen host
-//! processes nothing until it thaws.
+//! An idle host processes each input as it arrives and drains the core. Occasionally a host is
+//! *busy* ([`HostModel`](crate::HostModel)). Its inputs then queue up and are fed as one batch
+//! before a single drain, as the core's contract allows (`raftwerk_core::io`). A frozen host
+//! processes nothing until it resumes.
 
 use super::World;
 use crate::checks::Arrival;
@@ -17,9 +17,9 @@ use raftwerk_wire::view::NodeCondition;
 /// Internal events of a node.
 #[derive(Clone, Copy, Debug)]
 enum Own {
-    /// The running sync is done.
+    /// The pending fsync has completed.
     Sync,
-    /// The state machine is done with its batch.
+    /// The state machine has applied its batch.
     Apply,
     /// The core's deadline.
     Timer,
@@ -27,13 +27,12 @@ enum Own {
     Taken,
     /// A received snapshot is on disk.
     Staged,
-    /// A chunk of a snapshot was not answered.
+    /// A snapshot chunk was not acknowledged in time.
     Resend,
 }
 
 impl World {
-    /// A message arrives: it was lost, is for a client, or is for a node that processes it now or
-    /// later.
+    /// Drops an arriving message, delivers it, or queues it at a busy or frozen node.
     pub(super) fn arrive(&mut self, flight: Flight) {
         if flight.lost || self.network.blocks(&flight) || !self.is_accepted(&flight) {
             return;
@@ -59,7 +58,7 @@ impl World {
         self.arrange_node(at);
     }
 
-    /// An internal event of a node is due.
+    /// Handles a node's next internal event.
     pub(super) fn node_due(&mut self, at: usize) {
         let machine = self.nodes[at].machine;
         if self.nodes[at].sync_due() <= self.now
@@ -81,7 +80,7 @@ impl World {
         self.drain(at, cause);
     }
 
-    /// A busy host is free again: it processes all waiting inputs, then drains once.
+    /// Ends a host's busy period: feeds all queued inputs, then drains once.
     fn take_up_all(&mut self, at: usize) {
         let (now, own) = (self.now, self.own(at));
         let node = &mut self.group.nodes[at];
@@ -180,7 +179,7 @@ impl World {
         self.group.check_input(at, &self.machines);
     }
 
-    /// Completes the running write now, whenever it would have been done.
+    /// Completes the pending write now, regardless of its scheduled time.
     pub(super) fn complete_write(&mut self, at: usize) {
         let cause = self.sync_done(at);
         self.drain(at, cause);
@@ -206,7 +205,7 @@ impl World {
         cause
     }
 
-    /// The disk reports that it could not write.
+    /// Fails the pending fsync and reports the error to the core.
     fn sync_failed(&mut self, at: usize) -> u64 {
         let failed = self.nodes[at].fail_sync();
         failed.map_or(0, |failed| self.report_failed(at, failed))
@@ -227,7 +226,7 @@ impl World {
         cause
     }
 
-    /// The state machine is done with its batch.
+    /// Applies the pending batch to the state machine.
     pub(super) fn apply(&mut self, at: usize, cause: u64) {
         let now = self.now;
         self.node_mut(at).apply(now);

@@ -1,4 +1,4 @@
-//! The fault plan of a run: what is due now begins or ends.
+//! Starts and ends the faults that the fault plan schedules.
 
 use super::World;
 use crate::disk::NextWrite;
@@ -7,7 +7,7 @@ use crate::node::Node;
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 
 impl World {
-    /// The fault plan is due: a fault ends, or a new one begins.
+    /// Ends an expired fault or, if there is none, injects the next fault.
     pub(super) fn fault_due(&mut self) {
         let nodes = self.setup.nodes;
         if let Some(fault) = self.faults.ended(self.now) {

@@ -1,5 +1,5 @@
-//! What a laboratory sees and does beyond what a person can: it reads cores, messages and answers,
-//! forges messages, lets disks lie, and reports what its own checks found.
+//! Test hooks that the web UI does not expose: inspecting cores, messages and responses, forging
+//! messages, faking fsyncs, and reporting violations from external checkers.
 
 use super::World;
 use crate::checks::Check;
@@ -13,23 +13,23 @@ use raftwerk_kv::{Command, Store};
 use raftwerk_node::settings::Settings;
 
 impl World {
-    /// The core of a node, while it runs.
+    /// A running node's Raft core.
     #[must_use]
     pub fn raft(&self, node: u64) -> Option<&Raft> {
         self.selected().raft(node)
     }
 
-    /// The store of a node, while it runs.
+    /// A running node's store.
     #[must_use]
     pub fn store(&self, node: u64) -> Option<&Store> {
         self.selected().store(node)
     }
 
-    /// A client sends a command that no [`Op`] stands for, with the same session, retries and
-    /// checks. Among its operations it appears as a put of `label`. No journal records it.
+    /// Sends a command that no [`Op`] represents, with the usual session, retries and checks. The
+    /// client's history shows it as a put of `label`. The journal does not record it.
     ///
     /// # Panics
-    /// If there is no such client, or it is not idle.
+    /// If the client does not exist or is not idle.
     pub fn submit(&mut self, client: u64, node: u64, label: &str, command: Command) {
         let at = client as usize - 1;
         let op = Op::Put {
@@ -51,8 +51,8 @@ impl World {
             && !self.network.is_clogged(from, to)
     }
 
-    /// What the replicas have done since the last call, in order: the node, the event, and the store
-    /// right after it. Empty unless [`Setup::as_server`](crate::Setup::as_server) is set.
+    /// Takes the replica events since the last call, in order, as (node, event, store after the
+    /// event). Empty unless [`Setup::as_server`](crate::Setup::as_server) is set.
     pub fn take_node_events(&mut self) -> Vec<(u64, NodeEvent, Store)> {
         self.checks.node_events.take()
     }
@@ -70,8 +70,7 @@ impl World {
         self.nodes.get_mut(place)?.host_state.as_deref_mut()
     }
 
-    /// Messages between nodes that are on their way, oldest first: their numbers, whether they are
-    /// held, and the messages.
+    /// In-flight Raft messages, oldest first, as (ID, is held, message).
     pub fn messages(&self) -> impl Iterator<Item = (u64, bool, &Message)> {
         let flights = self.network.flights(self.index).into_iter();
         flights.filter_map(|flight| match &flight.content {
@@ -80,7 +79,7 @@ impl World {
         })
     }
 
-    /// The numbers of the snapshot chunks that are on their way and not held.
+    /// The IDs of in-flight snapshot chunks that are not held.
     #[must_use]
     pub fn chunks(&self) -> Vec<u64> {
         let flights = self.network.flights(self.index).into_iter();
@@ -89,7 +88,7 @@ impl World {
         moving.map(|flight| flight.id).collect()
     }
 
-    /// Changes messages on the way, which no network with checksums does.
+    /// Modifies in-flight messages, which checksums rule out on a real network.
     pub fn forge(&mut self, mut change: impl FnMut(&mut Message)) {
         self.network.forge(|content| {
             if let Content::Peer(message) = content {
@@ -98,7 +97,7 @@ impl World {
         });
     }
 
-    /// From now on the disk of a node lies about so many syncs.
+    /// Makes a node's disk keep its last `syncs` acknowledged fsyncs in a volatile cache.
     ///
     /// # Panics
     /// If there is no such node.
@@ -107,42 +106,42 @@ impl World {
         *disk = std::mem::take(disk).lying(syncs);
     }
 
-    /// Sets the observer inside; returns the one before.
+    /// Installs an observer and returns the previous one.
     pub fn watched_by(&mut self, onlooker: Option<Box<dyn Onlooker>>) -> Option<Box<dyn Onlooker>> {
         std::mem::replace(&mut self.onlooker, onlooker)
     }
 
-    /// The observer inside.
+    /// The installed observer.
     pub fn onlooker(&mut self) -> Option<&mut (dyn Onlooker + 'static)> {
         self.onlooker.as_deref_mut()
     }
 
-    /// From now on the world's own checks are silent, and only judges report violations.
+    /// Mutes the built-in checks, so that only external checkers report violations.
     pub fn mute_checks(&mut self) {
         self.checks.muted = true;
     }
 
-    /// Reports that a calm world has no leader, or the wrong one.
+    /// Reports that a fault-free cluster has no leader, or the wrong leader.
     pub fn report_unavailable(&mut self, detail: String) {
         self.checks.fail(Check::Availability, detail);
     }
 
-    /// Reports that the answers of the clients contradict each other.
+    /// Reports an inconsistent client history.
     pub fn report_history(&mut self, detail: String) {
         self.checks.fail(Check::History, detail);
     }
 
-    /// Reports that a watch returned something wrong.
+    /// Reports an incorrect watch response.
     pub fn report_watch(&mut self, detail: String) {
         self.checks.fail(Check::Watches, detail);
     }
 
-    /// Reports that a lease or a lock has not kept its promise.
+    /// Reports a violated lease or lock guarantee.
     pub fn report_lease(&mut self, detail: String) {
         self.checks.fail(Check::Leases, detail);
     }
 
-    /// Reports that the paper does not allow an event of the trace.
+    /// Reports a trace event that the Raft paper does not allow.
     pub fn report_refinement(&mut self, detail: String) {
         self.checks.fail(Check::Refinement, detail);
     }

@@ -1,6 +1,5 @@
-//! Records everything that was done to a world, in order and with its time, so that it can be
-//! repeated without randomness: planned faults as interventions, operations of the workload as if
-//! somebody had requested them.
+//! Records random faults and workload operations as timed actions, so that a run can be replayed
+//! without its fault plan and workload.
 
 use super::World;
 use crate::faults::{AdminAction, AdminRequest, Fault};
@@ -11,7 +10,7 @@ use raftwerk_core::Members;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen};
 
 impl World {
-    /// A world that records what is done to it; `traced` as in [`World::traced`].
+    /// Creates a world that records its actions. For `traced`, see [`World::traced`].
     #[must_use]
     pub fn recorded(setup: &Setup, traced: bool) -> World {
         let mut world = World::start(setup, traced);
@@ -27,7 +26,7 @@ impl World {
         });
     }
 
-    /// A planned fault begins.
+    /// Records the start of a planned fault.
     pub(super) fn note_fault(&mut self, fault: Fault) {
         let what = match fault {
             Fault::Partition(0) => return,
@@ -50,7 +49,7 @@ impl World {
             Fault::FailDisk(node) => Intervention::FailDisk(node),
             Fault::Rate(node, rate) => Intervention::RunClock { node, rate },
             Fault::Jump(node, by) => Intervention::JumpClock { node, by },
-            // Recorded when it is granted, because that also needs the leader's members.
+            // Recorded in `grant`, because the action depends on the leader's membership.
             Fault::Admin(_) | Fault::Urge(_) | Fault::Exchange(_) => return,
             Fault::Wipe(node) => Intervention::Wipe(node),
             Fault::Rot(node, before) => Intervention::Rot { node, before },
@@ -62,7 +61,7 @@ impl World {
         self.note(what);
     }
 
-    /// A planned fault ends.
+    /// Records the end of a planned fault.
     pub(super) fn note_end(&mut self, fault: Fault) {
         let what = match fault {
             Fault::Crash(node) | Fault::Freeze(node) | Fault::Restart(node) => {
@@ -114,7 +113,7 @@ impl World {
         }
     }
 
-    /// A leader gets a request; `target` is the new membership, if it is about that.
+    /// Records an admin request. For a membership change, `target` is the new membership.
     pub(super) fn note_request(&mut self, request: AdminRequest, target: Option<&Members>) {
         let what = match (request.what, target) {
             (AdminAction::Transfer(to), _) => Intervention::Transfer {

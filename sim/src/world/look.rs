@@ -1,4 +1,4 @@
-//! Queries: numbers, roles, members, hash. They change nothing.
+//! Read-only queries: counters, progress and the state hash.
 
 use super::World;
 use crate::faults::FaultCounts;
@@ -9,19 +9,19 @@ use raftwerk_wire::view::{EventView, NodeCondition};
 /// Totals of a run so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Events played.
+    /// Events processed.
     pub events: u64,
     /// Elections won.
     pub elections: u64,
     /// Entries committed.
     pub commits: u64,
-    /// Operations of clients that ended with an answer.
+    /// Client operations that got a response.
     pub answered: u64,
-    /// Operations of clients that ended without knowing the outcome.
+    /// Client operations that ended with an unknown outcome.
     pub unknown: u64,
-    /// Snapshots taken of different states.
+    /// Distinct snapshots taken.
     pub snapshots: u64,
-    /// How often a node loaded a snapshot in place of its state machine.
+    /// Snapshots installed.
     pub installs: u64,
 }
 
@@ -44,7 +44,7 @@ impl World {
         &self.fresh
     }
 
-    /// How often each class of faults has struck so far.
+    /// The number of faults injected so far, by class.
     #[must_use]
     pub fn struck(&self) -> FaultCounts {
         let mut struck = self.struck;
@@ -56,7 +56,7 @@ impl World {
         struck
     }
 
-    /// Nodes whose log was found damaged and is not trusted again.
+    /// Nodes that detected log corruption and have not yet recovered from it.
     pub(crate) fn suspects(&self) -> impl Iterator<Item = u64> {
         let suspect = |node: &NodeRef| {
             let raft = node.raft();
@@ -84,19 +84,19 @@ impl World {
         self.committed().saturating_sub(applied.unwrap_or(0))
     }
 
-    /// The first keys in the store of the node that has applied most.
+    /// Up to `most` keys from the node with the highest applied index.
     #[must_use]
     pub fn keys(&self, most: usize) -> Vec<String> {
         self.selected().keys(most)
     }
 
-    /// Hash over everything that determines the future; equal on every platform.
+    /// Hashes all state that affects future events. The result is platform-independent.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.selected().hash()
     }
 
-    /// Approximate bytes of memory of another copy.
+    /// The approximate memory cost of a clone, in bytes.
     #[must_use]
     pub fn memory_estimate(&self) -> u64 {
         self.selected().memory_estimate()

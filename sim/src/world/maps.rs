@@ -1,4 +1,4 @@
-//! The maps that `main` has committed.
+//! The range maps that `main` has committed.
 
 use super::Notice;
 use crate::Group;
@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
-    /// The map of each revision of the settings, behind its index in the log.
+    /// One (log index, map) pair per settings revision.
     all: Vec<(u64, RangeMap)>,
     /// The structured form of each proposed decision, by its stored sentence.
     pub reasons: Arc<BTreeMap<String, Reason>>,
-    /// Moves that began, and hand-overs that switched or were aborted.
+    /// Counts of started replica moves, and of switched and aborted key migrations.
     pub moves: u64,
     pub switches: u64,
     pub aborts: u64,
@@ -38,7 +38,7 @@ impl Maps {
         }
     }
 
-    /// The map after an index of the log.
+    /// The map in effect at a log index.
     pub fn at(&self, index: u64) -> &RangeMap {
         &self.all[self.all.partition_point(|(since, _)| *since <= index) - 1].1
     }

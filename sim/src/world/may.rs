@@ -1,4 +1,4 @@
-//! Whether an intervention is possible now; if not, why, in one sentence.
+//! Validates actions. Each rejection has a one-sentence reason.
 
 use super::World;
 use super::act::members;
@@ -11,9 +11,9 @@ use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
-/// Fastest clock, in parts per million: ten times the right rate.
+/// Maximum clock rate in parts per million: ten times the nominal rate.
 const FASTEST: u32 = 10 * MILLION;
-/// Largest jump of a clock: one hour, microseconds.
+/// Maximum clock jump in microseconds: one hour.
 const FARTHEST: u64 = 3_600_000_000;
 
 impl World {

@@ -1,7 +1,6 @@
-//! What a person sets while the run goes on: how links are, how long nodes wait, and how many nodes
-//! there are.
+//! Settings that users can change during a run: link quality, timeouts and cluster size.
 //!
-//! A setup says how a run begins; here the world's own copy of it changes.
+//! Changes apply to the running world. The initial setup is kept.
 
 use super::World;
 use crate::machine::Machine;
@@ -13,11 +12,11 @@ use raftwerk_wire::view::NodeCondition::Crashed;
 use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts, ms};
 use std::sync::Arc;
 
-/// Longest time on the way, and longest timeout: one minute, microseconds.
+/// Maximum message delay and timeout in microseconds: one minute.
 const LONGEST: u64 = 60_000_000;
 
 impl World {
-    /// The settings in force.
+    /// The current settings.
     #[must_use]
     pub fn settings(&self) -> RunSettings {
         let (network, set) = (self.first.network, &self.network.qualities);
@@ -58,7 +57,7 @@ impl World {
         Ok(())
     }
 
-    /// The timing with other timeouts; `None`: as at the start of the run.
+    /// The timing with the given timeouts, or the initial timing for `None`.
     fn timing_with(&self, timeouts: Option<&Timeouts>) -> Timing {
         timeouts.map_or(self.first.timing, |timeouts| Timing {
             election_min: Span(timeouts.election_min),
@@ -99,7 +98,7 @@ impl World {
         Err(wrong)
     }
 
-    /// Nodes read their timeouts when they start, so all that run start again.
+    /// Sets the timeouts. Nodes read them only at startup, so all running nodes restart.
     pub(super) fn wait(&mut self, timeouts: Option<&Timeouts>) {
         Arc::make_mut(&mut self.setup).timing = self.timing_with(timeouts);
         for at in 0..self.nodes.len() {
@@ -121,8 +120,8 @@ impl World {
         Ok(())
     }
 
-    /// A new node starts with an empty disk. During a partition it stands where the newest leader
-    /// is, or it would connect the groups.
+    /// Starts a new node with an empty disk. During a partition it joins the latest leader's side,
+    /// because it would otherwise bridge the partition.
     pub(super) fn join(&mut self, node: u64) {
         let setup = Arc::make_mut(&mut self.setup);
         (setup.nodes, setup.newcomers) = (node, setup.newcomers + 1);

@@ -1,4 +1,4 @@
-//! Snapshots between hosts: turns the results of `node::snapshots` into inputs and messages.
+//! Snapshot transfer: turns the results of `node::snapshots` into inputs and messages.
 
 use super::World;
 use crate::checks::Check;
@@ -8,7 +8,7 @@ use raftwerk_core::{Lane, NodeId, SnapshotMeta};
 use raftwerk_node::Input;
 
 impl World {
-    /// The core wants a snapshot sent.
+    /// Starts sending a snapshot at the core's request.
     pub(super) fn open_stream(&mut self, at: usize, to: NodeId, lane: Lane, meta: &SnapshotMeta) {
         let (now, model) = (self.now, self.setup.snapshots);
         match self.node_mut(at).open_stream(now, to, lane, meta, &model) {
@@ -22,7 +22,7 @@ impl World {
         }
     }
 
-    /// A chunk arrives. Returns the event that caused it.
+    /// Handles a chunk. Returns the event that caused it.
     pub(super) fn chunk_arrives(&mut self, at: usize, from: u64, chunk: &Chunk, cause: u64) -> u64 {
         let (now, setup) = (self.now, self.setup.clone());
         let ChunkOutcome { answer, staged } =
@@ -36,7 +36,7 @@ impl World {
         cause
     }
 
-    /// The answer to a chunk arrives. Returns the event that caused it.
+    /// Handles a chunk acknowledgement. Returns the event that caused it.
     pub(super) fn got_arrives(&mut self, at: usize, from: u64, got: &ChunkAck, cause: u64) -> u64 {
         let (now, model) = (self.now, self.setup.snapshots);
         if let Some(sending) = self.node_mut(at).hear_got(now, from, got, &model) {
@@ -45,7 +45,7 @@ impl World {
         cause
     }
 
-    /// Chunks were not answered.
+    /// Resends unacknowledged chunks.
     pub(super) fn resend(&mut self, at: usize) -> u64 {
         let (now, model) = (self.now, self.setup.snapshots);
         while let Some((to, sending)) = self.node_mut(at).resend(now, &model) {

@@ -1,5 +1,5 @@
-//! Which faults the cluster can survive now. `faults::atlas` explains the rule; this module
-//! determines which nodes count.
+//! Decides which faults the cluster can currently tolerate. `faults::atlas` explains the rule, and
+//! this module determines which nodes count.
 
 use super::World;
 use crate::faults::{survive_any, survives_without};
@@ -11,9 +11,9 @@ use raftwerk_core::{Members, NodeId};
 enum PlannedChange<'a> {
     /// The disk of this node is wiped.
     Wipe(u64),
-    /// This node will be silent, or never start again.
+    /// This node will stop voting, or never start again.
     Harm(u64),
-    /// The members will change to these.
+    /// The membership will change.
     Members(&'a Members),
 }
 
@@ -23,17 +23,16 @@ impl World {
         self.may_lose(node, PlannedChange::Wipe(node))
     }
 
-    /// Whether term and vote of the node may rot.
+    /// Whether the node's currentTerm and votedFor may be corrupted.
     pub(super) fn may_rot_vote(&self, node: u64) -> Result<(), String> {
         self.may_lose(node, PlannedChange::Harm(node))
     }
 
-    /// There must be a name left for the node's machine, and the cluster must survive without the
-    /// node.
+    /// Requires a spare node ID for the machine, and a quorum without the node.
     fn may_lose(&self, node: u64, coming: PlannedChange) -> Result<(), String> {
         self.must_be_here(node)?;
         let waits = |node: &&Node| node.presence == Presence::NotYet;
-        // A node that cannot start again has a name reserved.
+        // A node that cannot restart has a spare ID reserved.
         let others = self.nodes.iter().filter(|other| other.id != node);
         let taken = others.filter(|other| other.disk.damage.hard_state).count();
         if self.nodes.iter().filter(waits).count() <= taken {
@@ -46,7 +45,7 @@ impl World {
         }
     }
 
-    /// Whether the log of the node may be damaged.
+    /// Whether the node's log may be corrupted.
     pub(super) fn may_damage(&self, node: u64) -> Result<(), String> {
         self.must_be_here(node)?;
         if self.survives(PlannedChange::Harm(node)) {
@@ -56,7 +55,7 @@ impl World {
         }
     }
 
-    /// Whether the snapshot of the node may rot.
+    /// Whether the node's snapshot may be corrupted.
     pub(super) fn may_rot_snapshot(&self, node: u64) -> Result<(), String> {
         self.may_damage(node)?;
         if self.nodes[node as usize - 1].disk.has_snapshot() {
@@ -66,8 +65,7 @@ impl World {
         }
     }
 
-    /// Whether the cluster would survive with these members, after everything already lost and
-    /// damaged.
+    /// Whether this membership would have a quorum, given the lost and corrupt disks.
     pub(super) fn may_become(&self, members: &Members) -> bool {
         self.survives(PlannedChange::Members(members))
     }
@@ -96,22 +94,22 @@ impl World {
         survives_without(all.iter().copied(), lost, weak) && self.few_survive(&all, lost, weak)
     }
 
-    /// The memberships that crashed nodes go by are on their disks.
+    /// The memberships that crashed nodes will load from disk.
     fn members_on_disks(&self) -> Vec<Members> {
         let down = self.replicas().filter(|node| node.raft().is_none());
         down.filter_map(|node| node.disk.device().members())
             .collect()
     }
 
-    /// The voters after healing, if only the healing decides that.
+    /// The voters after healing, or `None` if an autopilot chooses them.
     fn everybody(&self) -> Option<Members> {
         let all = Members::of_voters(self.present().map(NodeId));
         self.setup.autopilot.is_none().then_some(all)
     }
 
-    /// Whether a node dies for good that is a voter in any of these memberships, or may become one
-    /// before it dies. Where requests change the members, it returns as soon as everything is
-    /// healed, and is not a loss.
+    /// Whether a node fails permanently and is a voter in any of these memberships, or may become
+    /// one first. In runs with membership requests, healing restarts the node, so it does not count
+    /// as lost.
     fn is_doomed(&self, node: u64, all: &[&Members]) -> bool {
         let lasts = !self.setup.faults.churn.changes();
         let votes = all.iter().any(|members| members.is_voter(NodeId(node)));
@@ -119,8 +117,8 @@ impl World {
         lasts && self.faults.doomed() == Some(node) && (votes || !is_dead)
     }
 
-    /// With both requests and an autopilot changing the members: whether any set of as few voters
-    /// as it wants survives.
+    /// If both requests and an autopilot change the membership, checks that any voter set of the
+    /// autopilot's target size keeps a quorum.
     fn few_survive(&self, all: &[&Members], lost: impl Fn(NodeId) -> bool, weak: usize) -> bool {
         let policy = self.setup.autopilot.as_ref();
         let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes()) else {

@@ -1,5 +1,5 @@
-//! Damage to disks: a wiped disk, whose machine returns as a new node (trap D9), and damaged logs,
-//! snapshots, terms and votes (D3).
+//! Disk faults: a wiped disk, whose machine returns as a new node (pitfall D9), and corrupt logs,
+//! snapshots and hard state (D3).
 
 use super::World;
 use crate::disk::NextWrite;
@@ -9,37 +9,37 @@ use raftwerk_core::Durable;
 use std::sync::Arc;
 
 impl World {
-    /// The next newcomer.
+    /// The index of the next spare node.
     fn newcomer(&self) -> Option<usize> {
         let not_yet = |node: &Node| node.presence == Presence::NotYet;
         self.nodes.iter().position(not_yet)
     }
 
-    /// A record of the node's log rots.
+    /// Corrupts a record in the node's log.
     pub(super) fn rot(&mut self, node: u64, before: u64) {
         self.nodes[node as usize - 1].disk.rot(before);
     }
 
-    /// Term and vote of the node rot.
+    /// Corrupts the node's currentTerm and votedFor.
     pub(super) fn rot_vote(&mut self, node: u64) {
         self.nodes[node as usize - 1].disk.damage.hard_state = true;
     }
 
-    /// A byte of the node's snapshot rots.
+    /// Corrupts a byte of the node's snapshot.
     pub(super) fn rot_snapshot(&mut self, node: u64) {
         self.nodes[node as usize - 1].rot_snapshot();
     }
 
-    /// A node is about to start, but its term and vote cannot be read. It is not known for which
-    /// candidate it voted in which term, so it must never act under its id again. With any other
-    /// term and vote it could vote twice; with none it would deny its history (`WalError::Suspect`
-    /// in the server). The rest of its disk is dropped, and the machine starts as a new node.
+    /// Handles a node whose hard state is unreadable at startup (`WalError::Suspect` in the
+    /// server). Its past votes are unknown, so it must never use its ID again: with a guessed or
+    /// empty hard state it could vote twice. The disk is wiped, and the machine starts as a new
+    /// node.
     pub(super) fn refuse_start(&mut self, at: usize) {
         self.nodes[at].struck.once(Class::Refused);
         self.wipe(at as u64 + 1);
     }
 
-    /// The node's next appending write goes wrong.
+    /// Injects a fault into the node's next log append.
     pub(super) fn spoil(&mut self, node: u64, how: NextWrite) {
         self.nodes[node as usize - 1].disk.damage.next = Some(how);
     }
@@ -49,7 +49,7 @@ impl World {
         self.crash(node);
         #[cfg(feature = "sabotage")]
         if self.nodes[at].careless == Some(crate::setup::HostRule::NewId) {
-            // As if a new cluster began on the same machine.
+            // Bootstrap again under the same ID.
             let first = Durable::bootstrap(&self.setup.first_members());
             self.nodes[at].wipe(first);
             return self.boot(at);
