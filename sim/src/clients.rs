@@ -23,7 +23,7 @@ const SHOWN_DONE: usize = 20;
 /// Hints followed in a row without a pause.
 const MAX_HOPS: u32 = 3;
 
-/// What a client can use when it acts.
+/// The context in which a client acts.
 pub(crate) struct Env<'a> {
     pub now: u64,
     pub setup: &'a Setup,
@@ -33,33 +33,33 @@ pub(crate) struct Env<'a> {
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// Executed, with this answer.
+    /// Executed, with this response.
     Written(Answer),
     /// Read.
     Read {
         /// The record, if the key exists.
         item: Option<KeyValue>,
-        /// For a stale read: how old the answer may be, microseconds.
+        /// For a stale read: the maximum staleness in microseconds.
         age: Option<u64>,
     },
     /// Certainly not executed, with the catalog key of the reason.
     Failed(&'static str),
-    /// Perhaps executed.
+    /// Possibly executed, with the catalog key of the reason.
     Unknown(&'static str),
 }
 
 /// A finished operation.
 #[derive(Clone, Debug)]
 pub struct FinishedOperation {
-    /// What was asked.
+    /// The requested operation.
     pub op: Op,
-    /// The node asked last.
+    /// The last node contacted.
     pub node: u64,
-    /// When it began, microseconds.
+    /// Start time in microseconds.
     pub started: u64,
-    /// When it ended, microseconds.
+    /// End time in microseconds.
     pub ended: u64,
-    /// How it ended.
+    /// The outcome.
     pub ending: Ending,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct Operation {
     /// The node asked last, or to be asked next.
     pub node: u64,
     pub started: u64,
-    /// What it sends; `None` for a read.
+    /// The command to send; `None` for a read.
     command: Option<Command>,
     /// The session is being opened first.
     opening: bool,
@@ -78,14 +78,14 @@ pub(crate) struct Operation {
     payload: Option<Payload>,
     /// Attempts from this number on belong to the current phase.
     first_attempt: u64,
-    /// Waiting for an answer; otherwise pausing before the next attempt.
+    /// True while awaiting a response, false during backoff.
     asked: bool,
-    /// End of that wait or pause.
+    /// When the attempt times out or the backoff ends.
     wake: u64,
     give_up: u64,
     /// An attempt may have been executed.
     maybe: bool,
-    /// What a fresh read must cover.
+    /// The index that a linearizable read must reflect.
     floor: u64,
     hops: u32,
 }
@@ -94,19 +94,17 @@ pub(crate) struct Operation {
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pub id: u64,
-    /// The node that it believes to be the leader: one that did what only a leader does, or the
-    /// last hint. It is not part of the hash, because nothing depends on it; it is only shown to
-    /// people.
+    /// The presumed leader, from the last leader-only response or hint. Used only for display, so
+    /// it is not hashed.
     pub leader: Option<u64>,
     pub current: Option<Operation>,
     pub done: VecDeque<FinishedOperation>,
-    /// Operations that ended with an answer, and with an unknown outcome.
+    /// Counts of operations that got a response, and that ended with an unknown outcome.
     pub answered: u64,
     pub unknown: u64,
     /// The index that the node had applied when it served the last read. Not part of the hash either.
     pub read_at: u64,
-    /// The index at which the last attempt that has ended was turned away; 0 if it was not. Nor is this part
-    /// of the hash.
+    /// The index at which the store rejected the last finished attempt, or 0. Not hashed.
     pub held_at: u64,
     session: Option<u64>,
     sequence: u64,
@@ -135,7 +133,7 @@ impl Client {
         }
     }
 
-    /// When the client acts next by itself.
+    /// The client's next deadline.
     pub fn due(&self) -> u64 {
         match &self.current {
             Some(current) => current.wake.min(current.give_up),
@@ -165,7 +163,7 @@ impl Client {
         self.start_with(env, node, op, command)
     }
 
-    /// The same with the command that it sends; `None` for a read.
+    /// Like `start`, with an explicit command; `None` for a read.
     pub fn start_with(
         &mut self,
         env: &mut Env,
@@ -194,14 +192,14 @@ impl Client {
         self.ask(env)
     }
 
-    /// A deadline has passed: an answer is overdue, a pause is over, or a new operation begins.
+    /// Handles a deadline: an attempt times out, a backoff ends, or a new operation begins.
     pub fn wake(&mut self, env: &mut Env) -> NextRequest {
         let Some(current) = &mut self.current else {
             let (node, op) = self.work.invent(env.now, env.setup, self.id);
             return self.start(env, node, op);
         };
         if current.asked {
-            // The node may be down, or its answer lost: the client asks the next one.
+            // The node may be down or its response lost, so try the next node.
             self.leader.take_if(|leader| *leader == current.node);
             (current.asked, self.held_at) = (false, 0);
             current.maybe |= !current.opening && current.payload.is_some();
@@ -258,7 +256,7 @@ impl Client {
         ))
     }
 
-    /// Handles an answer.
+    /// Handles a response.
     pub fn hear(&mut self, env: &mut Env, reply: Reply) -> NextRequest {
         self.believe(&reply);
         let tag = self.tag();
@@ -280,7 +278,7 @@ impl Client {
                     floor: current.floor,
                 });
                 if is_turned_away(command, &answer) {
-                    // The key may come back, so the request is repeated in its session.
+                    // The key migration may be aborted, so retry in the same session.
                     if newest {
                         self.held_at = id.index.0;
                     }
@@ -315,7 +313,7 @@ impl Client {
                 current.maybe |= !current.opening;
                 self.pause(env, reply.node)
             }
-            // The store of a range says the same about a key that has left it.
+            // A range's store returns the same error for a key that has migrated.
             ReplyBody::OldMap if newest => {
                 current.node = reply.node;
                 self.written(env, Answer::Refused(StoreError::Moved))
@@ -328,7 +326,7 @@ impl Client {
         }
     }
 
-    /// Updates the believed leader from an answer.
+    /// Updates the presumed leader from a response.
     fn believe(&mut self, reply: &Reply) {
         let read_at_leader = |op: &Op| {
             matches!(
@@ -426,7 +424,7 @@ impl Client {
         let Some(current) = self.current.take() else {
             return;
         };
-        // If messages can arrive twice, a refusal says nothing about the second copy.
+        // If messages can arrive twice, a rejection says nothing about the second copy.
         let certain = env.setup.network.duplicate_per_million == 0;
         match ending {
             Ending::Unknown(_) => self.unknown += 1,

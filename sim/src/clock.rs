@@ -1,27 +1,24 @@
-//! A node's own clock: it runs at its own rate and may jump forward.
+//! A node's local clock, which runs at its own rate and may jump forward.
 //!
-//! The host gives the core the time, and the core never compares it with another node's (paper 5.6
-//! and thesis 6.4.1 need no common time). So each simulated node has a clock, and the world has a
-//! time that no node knows. Like a monotonic clock, it never runs backwards; and like one that
-//! includes sleep, it continues while the node is frozen or down (trap L10). The host's own
-//! devices, such as its disk, use the world's time. The store needs no time, so there is no
-//! simulated wall clock.
+//! The core never compares its time with another node's (paper 5.6 and thesis 6.4.1 need no
+//! synchronized clocks). So each node has a local clock, and no node sees simulation time. The
+//! clock is monotonic and keeps running while the node is frozen or down (pitfall L10). Devices
+//! such as the disk use simulation time. The store needs no time, so there is no wall clock.
 //!
-//! All values are integers, and the conversion back is exact: [`Clock::when`] is the first moment
-//! of the world at which the clock shows a time. So no timer fires too early and then a second
-//! time.
+//! All values are integers, and the inverse conversion is exact: [`Clock::when`] is the first
+//! simulation time at which the clock reaches a value. So no timer fires early and then again.
 
 use crate::queue::NEVER;
 use crate::setup::MILLION;
 use raftwerk_core::Time;
 
-/// How a node's time follows from the world's.
+/// Maps simulation time to a node's local time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Clock {
-    /// When the clock was last adjusted, in the world's time, and what it showed then.
+    /// The simulation time and local time of the last adjustment.
     since: u64,
     shown: u64,
-    /// Microseconds that it advances in a million.
+    /// Local microseconds per simulated second.
     rate: u32,
 }
 
@@ -36,7 +33,7 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// One that shows this time when its world begins.
+    /// Creates a clock that reads `shown` at simulation time zero.
     pub fn showing(shown: u64) -> Clock {
         Clock {
             shown,
@@ -44,14 +41,14 @@ impl Clock {
         }
     }
 
-    /// What it shows at this moment of the world.
+    /// The local time at a simulation time.
     pub fn at(&self, world: u64) -> Time {
         let passed = world.saturating_sub(self.since);
         Time(self.shown.saturating_add(self.runs(passed)))
     }
 
-    /// The first moment of the world at which it shows at least this, unless it is adjusted before.
-    /// For a time before the last adjustment, the moment is computed as if there had been none.
+    /// The first simulation time at which the clock reaches `shown`, barring further adjustments.
+    /// Times before the last adjustment are extrapolated at the current rate.
     pub fn when(&self, shown: Time) -> u64 {
         if shown.0 == NEVER {
             return NEVER;
@@ -62,7 +59,7 @@ impl Clock {
         }
     }
 
-    /// From now on it advances by `rate` microseconds in a million.
+    /// Sets the `rate`, in local microseconds per simulated second.
     pub fn run_at(&mut self, world: u64, rate: u32) {
         self.touch(world);
         self.rate = rate;
@@ -72,7 +69,7 @@ impl Clock {
         self.rate != MILLION
     }
 
-    /// It jumps ahead.
+    /// Moves the clock forward.
     pub fn jump(&mut self, world: u64, by: u64) {
         self.touch(world);
         self.shown = self.shown.saturating_add(by);
@@ -82,7 +79,7 @@ impl Clock {
         (self.since, self.shown) = (world, self.at(world).0);
     }
 
-    /// How far it advances in a duration of the world.
+    /// Converts a simulated duration to a local duration.
     fn runs(&self, passed: u64) -> u64 {
         if self.rate == MILLION {
             return passed;
@@ -91,7 +88,7 @@ impl Clock {
         u64::try_from(runs).unwrap_or(NEVER)
     }
 
-    /// The shortest duration of the world in which it advances this far.
+    /// The shortest simulated duration in which the clock advances by `runs`.
     fn takes(&self, runs: u64) -> u64 {
         if self.rate == MILLION {
             return runs;
@@ -127,7 +124,7 @@ mod tests {
     }
 
     proptest! {
-        /// There and back: never before its time, and not a moment later than necessary.
+        /// The round trip is exact: a timer fires neither early nor late.
         #[test]
         fn what_is_due_fires_at_the_first_moment_it_can(
             rate in 1..4 * MILLION, since in 0..1_u64 << 40, shown in 0..1_u64 << 40,
@@ -140,7 +137,7 @@ mod tests {
             prop_assert!(clock.at(when - 1) < due);
         }
 
-        /// Adjusting it changes what it shows by less than a microsecond, and never backwards.
+        /// Changing the rate never moves the clock backwards.
         #[test]
         fn it_never_runs_backwards(steps in proptest::collection::vec((0..1_u64 << 32, 1..2 * MILLION), 1..20)) {
             let (mut clock, mut now, mut last) = (Clock::default(), 0, Time(0));

@@ -3,8 +3,8 @@
 //!
 //! One sync runs at a time. Writes submitted meanwhile wait for the next one, which syncs them
 //! together, as in a group commit. A crash may leave any part of the unsynced writes, in any order.
-//! A node recovers only a prefix of them, because the log is one stream that is cut at its first
-//! hole, a torn tail (`crash`, trap D3). Other damage is in `damage`.
+//! A node recovers only a prefix of them, because the log is one stream that is truncated at its
+//! first gap, a torn tail (`crash`, pitfall D3). `damage` models corruption.
 
 mod crash;
 mod damage;
@@ -24,41 +24,41 @@ use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// The content of the device, and the writes on their way to it.
+/// A device's contents and its pending writes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk {
     device: Device,
-    /// Submitted, oldest first, each with the event that issued it.
+    /// Pending writes, oldest first, each with the event that issued it.
     waiting: VecDeque<(Write, u64)>,
-    /// How many of them the running sync covers; 0 while the device is idle.
+    /// The number of writes that the running fsync covers; 0 while idle.
     syncing: usize,
-    /// A crash left part of a write; this is the first missing position.
+    /// The first missing index after a torn write.
     torn: Option<Index>,
-    /// What it reported as synced and does not really hold.
+    /// Fsyncs that were acknowledged but are not durable.
     cache: Cache,
     /// Bytes left for the log; `None` for no limit. Term and vote are overwritten in place, and
-    /// snapshots have their own space (trap D7).
+    /// snapshots have their own space (pitfall D7).
     pub room: Option<u64>,
-    /// For real files beneath it (`world::real_files`): their log is using its reserve; and their
-    /// record of what was applied, for the next start.
+    /// With a real WAL (`world::real_files`): whether it is using its reserved space, and its
+    /// recorded applied entry for the next start.
     pub uses_reserve: bool,
     pub applied: Option<LogId>,
-    /// Damage to the log.
+    /// Injected corruption.
     pub damage: Damage,
-    /// Random faults that happened to it.
+    /// Counts of the faults injected into this disk.
     pub struck: FaultCounts,
 }
 
-/// What a finished sync covers.
+/// The result of an fsync.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SyncResult {
     /// Every write up to here is on disk.
     pub seq: WriteSeq,
-    /// The event that issued the last of them.
+    /// The event that issued the last write.
     pub cause: u64,
-    /// The first position that one of them removed.
+    /// The lowest index that the writes truncated.
     pub cut: Option<Index>,
-    /// The device was full: some of the writes are on disk, from the first on, the others are lost.
+    /// The fsync failed: only a prefix of the writes is on disk.
     pub failed: bool,
 }
 
@@ -72,13 +72,13 @@ impl Disk {
         disk
     }
 
-    /// The same device, but it lies about its last `syncs` syncs.
+    /// Makes the device keep its last `syncs` acknowledged fsyncs in a volatile cache.
     pub fn lying(mut self, syncs: u32) -> Disk {
         self.cache = Cache::new(syncs);
         self
     }
 
-    /// Replaces the content of the device. `store` is the one in the snapshot.
+    /// Replaces the device's contents. `store` is the snapshot's state.
     pub fn restore(&mut self, durable: Durable, store: &Store) {
         let snapshot = durable.snapshot.clone();
         let first = durable.entries.first().map(|entry| entry.id.index.prev().0);
@@ -115,12 +115,12 @@ impl Disk {
         self.syncing == 0 && !self.waiting.is_empty()
     }
 
-    /// Starts to sync everything that waits.
+    /// Starts an fsync of all pending writes.
     pub fn start_sync(&mut self) {
         self.syncing = self.waiting.len();
     }
 
-    /// The running sync is done: everything it covers is on the device.
+    /// Completes the running fsync and persists the writes that it covers.
     pub fn finish_sync(&mut self) -> Option<SyncResult> {
         let mut synced: Option<SyncResult> = None;
         self.cache.reports(&self.device);
@@ -177,18 +177,18 @@ impl Disk {
         Some(self.damage.suspicion.take()?.from)
     }
 
-    /// Whether the node must get anything back before it is trusted again.
+    /// Whether the log or a snapshot is corrupt or still awaits repair.
     pub fn is_damaged(&self) -> bool {
         let mut snapshots = self.device.snapshot.iter().chain(&self.device.staged);
         snapshots.any(|one| one.rotten) || self.damage.is_any()
     }
 
-    /// Whether there is a snapshot, in force or staged.
+    /// Whether there is an active or staged snapshot.
     pub fn has_snapshot(&self) -> bool {
         self.device.snapshot.is_some() || !self.device.staged.is_empty()
     }
 
-    /// A byte of the snapshot in force rots; if there is none, a byte of a staged one.
+    /// Corrupts a byte of the active snapshot or, if there is none, of a staged snapshot.
     pub fn rot_snapshot(&mut self) {
         let staged = self.device.staged.first_mut();
         if let Some(one) = self.device.snapshot.as_mut().or(staged) {
@@ -196,7 +196,7 @@ impl Disk {
         }
     }
 
-    /// The record at this distance before the last one rots. False if there is no such record.
+    /// Corrupts the record `before` positions from the end. Returns false if there is none.
     pub fn rot(&mut self, before: u64) -> bool {
         let last = self.device.end().0 - 1;
         let at = last.checked_sub(before).filter(|at| *at > self.device.base);
@@ -204,14 +204,13 @@ impl Disk {
         at.is_some()
     }
 
-    /// Whether only the reserve for writes that cannot be refused is left.
+    /// Whether only the reserve for writes that cannot be rejected is left.
     pub fn is_low(&self) -> bool {
         self.uses_reserve || self.room.is_some_and(|room| room < SPACE_RESERVE)
     }
 
-    /// The running sync fails. Some complete writes from its beginning may be on the device; the
-    /// others are lost, and so are the waiting ones (trap D2). Returns what the sync covered, and
-    /// what it removed all the same.
+    /// Fails the running fsync. A prefix of its writes may persist; the rest and all queued writes
+    /// are lost (pitfall D2). The result includes any truncation that took effect.
     pub fn fail_sync(&mut self, luck: &mut Stream) -> Option<SyncResult> {
         let mut whole = luck.below(self.syncing as u64) as usize;
         let mut failed: Option<SyncResult> = None;
@@ -236,8 +235,8 @@ impl Disk {
         failed
     }
 
-    /// What a node finds when it starts. A torn tail is found once, because finding it cuts it off.
-    /// Damage keeps the node suspect across restarts, until the core trusts the log again.
+    /// Recovers the durable state at startup. A torn tail is truncated, so it is reported only
+    /// once. Corruption keeps the node suspect across restarts, until the core trusts the log.
     pub fn open(&mut self) -> Durable {
         let whole = self.device.drop_rotten_snapshots(&mut self.damage);
         self.struck.if_so(Class::FoundSnapshot, !whole);
@@ -256,7 +255,7 @@ impl Disk {
         }
     }
 
-    /// The snapshot in force.
+    /// The active snapshot.
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.device.snapshot.as_ref()
     }
@@ -267,22 +266,22 @@ impl Disk {
         staged.find(|staged| staged.meta == *meta)
     }
 
-    /// The node's own new snapshot is complete and in the directory.
+    /// Stores a completed local snapshot.
     pub fn keep(&mut self, snapshot: Arc<Snapshot>) {
         self.device.keep(snapshot);
     }
 
-    /// A snapshot from another node is complete and staged.
+    /// Stages a fully received snapshot.
     pub fn stage(&mut self, snapshot: Arc<Snapshot>) {
         let staged = &mut self.device.staged;
-        // Replaces one that has rotted meanwhile.
+        // Replace a staged copy that has since been corrupted.
         staged.retain(|one| one.meta != snapshot.meta || one.is_whole());
         if !staged.iter().any(|one| one.meta == snapshot.meta) {
             staged.push(snapshot);
         }
     }
 
-    /// A staged snapshot is not needed.
+    /// Deletes a staged snapshot.
     pub fn discard(&mut self, meta: &SnapshotMeta) {
         self.device.discard(meta);
     }
@@ -292,7 +291,7 @@ impl Disk {
         self.device.hard_state
     }
 
-    /// What is on the device.
+    /// The device's contents.
     pub fn device(&self) -> &Device {
         &self.device
     }

@@ -1,12 +1,13 @@
-//! Random faults: when they strike, which ones, and when they are undone.
+//! Random fault injection: which faults start when, and when they end.
 //!
-//! A Raft cluster must survive every one of them: a crash loses only what the disk had not synced;
-//! cuts and freezes lose nothing that was promised. So any violation is a bug, never bad luck (trap
-//! X5). Faults are drawn from their own random streams, so switching a class on or off shifts no
-//! draw of the network, the disks or the clients. Several classes have their own plan, so that they
-//! neither replace nor move other faults: hanging disks (trap D8), requests to leaders (`churn`),
-//! storms of restarts and of transfers (`bursts`), clocks (`clocks`), clogged links (`clogs`),
-//! failing writes (`failures`) and full disks (`full`). `class` counts which faults have struck.
+//! A Raft cluster must tolerate all of them: a crash loses only unsynced writes, and partitions and
+//! freezes lose nothing that was acknowledged. So every violation is a bug (pitfall X5).
+//!
+//! Faults use their own random streams, so toggling a class does not shift the draws of the
+//! network, disks or clients. Several classes also have their own schedule, so that they neither
+//! replace nor delay other faults: disk stalls (pitfall D8), admin requests (`churn`), bursts of
+//! restarts and leadership transfers (`bursts`), clock faults (`clocks`), clogged links (`clogs`),
+//! write errors (`failures`) and full disks (`full`). `class` counts the injected faults.
 
 mod atlas;
 mod bursts;
@@ -35,7 +36,7 @@ use full::Fills;
 use rots::Damages;
 pub(crate) use wipe::WipePlan;
 
-/// Most faults waiting to be undone; at this number, no more are added.
+/// Maximum number of temporary faults active at once.
 const MAX_UNDO: usize = 32;
 
 /// A random fault.
@@ -45,7 +46,7 @@ pub(crate) enum Fault {
     Freeze(u64),
     Cut(u64, u64),
     CutBoth(u64, u64),
-    /// The direction holds back all its messages.
+    /// One direction of a link queues all its messages.
     Clog(u64, u64),
     Isolate(u64),
     /// Separates the nodes in this bit set from all others.
@@ -55,15 +56,15 @@ pub(crate) enum Fault {
     Stall(u64),
     /// The node's disk fails its next write; the node is restarted later.
     FailDisk(u64),
-    /// An operator asks a leader for something.
+    /// An admin request to a leader.
     Admin(AdminRequest),
-    /// The node's clock advances by this many microseconds in a million.
+    /// Sets the node's clock rate, in parts per million.
     Rate(u64, u32),
     /// The node's clock jumps ahead by this many microseconds.
     Jump(u64, u64),
-    /// A crash, one of many.
+    /// A crash within a burst.
     Restart(u64),
-    /// A request for a transfer, one of many.
+    /// A leadership transfer request within a burst.
     Urge(AdminRequest),
     /// The node's disk has this many bytes left.
     Fill(u64, u64),
@@ -71,21 +72,21 @@ pub(crate) enum Fault {
     Die(u64),
     /// The node's disk is wiped.
     Wipe(u64),
-    /// An operator reacts to the wiped disk.
+    /// An operator replaces a wiped node.
     Exchange(AdminRequest),
-    /// The record at this distance before the last one of the node's log rots.
+    /// Corrupts the record this many positions before the end of the node's log.
     Rot(u64, u64),
     /// The last entry of the node's next write lands this many positions before its own.
     Misdirect(u64, u64),
     /// The last entry of the node's next write is never written.
     LoseWrite(u64),
-    /// The node's term and vote rot.
+    /// Corrupts the node's hard state.
     RotVote(u64),
-    /// A byte of the node's snapshot rots.
+    /// Corrupts a byte of the node's snapshot.
     RotSnapshot(u64),
 }
 
-/// What the choice of a fault depends on.
+/// The cluster state that fault selection depends on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct State {
     pub nodes: u64,
@@ -93,7 +94,7 @@ pub(crate) struct State {
     pub leader: Option<u64>,
     /// How many nodes are crashed or frozen.
     pub down: u64,
-    /// How many disks hang.
+    /// The number of stalled disks.
     pub stalled: u64,
     /// Running nodes that believe they lead, as bits.
     pub leads: u32,
@@ -113,7 +114,7 @@ impl State {
 pub(crate) struct Faults {
     next: u64,
     next_stall: u64,
-    /// Which faults end when.
+    /// Active faults, as (end time, fault).
     undo: Vec<(u64, Fault)>,
     when: Stream,
     what: Stream,
@@ -126,7 +127,7 @@ pub(crate) struct Faults {
     fills: Fills,
     pub wipe: WipePlan,
     damages: Damages,
-    /// The node that dies for good and when, and the one that has.
+    /// The scheduled permanent failure as (time, node), and the node that has already failed.
     dies: Option<(u64, u64)>,
     gone: Option<u64>,
 }
@@ -175,7 +176,7 @@ impl Faults {
         self.undo.iter().map(|(time, _)| *time).fold(next, u64::min)
     }
 
-    /// No more faults; the caller must undo those under way.
+    /// Stops injecting faults. The caller must undo the active faults.
     pub fn stop(&mut self) {
         (self.next, self.next_stall) = (NEVER, NEVER);
         (self.churn.next, self.failures.next) = (NEVER, NEVER);
@@ -186,17 +187,17 @@ impl Faults {
         self.undo.clear();
     }
 
-    /// The node that has died for good.
+    /// The node that has failed permanently.
     pub fn gone(&self) -> Option<u64> {
         self.gone
     }
 
-    /// The node that has died for good, or will.
+    /// The node that has failed permanently, or is scheduled to.
     pub fn doomed(&self) -> Option<u64> {
         self.gone.or(self.dies.map(|(_, node)| node))
     }
 
-    /// The node that has died for good may be started again.
+    /// Allows the permanently failed node to restart.
     pub fn forgive(&mut self) {
         self.gone = None;
     }
@@ -250,7 +251,7 @@ impl Faults {
         self.draw_common(now, plan, state)
     }
 
-    /// The classes that every storm has.
+    /// Draws from the basic classes: crashes, freezes, partitions and early timeouts.
     fn draw_common(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<Fault> {
         let State {
             nodes,
@@ -285,7 +286,7 @@ impl Faults {
         Some(fault)
     }
 
-    /// The fault, if there is room in the list of faults to undo.
+    /// Schedules the fault's end. Returns `None` if too many faults are active.
     fn for_a_while(&mut self, fault: Fault, until: u64) -> Option<Fault> {
         let room = self.undo.len() < MAX_UNDO;
         self.undo.extend(room.then_some((until, fault)));
@@ -335,7 +336,7 @@ impl Fault {
     }
 }
 
-/// When the first fault of a kind strikes; never, if the kind is off.
+/// The time of a class's first fault, or `NEVER` if the class is disabled.
 fn first(stream: &mut Stream, on: bool, min: u64, max: u64) -> u64 {
     if on { stream.within(min, max) } else { NEVER }
 }

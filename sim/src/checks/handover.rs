@@ -1,12 +1,12 @@
-//! Checks of leadership transfers (thesis 3.10, trap E13): which node a leader asks to campaign,
-//! and what it accepts meanwhile.
+//! Leadership transfer checks (thesis 3.10, pitfall E13): the choice of target, and the requests
+//! that the leader accepts meanwhile.
 
 use super::{Check, Checks};
 use raftwerk_core::{LogId, NodeId, Raft};
 
 impl Checks {
-    /// A leader asks a node to campaign now. That node must be a voter and have the whole log, all
-    /// of it committed; otherwise it would get no votes and the cluster would have no leader.
+    /// The target of TimeoutNow must be a voter with the full log, and the log must be committed.
+    /// Otherwise the target could lose the election and leave the cluster without a leader.
     pub(super) fn on_timeout_now(&mut self, raft: &Raft, to: NodeId, last: LogId) {
         let view = raft.view();
         let members = view.membership().map(|membership| &membership.members);

@@ -1,8 +1,8 @@
-//! Checks of what a leader may continue to do: lead while it hears a majority, accept commands
-//! while they get committed, promote learners that keep up, and probe back only as far as it must.
+//! Leader checks. A leader may lead only while it hears from a quorum, accept commands only while
+//! they commit, promote only learners that keep up, and backtrack only as far as needed.
 //!
-//! Each of these is bounded by a number of the configuration. The bounds are derived again from the
-//! node's inputs and outputs, not from the leader's own counters (thesis 4.2.1, 6.2, 10.2.2).
+//! The configuration bounds each of these. The checks recompute the values from the node's inputs
+//! and outputs instead of trusting its counters (thesis 4.2.1, 6.2, 10.2.2).
 
 use super::halves::Halves;
 use super::{Check, Checks};
@@ -13,13 +13,13 @@ use raftwerk_core::{
 };
 use std::collections::BTreeMap;
 
-/// What is remembered about a node while it leads.
+/// The checker's state for one leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reign {
-    /// Its term, and the entry that names its members.
+    /// The leader's term and the index of its membership entry.
     of: (u64, Index),
     since: Time,
-    /// When it last heard each other node, by its own clock.
+    /// When the leader last heard from each peer, in local time.
     heard: BTreeMap<NodeId, Time>,
     /// The newest catch-up round of each future voter.
     rounds: BTreeMap<NodeId, TimedRound>,
@@ -28,7 +28,7 @@ pub(super) struct Reign {
 /// A round in which a future voter catches up.
 #[derive(Clone, Copy, Debug)]
 struct TimedRound {
-    /// The change that it belongs to, by its ticket.
+    /// The ticket of the membership change.
     by: Option<Ticket>,
     number: u64,
     goal: Index,
@@ -36,7 +36,7 @@ struct TimedRound {
     took: Option<Span>,
 }
 
-/// The leader's view of a peer when a refusal from it arrives.
+/// The leader's view of a peer at the time the peer's AppendEntries rejection arrives.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RefusalContext {
     peer: Peer,
@@ -73,13 +73,13 @@ impl Checks {
         &mut self.reigns[at]
     }
 
-    /// A node has heard another node of its term.
+    /// Records that a node received a message in its current term.
     pub(super) fn in_touch(&mut self, own: NodeId, from: NodeId, now: Time) {
         self.reign(own).heard.insert(from, now);
     }
 
-    /// A node was drained. A leader with no overdue deadline must have heard a majority of every
-    /// half of its members within an election timeout (thesis 6.2, trap M4).
+    /// After a drain, a leader with no overdue deadline must have heard from a majority of each
+    /// voter set within an election timeout (thesis 6.2, pitfall M4).
     pub(super) fn in_touch_to_lead(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         let (own, limit) = (view.id(), view.config().timing.election_max);
@@ -131,7 +131,7 @@ impl Checks {
     }
 
     /// A leader has accepted a command: the uncommitted part of its log must stay within its limit,
-    /// unless it is that command alone (trap C5).
+    /// unless it is that command alone (pitfall C5).
     pub(super) fn bounded(&mut self, raft: &Raft, bound: u64) {
         let view = raft.view();
         let (from, last) = (view.commit().next(), view.last().index);
@@ -148,10 +148,10 @@ impl Checks {
         }
     }
 
-    /// A refusal was processed. In a pipeline only the refusal of the last probe counts (trap R10).
-    /// The leader must then go back to an entry that is not newer than the peer's entry there;
-    /// otherwise it would need a round trip for every entry of a term that the peer has nothing of
-    /// (trap R9).
+    /// Checks backtracking after an AppendEntries rejection. While probing, only the rejection of
+    /// the last probe counts (pitfall R10). The leader must skip back to an entry whose term is at
+    /// most the peer's hinted term. Otherwise it would need a round trip for each entry of a term
+    /// that the peer lacks (pitfall R9).
     pub(super) fn looked_back(&mut self, raft: &Raft, before: RefusalContext) {
         let view = raft.view();
         let RefusalContext {
@@ -209,7 +209,7 @@ impl Reign {
 }
 
 impl TimedRound {
-    /// The same round, ended if the new voter has reached its end.
+    /// Returns this round, marked as complete if `matched` has reached its goal.
     fn end(self, matched: Index, now: Time) -> TimedRound {
         let took = (matched >= self.goal).then(|| now.since(self.began));
         TimedRound {

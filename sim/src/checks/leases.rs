@@ -1,5 +1,5 @@
-//! Leases (thesis 6.4.1): at most one node at a time may serve reads without asking others, and
-//! only while its lease lasts.
+//! Leader lease checks (thesis 6.4.1): at most one node at a time may serve reads without
+//! contacting a quorum, and only until its lease expires.
 
 use super::{Check, Checks};
 use crate::machine::Machine;
@@ -10,7 +10,7 @@ impl Checks {
     /// A node was drained. If it has a lease now, no other node may have one.
     pub(super) fn one_lease(&mut self, nodes: &[Node], machines: &[Machine], at: usize) {
         let now = self.now;
-        // Each by its own clock: this compares what the nodes believe.
+        // Use each node's own clock, since the node decides by that clock.
         let lease = |node: &Node| {
             let end = node.on(machines).raft()?.view().lease()?;
             (end > node.time(now)).then(|| node.clock.when(end))
@@ -29,8 +29,8 @@ impl Checks {
         }
     }
 
-    /// A node answers a read at `now` by its own clock; `lease` is the end of the lease that the
-    /// answer relies on, if any.
+    /// Checks a read served at local time `now`. `lease` is the expiry of the lease that the read
+    /// relies on, if any.
     pub fn on_served(&mut self, node: u64, now: Time, lease: Option<Time>) {
         if let Some(end) = lease.filter(|end| now >= *end) {
             let (now, end) = (now.0, end.0);

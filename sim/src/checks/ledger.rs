@@ -1,4 +1,4 @@
-//! Everything that the checks remember about log positions.
+//! A record of every log entry seen in a run.
 //!
 //! An entry id (term, index) must always name the same entry after the same predecessor. If that
 //! holds for every entry ever seen in any log, two logs with the same id at a position are equal up
@@ -23,14 +23,14 @@ pub(super) struct EntryRecord {
     pub hash: u64,
 }
 
-/// What was committed at an index.
+/// The entry committed at an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CommitRecord {
     pub term: u64,
     pub hash: u64,
     /// Term of the node that first committed it, which is its leader's term.
     pub by: u64,
-    /// The voters in force at that node: a majority of them decided.
+    /// That node's voters at the time, a quorum of which stored the entry.
     pub halves: Halves,
 }
 
@@ -93,7 +93,7 @@ impl Ledger {
         (known != seen).then_some(known)
     }
 
-    /// Records the membership that an entry names, if any.
+    /// Records the entry if it is a membership entry.
     pub fn note_members(&mut self, entry: &Entry) {
         if let EntryBody::Membership(members) = &entry.body {
             let at = (entry.id.index.0, entry.id.term.0);
@@ -102,7 +102,7 @@ impl Ledger {
         }
     }
 
-    /// The memberships that a log names up to an index, newest first.
+    /// A log's membership entries up to an index, newest first.
     pub fn members_in<'a>(
         &'a self,
         raft: &'a Raft,
@@ -110,7 +110,7 @@ impl Ledger {
     ) -> impl Iterator<Item = (LogId, &'a Members)> {
         let upto = self.members.range(..=(last.0, u64::MAX)).rev();
         let ids = upto.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
-        // What a log has dropped was committed.
+        // Compacted entries are committed.
         let (view, base) = (raft.view(), raft.view().base().index);
         ids.filter(move |(id, _)| {
             if id.index < base {
@@ -121,19 +121,19 @@ impl Ledger {
         })
     }
 
-    /// The newest members that are committed, with their index.
+    /// The latest committed membership, with its index.
     pub fn members(&self) -> Option<(u64, &Members)> {
         let found = self.members_at(self.committed());
         found.map(|(id, members)| (id.index.0, members))
     }
 
-    /// The memberships named by entries above the committed ones.
+    /// The memberships in uncommitted entries.
     pub fn members_to_come(&self) -> impl Iterator<Item = &Members> {
         let above = self.members.range((self.committed() + 1, 0)..);
         above.map(|(_, members)| &**members)
     }
 
-    /// The members that were in force at a committed index.
+    /// The membership in effect at a committed index.
     pub fn members_at(&self, index: u64) -> Option<(LogId, &Members)> {
         let upto = self.members.range(..=(index, u64::MAX)).rev();
         let mut ids = upto.map(|((index, term), members)| (*index, *term, &**members));
@@ -146,12 +146,12 @@ impl Ledger {
         self.committed.len() as u64
     }
 
-    /// What is committed at an index.
+    /// The entry committed at an index.
     pub fn committed_at(&self, index: u64) -> Option<&CommitRecord> {
         self.committed.get(index.checked_sub(1)? as usize)
     }
 
-    /// Term of what is committed at an index.
+    /// The term of the entry committed at an index.
     pub fn committed_term(&self, index: u64) -> Option<u64> {
         self.committed_at(index).map(|committed| committed.term)
     }
@@ -186,7 +186,7 @@ impl Ledger {
         self.position(index).digest = Some(digest);
     }
 
-    /// Approximate bytes of a copy that shares nothing.
+    /// The approximate size of a deep copy, in bytes.
     pub fn memory(&self) -> u64 {
         let positions = self.positions.len() * size_of::<Position>();
         let committed = self.committed.len() * size_of::<CommitRecord>();

@@ -45,13 +45,13 @@ pub(crate) enum Check {
 }
 
 impl Check {
-    /// The check of a violation.
+    /// Looks up a check by name.
     pub fn named(name: &str) -> Check {
         let found = ALL.iter().find(|(_, known, _)| *known == name);
         found.expect("every check is listed").0
     }
 
-    /// Whether it applies to every world, after every event or when a run is healed.
+    /// Whether the check is built into every world, running after each event or after healing.
     pub fn is_everywhere(self) -> bool {
         !matches!(
             self,

@@ -1,9 +1,9 @@
-//! Checks of the members (paper 6, thesis 4): they follow from the log alone, and a leader changes
-//! them one step at a time.
+//! Membership checks (paper 6, thesis 4): the log alone determines the membership, and a leader
+//! changes it one step at a time.
 //!
-//! In each step, every majority of the old membership overlaps every majority of the new one. A
-//! step starts only when the previous one is committed, and an entry of the leader's own term with
-//! it (the bug of 2015, trap M1). A new voter has the log first (trap M8).
+//! In each step, every old majority overlaps every new majority. A step starts only after the
+//! previous step and an entry of the leader's own term are committed (the 2015 single-server change
+//! bug, pitfall M1). A new voter must catch up first (pitfall M8).
 
 use super::node::NodeSummary;
 use super::{Check, Checks};
@@ -13,8 +13,8 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, LogId, Members, NodeId, Raft, Term, Time};
 
 impl Checks {
-    /// A log has changed: the members in force must be those of its newest membership entry. If
-    /// this node is the leader that just appended the entry, the change must have been allowed.
+    /// A log has changed: the active membership must match its newest membership entry. If this
+    /// node is the leader that just appended the entry, the change must have been allowed.
     pub(super) fn on_members(
         &mut self,
         nodes: &[Node],
@@ -27,7 +27,7 @@ impl Checks {
         }
     }
 
-    /// A node learns that it was removed: the membership that it goes by must be committed.
+    /// A node may conclude that it was removed only from a committed membership.
     pub fn on_removed(&mut self, raft: &Raft) {
         let view = raft.view();
         let (own, named) = (view.id(), view.membership());
@@ -92,8 +92,7 @@ impl Checks {
     }
 }
 
-/// Whether the autopilot reduces the voters below the number it should keep, or below a number that
-/// is already too low.
+/// Whether the autopilot reduces the voter count below both its target and the current count.
 fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
     let view = raft.view();
     let by_itself = view.change().is_some_and(|change| change.ticket.is_none());
@@ -104,7 +103,7 @@ fn leaves_too_few(raft: &Raft, old: &Members, new: &Members) -> bool {
     })
 }
 
-/// Whether all majorities of both overlap.
+/// Whether every majority of `old` overlaps every majority of `new`.
 fn is_step(old: &Members, new: &Members) -> bool {
     if old.is_joint() {
         return new.voters == old.voters && !new.is_joint();
@@ -122,9 +121,9 @@ fn is_step(old: &Members, new: &Members) -> bool {
 }
 
 /// Whether a node's disk holds an entry, in its log or inside its snapshot, or held it when it was
-/// wiped or damaged. A wiped node never votes again, and one with a damaged log does not vote until
-/// it is trusted again. So an election among the others without the entry is no easier than if the
-/// node still had it (traps D3, D9, `faults::atlas`).
+/// wiped or corrupted. A wiped node never votes again, and a node with a corrupt log does not vote
+/// until it is trusted again. So an election among the others without the entry is no easier than
+/// if the node still had it (pitfalls D3, D9, `faults::atlas`).
 pub(super) fn holds(nodes: &[Node], node: NodeId, id: LogId) -> bool {
     let holds = |device: &Device| device.holds(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);

@@ -1,4 +1,4 @@
-//! Checks of one node after an input: against its own past, the ledger, and the disks.
+//! Checks a node after each input against its previous state, the ledger and the disks.
 
 use super::halves::Halves;
 use super::ledger::{CommitRecord, EntryRecord, hash_of};
@@ -23,7 +23,7 @@ pub(crate) struct NodeSummary {
 }
 
 impl NodeSummary {
-    /// Reads it from the core.
+    /// Summarizes a core.
     pub fn of(raft: &Raft) -> NodeSummary {
         let view = raft.view();
         NodeSummary {
@@ -67,7 +67,7 @@ impl Checks {
         now
     }
 
-    /// A node was drained: its own numbers must be consistent now.
+    /// Checks the invariants that must hold after a drain.
     pub fn on_drained(&mut self, nodes: &[Node], machines: &[Machine], at: usize) -> NodeSummary {
         let node = nodes[at].on(machines);
         if let Some(raft) = node.raft() {
@@ -154,8 +154,7 @@ impl Checks {
             .map(|entry| (entry.term, entry.hash));
         let (first, last) = (raft.view().first().0, raft.view().last().index.0);
         if index < first {
-            // The log has dropped it. Then the position where the log starts must have been
-            // committed.
+            // The entry was compacted, so the log's base must be committed.
             self.first_shown(node, raft);
             return;
         }
@@ -192,7 +191,7 @@ impl Checks {
             let detail = format!("S{node} leads term {} and cut {}", now.term, was.last);
             self.fail(Check::AppendOnly, detail);
         }
-        // After a cut, everything above the commit index may be new.
+        // After a truncation, everything above the commit index may be new.
         let from = if kept {
             was.last.index.0
         } else {
@@ -296,7 +295,7 @@ impl Checks {
         }
     }
 
-    /// A crashed node's disk counts too (trap X2).
+    /// A crashed node's disk counts too (pitfall X2).
     fn on_disks(&mut self, nodes: &[Node], index: u64) {
         let Some(committed) = self.ledger.committed_at(index) else {
             return;
@@ -317,7 +316,7 @@ impl Checks {
 
     /// Checks every log, every disk and every digest again, from the start.
     pub fn everything(&mut self, nodes: &[Node], machines: &[Machine]) {
-        // Violations are kept, other results are not: the world stays as it was.
+        // Work on a copy and keep only violations, so that checking does not change the run.
         let mut all = self.clone();
         all.look_at_everything(nodes, machines);
         (self.violation, self.broken) = (all.violation, all.broken);
@@ -344,7 +343,7 @@ impl Checks {
         self.on_disk_cut(nodes, 1);
     }
 
-    /// A disk removed entries from this index on: what is committed must still be on enough others.
+    /// After a disk truncates its log at `from`, committed entries must still be on a quorum.
     pub fn on_disk_cut(&mut self, nodes: &[Node], from: u64) {
         let indexes = from..=self.ledger.committed();
         indexes.for_each(|index| self.on_disks(nodes, index));

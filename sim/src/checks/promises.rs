@@ -1,12 +1,12 @@
-//! Checks of the messages that leave a node: the disk must hold what a message promises (thesis
-//! 3.8, trap E1), and a vote is given once per term, whatever a crash made the node forget.
+//! Checks outgoing messages: the state that a message promises must be durable (thesis 3.8, pitfall
+//! E1), and a node votes once per term, even across crashes.
 
 use super::{Check, Checks};
 use crate::disk::Disk;
 use raftwerk_core::{AppendResult, Body, Index, LogId, Message, NodeId, Raft};
 
 impl Checks {
-    /// A message leaves: does the disk hold what it promises?
+    /// Checks that the disk holds the state that an outgoing message promises.
     pub fn on_send(&mut self, raft: &Raft, disk: &Disk, message: &Message) {
         if promises(&message.body) {
             let at = message.from.0 as usize - 1;
@@ -46,7 +46,7 @@ impl Checks {
         }
     }
 
-    /// A node has started in a term: it must not have promised anything in a later one.
+    /// A node must not start in a term below the last term in which it voted.
     pub fn on_term_after_boot(&mut self, node: u64, term: u64) {
         let promised = self.promised.get(node as usize - 1).copied();
         if let Some(promised) = promised.filter(|promised| *promised > term) {
@@ -79,8 +79,8 @@ impl Checks {
         }
     }
 
-    /// A candidate is bound to the log that it names: after a crash it must not campaign again in
-    /// the same term with a shorter one.
+    /// The log that a candidate advertises must be durable, so that it cannot campaign in the same
+    /// term with a shorter log after a crash.
     fn on_candidacy(&mut self, disk: &Disk, message: &Message, last: LogId) {
         if last.index.0 > 0 && disk.id_at(last.index.0) != Some(last) {
             let (from, found) = (message.from, disk.id_at(last.index.0));
@@ -92,7 +92,7 @@ impl Checks {
     }
 
     fn on_acceptance(&mut self, raft: &Raft, disk: &Disk, message: &Message, durable: Index) {
-        // What the log has dropped was committed.
+        // Compacted entries are committed.
         let committed = self.ledger.committed_term(durable.0);
         let mine = raft.view().term_at(durable).map(|term| term.0);
         let mine = mine.or(committed);

@@ -1,24 +1,24 @@
-//! The silence that leases rely on (thesis 6.4.1, traps L8 and L9). A leader with a lease relies on
-//! every voter that answered it, so a broken promise is a violation even if it does not lead to two
-//! leases.
+//! Checks the quiet period that leader leases rely on (thesis 6.4.1, pitfalls L8 and L9). A voter
+//! that has responded to its leader must not vote or campaign for an election timeout. Doing so is
+//! a violation even if no two leases overlap.
 //!
-//! A node's promises are derived here from its inputs; the node itself is never asked.
+//! The quiet period is derived from a node's inputs, independently of its own timers.
 
 use super::node::NodeSummary;
 use super::{Check, Checks};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Message, NodeId, Raft, Time};
 
-/// What the nodes have promised.
+/// Each node's quiet period.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Silence {
-    /// By node: until when it must help no other candidate, by its own clock.
+    /// By node: the local time until which it must not support another candidate.
     until: Vec<Time>,
-    /// The message being processed belongs to an election that a leader asked for (thesis 3.10).
+    /// Whether the current message is part of a leadership transfer (thesis 3.10).
     handed: bool,
 }
 
-/// Whether a message asks for an election that a leader wants, or for a vote in one.
+/// Whether a message is TimeoutNow, or a RequestVote for a leadership transfer.
 pub(super) fn is_handed(message: &Message) -> bool {
     matches!(
         message.body,
@@ -32,7 +32,7 @@ impl Checks {
         self.silence.handed = handed;
     }
 
-    /// A node heard its leader, voted, or has started, at `now` by its own clock.
+    /// Starts a quiet period at local time `now`: the node heard its leader, voted or booted.
     pub(super) fn promises_silence(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         if !view.config().switches.lease_reads {
@@ -43,8 +43,7 @@ impl Checks {
         until[at] = now + view.config().timing.election_min;
     }
 
-    /// A node has handled an input, at `now` by its own clock: did it help a candidate that it must
-    /// not help?
+    /// Checks that an input at local time `now` caused no vote or campaign in the quiet period.
     pub(super) fn keeps_silent(
         &mut self,
         raft: &Raft,

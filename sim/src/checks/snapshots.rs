@@ -1,9 +1,9 @@
-//! Checks of snapshots, and of logs that start after one. The content must have been committed, and
-//! be exactly the state, the members and the sessions of that index (paper 7; traps S6, S11).
+//! Checks snapshots and compacted logs. A snapshot must cover only committed entries and hold
+//! exactly the state, membership and sessions at its index (paper 7; pitfalls S6, S11).
 //!
-//! A snapshot is checked when it is complete on a disk, before anything depends on it: the decoded
-//! store against the digest that all nodes have after that index, its keys against the plain state
-//! machine at that index, and its sessions against the requests executed in them.
+//! It is checked as soon as it is complete on disk, before anything depends on it: the decoded
+//! store against the digest at that index, its keys against the reference model, and its sessions
+//! against the requests that they executed.
 
 use super::{Check, Checks};
 use crate::snapshot::Snapshot;
@@ -12,7 +12,7 @@ use raftwerk_core::{LogId, Raft};
 use raftwerk_kv::Store;
 
 impl Checks {
-    /// A snapshot is complete on a node's disk: its own, or a received one.
+    /// Checks a local or received snapshot once it is complete on disk.
     pub fn on_snapshot(&mut self, node: u64, snapshot: &Snapshot) {
         let meta = &snapshot.meta;
         if self.snapshots.get(&meta.last) == Some(&meta.hash) {
@@ -49,7 +49,7 @@ impl Checks {
         self.fail(Check::Snapshots, detail);
     }
 
-    /// Another snapshot is in force on a node.
+    /// A node's new active snapshot must end at a committed entry.
     pub(super) fn in_force(&mut self, node: u64, last: LogId) {
         let committed = self.ledger.committed_term(last.index.0);
         if committed != Some(last.term.0) {
@@ -60,8 +60,7 @@ impl Checks {
         }
     }
 
-    /// The first position whose entry a node can show, provided that everything it dropped was
-    /// committed.
+    /// The first index in a node's log. Fails if the compacted prefix is not committed.
     pub(super) fn first_shown(&mut self, node: u64, raft: &Raft) -> Option<u64> {
         let base = raft.view().base();
         let committed = self.ledger.committed_term(base.index.0);
@@ -75,8 +74,8 @@ impl Checks {
         Some(base.index.0 + 1)
     }
 
-    /// A state machine was loaded from a snapshot, or reached this index in another way: its state
-    /// must be the one that others had there.
+    /// Checks that a state machine matches the other nodes at the same index, for example after
+    /// loading a snapshot.
     pub fn on_load(&mut self, node: u64, last: u64, store: &Store) {
         let applied = store.applied();
         let known = match applied {
@@ -96,7 +95,7 @@ impl Checks {
                 ),
             );
         }
-        // Commands between that index and the snapshot's end would be lost for good.
+        // Commands between that index and the snapshot's end would be lost.
         let missing = (applied + 1..=last).find(|index| self.ledger.digest(*index).is_some());
         if let Some(index) = missing {
             let detail = format!("S{node} has the state up to {last} without index {index}");
@@ -110,7 +109,7 @@ impl Checks {
         self.on_load(node, last, store);
     }
 
-    /// A state machine is applying entries: they must still be in the log (trap S9).
+    /// A state machine is applying entries: they must still be in the log (pitfall S9).
     pub(super) fn at_work_on(&mut self, applied: u64, raft: &Raft) {
         let first = raft.view().first().0;
         if first > applied + 1 {
@@ -121,7 +120,7 @@ impl Checks {
         }
     }
 
-    /// A snapshot in force cannot be read.
+    /// Reports an unreadable active snapshot.
     pub fn on_unreadable(&mut self, node: u64, last: u64, why: &str) {
         let detail = format!("S{node} cannot read its snapshot up to {last}: {why}");
         self.fail(Check::Snapshots, detail);

@@ -1,4 +1,4 @@
-//! Every check can fail (trap X6): a world is damaged on purpose, and the check must report it.
+//! Shows that every check can fail (pitfall X6): each test corrupts a world and expects a report.
 
 mod answers;
 mod leading;
@@ -68,7 +68,7 @@ fn run(world: &mut World, micros: u64) {
     }
 }
 
-/// Runs on and names every check that fails meanwhile, not only the first.
+/// Continues the run and returns every check that fails, not only the first.
 fn failing_checks(world: &mut World, micros: u64) -> BTreeSet<&'static str> {
     let until = world.now() + micros;
     let mut found = BTreeSet::new();
@@ -108,7 +108,7 @@ fn rob(world: &mut World, leader: u64, terms: u64) {
 
 #[test]
 fn two_leaders_of_one_term_are_seen() {
-    // The robbed nodes may split their votes and meet in the next term, with some seeds.
+    // With some seeds the two nodes split the vote and elect a leader in a later term.
     let seen = (1..20).any(|seed| {
         let (mut world, leader) = settled_as(seed);
         rob(&mut world, leader, 1);

@@ -1,11 +1,10 @@
-//! Every ticket given to a core ends exactly once (`raftwerk_core::io`).
+//! Checks that every ticket given to a core is resolved exactly once (`raftwerk_core::io`).
 //!
-//! The ledger holds the tickets that each node accepted and has not ended. An end without a
-//! beginning, a second end, and an end of the wrong kind are violations at once. A ticket that
-//! stays open needs a reason. A proposal waits only at the leader that made its entry, and only
-//! until the entry is handed to the state machine. A read waits only while the core still counts
-//! it, and a change only at a leader that is working on it. So a lost ticket is detected in the
-//! step that loses it. Only a crash may end tickets silently.
+//! Resolving an unknown ticket, resolving one twice, or with the wrong kind of outcome is an
+//! immediate violation. An open ticket needs a reason. A proposal waits only at the leader that
+//! appended its entry, until the entry is passed to the state machine. A read waits only while the
+//! core still counts it, and a membership change only at a leader that is working on it. A leaked
+//! ticket is therefore detected in the step that leaks it. Only a crash may drop tickets silently.
 
 use super::{Check, Checks};
 use crate::node::Node;
@@ -13,16 +12,16 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::{LogId, NodeId, Outcome, Output, Raft, Ticket};
 use std::collections::BTreeSet;
 
-/// What a ticket was given for.
+/// The kind of request that a ticket tracks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TicketKind {
     /// A proposal that became this entry.
     Entry(LogId),
     /// A read.
     Read,
-    /// A transfer of leadership.
+    /// A leadership transfer.
     Transfer,
-    /// A change of the members.
+    /// A membership change.
     Change,
 }
 
@@ -43,7 +42,7 @@ impl Tickets {
         &mut self.nodes[at]
     }
 
-    /// How many are open on all nodes.
+    /// The number of open tickets on all nodes.
     pub fn open(&self) -> usize {
         self.nodes.iter().map(Vec::len).sum()
     }
@@ -55,7 +54,7 @@ impl Tickets {
 }
 
 impl Checks {
-    /// How many tickets have not ended.
+    /// The number of unresolved tickets.
     pub fn open_tickets(&self) -> usize {
         self.tickets.open()
     }
@@ -73,13 +72,13 @@ impl Checks {
         }
     }
 
-    /// A crash silently ends everything that a node accepted.
+    /// A crash drops all of a node's tickets and pending writes.
     pub fn on_crash(&mut self, node: u64) {
         self.tickets.of(node).clear();
         self.no_writes(node);
     }
 
-    /// An output may end a ticket; `given` is the last entry handed to the state machine.
+    /// Checks an output that may resolve a ticket. `given` is the last index emitted for applying.
     pub(super) fn on_end(&mut self, node: u64, given: u64, output: &Output) {
         let (ticket, outcome) = match output {
             Output::Settled { ticket, outcome } => (*ticket, Some(*outcome)),

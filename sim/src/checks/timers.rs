@@ -1,9 +1,9 @@
-//! Checks of how nodes use time: when they put off an election, whom they vote for then, and when a
-//! leader must step aside.
+//! Timer checks: when a node resets its election timer, whom it votes for, and when a leader must
+//! step down.
 //!
-//! Paper 5.2 and figure 2: a follower campaigns when, for an election timeout, it has neither heard
-//! the leader of its term nor voted. Nothing else may put that off, or a node that cannot win could
-//! block those that can. And every message of the leader must put it off (trap E8).
+//! Paper 5.2 and Figure 2: a follower campaigns after an election timeout in which it has neither
+//! heard from the current leader nor voted. Nothing else may reset the timer, or a node that cannot
+//! win could block the nodes that can. Every message from the leader must reset it (pitfall E8).
 
 use super::leading::RefusalContext;
 use super::{Check, Checks, silence};
@@ -11,7 +11,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Deadline, Entry, LogId, Message, NodeId, Raft, Time, WriteSeq};
 use std::collections::VecDeque;
 
-/// What a message means to the election timer, and the timer before it arrived.
+/// An incoming message's kind, and the receiver's state before processing it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival {
     from: NodeId,
@@ -19,7 +19,7 @@ pub(crate) struct Arrival {
     what: What,
     handed: bool,
     role: Role,
-    /// Its term and vote.
+    /// The receiver's currentTerm and votedFor.
     ballot: (u64, Option<NodeId>),
     was: Option<Deadline>,
     refused: Option<RefusalContext>,
@@ -29,7 +29,7 @@ pub(crate) struct Arrival {
 enum What {
     /// Only a leader sends this.
     Leader,
-    /// A request for a vote, with the last entry of the candidate's log.
+    /// RequestVote, with the candidate's last log entry.
     Vote(LogId),
     Other,
 }
@@ -58,15 +58,14 @@ impl Arrival {
     }
 }
 
-/// Whether the entries are consecutive from `prev` on: no leader sends others (trap R7).
+/// Whether the entries follow `prev` without gaps, as a leader's always do (pitfall R7).
 fn follow(prev: LogId, entries: &[Entry]) -> bool {
     let places = (1..).map(|place| prev.index.plus(place));
     let mut pairs = entries.iter().zip(places);
     pairs.all(|(entry, place)| Some(entry.id.index) == place)
 }
 
-/// Writes that a node's disk has not finished: their number, and when the disk got them by the
-/// node's clock.
+/// A node's pending writes, as (sequence number, local submission time).
 pub(super) type Writing = VecDeque<(WriteSeq, Time)>;
 
 impl Checks {
@@ -140,7 +139,7 @@ impl Checks {
         &mut self.writing[at]
     }
 
-    /// A node hands a write to its disk.
+    /// Records a write submitted to the disk.
     pub(super) fn on_write(&mut self, node: u64, now: Time, seq: WriteSeq) {
         self.writing(node).push_back((seq, now));
     }
@@ -153,13 +152,13 @@ impl Checks {
         }
     }
 
-    /// A crash ends all its writes.
+    /// Forgets a crashed node's pending writes.
     pub(super) fn no_writes(&mut self, node: u64) {
         self.writing(node).clear();
     }
 
     /// A node was drained. If a leader has no overdue deadline and its disk has finished nothing
-    /// for an election timeout, it must be transferring leadership (trap D8).
+    /// for an election timeout, it must be transferring leadership (pitfall D8).
     pub(super) fn fit_to_lead(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
         if view.role() != Role::Leader || raft.deadline() <= now {

@@ -1,11 +1,11 @@
-//! What a crash leaves of the unsynced writes (thesis 3.8, trap D3).
+//! Decides which unsynced writes survive a crash (thesis 3.8, pitfall D3).
 //!
-//! That is nothing; or some complete writes in order, and perhaps part of one more; or, on a device
-//! that reorders writes, any of their pieces, including later ones without earlier ones. The log is
-//! one stream of numbered records, so recovery finds the first missing number and cuts there for
-//! good. Records behind such a hole have valid checksums, but are worthless: entries without their
-//! predecessors, a vote without the log it was based on, a cut without the entries that were to
-//! follow. So a node always starts from a prefix of its writes (`wal::scan` does the same).
+//! A crash leaves nothing, a prefix that may end in a torn write, or, on a device that reorders
+//! writes, any subset of their records. The log is one stream of numbered records, so recovery
+//! permanently truncates it at the first missing number. Records after the gap have valid checksums
+//! but are unusable: entries without their predecessors, a vote without the log it was based on, or
+//! a truncation without the entries that were to follow. So a node always starts from a prefix of
+//! its writes, as with `wal::scan`.
 
 use super::Disk;
 use crate::faults::Class;
@@ -14,13 +14,13 @@ use crate::setup::DiskModel;
 use raftwerk_core::Write;
 
 impl Disk {
-    /// Power is lost, and with it all unsynced writes, or some of them.
+    /// Simulates power loss, which drops some or all unsynced writes.
     pub fn crash(&mut self, model: &DiskModel, luck: &mut Stream) {
         let lost = std::mem::take(&mut self.waiting).into_iter();
         let lost: Vec<Write> = lost.map(|(write, _)| write).collect();
         self.syncing = 0;
         if let Some(really) = self.cache.lost() {
-            // A device that never wrote these has none of the later writes either.
+            // If cached writes were lost, so were all later writes.
             self.device = really;
             return;
         }
@@ -35,7 +35,7 @@ impl Disk {
         self.leave_beginning(lost, model, luck);
     }
 
-    /// Complete writes in order, and perhaps part of one more.
+    /// Keeps a prefix of the writes, possibly ending in a torn write.
     fn leave_beginning(&mut self, lost: Vec<Write>, model: &DiskModel, luck: &mut Stream) {
         let whole = luck.below(lost.len() as u64 + 1) as usize;
         let mut lost = lost.into_iter();
@@ -57,8 +57,7 @@ impl Disk {
         }
     }
 
-    /// Continues to read the log behind the synced part, given which pieces of the next writes
-    /// reached the device. It stops at the first missing piece and cuts off the rest.
+    /// Recovers unsynced writes up to the first piece that did not reach the device.
     pub(super) fn read_back(&mut self, writes: Vec<Write>, reached: &[bool]) {
         let good = reached.iter().take_while(|there| **there).count();
         let behind = reached[good..].iter().any(|there| *there);
@@ -82,14 +81,14 @@ impl Disk {
     }
 }
 
-/// Which pieces reached the device: nearly all of them, or every other one.
+/// Draws which pieces reached the device, from about half to nearly all.
 fn any_of(count: u64, luck: &mut Stream) -> Vec<bool> {
     let missing = [2, 4, 16][luck.below(3) as usize];
     (0..count).map(|_| luck.below(missing) > 0).collect()
 }
 
-/// How many pieces of a write can be on the device without the next one: term and vote, the
-/// install, the cut, each entry. Always at least one.
+/// The number of independently persisted pieces in a write, at least one: the hard state, the
+/// snapshot install, the truncation and each entry.
 pub(super) fn pieces(write: &Write) -> u64 {
     let head = [
         write.hard_state.is_some(),

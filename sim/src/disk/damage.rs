@@ -1,22 +1,19 @@
-//! Damage to a log device, and what a node finds of it when it starts (trap D3).
+//! Disk corruption and its detection at startup (pitfall D3).
 //!
-//! Each record of the log has a checksum and a number. So a rotten record fails its checksum, and a
-//! misdirected one has the wrong number. Where a write never happened, there is an old number or
-//! none. A copy of the record headers is kept elsewhere on the device, so the host knows how far
-//! the log went even if its last records are damaged. A running node notices nothing, because it
-//! reads its log only when it starts.
+//! Each log record has a checksum and a sequence number. Bit rot fails the checksum, a misdirected
+//! write has the wrong number, and a lost write leaves an old number or none. The record headers
+//! are also stored elsewhere on the device, so the host knows the log's length even if its last
+//! records are corrupt. A running node notices nothing, because it reads its log only at startup.
 //!
-//! Term and vote are overwritten in place and stored twice. If neither copy can be read, the node
-//! must not start under its id (`World::refuse_start`). Whatever is written again is good again.
+//! The hard state is overwritten in place and stored twice. If neither copy is readable, the node
+//! must not start under its ID (`World::refuse_start`). Rewriting any record repairs it.
 //!
-//! A snapshot carries a hash, which a node verifies before it loads anything. A bad snapshot counts
-//! as lost, and with it everything that only it holds: the dropped part of the log. The rest of the
-//! log is then a tail without a beginning, so it is dropped too. The node is suspect from the first
-//! entry up to the last one that it may have acknowledged, and has to get all of it back, as after
-//! any other rot. It keeps term and vote, so when it votes again, it still votes at most once per
-//! term. If the log still reaches back to its beginning, only time is lost. A running node has its
-//! state in memory. It finds the rot only when it should send the snapshot; then it takes another
-//! one instead (`node::snapshots`).
+//! A node verifies a snapshot's hash before loading it. A corrupt snapshot loses the compacted log
+//! prefix, which makes the remaining entries useless, so they are dropped too. The node is then
+//! suspect from index 1 to the last index that it may have acknowledged, and must fetch all of it
+//! again. It keeps its hard state, so it still votes at most once per term. If the log was never
+//! compacted, the node only has to replay it. A running node has its state in memory and detects
+//! the corruption only when sending the snapshot. It then takes a new one (`node::snapshots`).
 
 use super::Device;
 use crate::shared::SharedList;
@@ -24,7 +21,7 @@ use raftwerk_core::{Index, Suspicion, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// What will happen to the next write that appends.
+/// A fault to inject into the next append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum NextWrite {
     /// Its last entry lands this many positions before its own.
@@ -33,24 +30,24 @@ pub(crate) enum NextWrite {
     Lost,
 }
 
-/// The damage of a device.
+/// A device's corruption state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Damage {
     /// Term and vote cannot be read.
     pub hard_state: bool,
     /// Positions of the log that cannot be read.
     pub bad: BTreeSet<u64>,
-    /// What will happen to the next write.
+    /// The fault to inject into the next append.
     pub next: Option<NextWrite>,
     /// Stored where a crash cannot lose it, until the core trusts the log again.
     pub suspicion: Option<Suspicion>,
-    /// What the device held when damage was found. The checks use it: no other node may undo what
-    /// this node promised on that basis.
+    /// The device's contents before each loss. The checks count these copies, because the node's
+    /// earlier acknowledgements still bind the cluster.
     pub held: Vec<Arc<Device>>,
 }
 
 impl Damage {
-    /// Whether anything is damaged, is about to be, or has not been restored.
+    /// Whether log corruption is present, pending or not yet repaired.
     pub fn is_any(&self) -> bool {
         !self.bad.is_empty() || self.next.is_some() || self.suspicion.is_some()
     }
@@ -69,7 +66,8 @@ impl Damage {
         });
     }
 
-    /// A write has appended up to `last` to a log that begins after `base`. True if it went wrong.
+    /// Applies any pending fault to an append that ends at `last`, in a log that starts after
+    /// `base`. Returns true if it corrupted the last entry.
     pub fn appended(&mut self, base: u64, last: u64) -> bool {
         match self.next.take() {
             None => return false,
@@ -82,7 +80,7 @@ impl Damage {
         self.bad.insert(last)
     }
 
-    /// Removes positions that no longer exist or were written again: they are not damaged.
+    /// Keeps only the corrupt indexes that satisfy the predicate. Used after a truncation.
     pub fn keep(&mut self, good: impl Fn(u64) -> bool) {
         if !self.bad.is_empty() {
             self.bad.retain(|at| good(*at));
@@ -91,7 +89,7 @@ impl Damage {
 }
 
 impl Device {
-    /// The host verifies its snapshots and drops rotten ones. False if one was in force.
+    /// Drops corrupt snapshots, active or staged. Returns false if there were any.
     pub(super) fn drop_rotten_snapshots(&mut self, damage: &mut Damage) -> bool {
         let before = self.staged.len();
         self.staged.retain(|staged| staged.is_whole());
@@ -110,12 +108,11 @@ impl Device {
         false
     }
 
-    /// The host reads the log: it drops everything from the first damaged record on, and notes the
-    /// suspicion.
+    /// Truncates the log at the first corrupt record and marks the lost range as suspect.
     pub(super) fn recover(&mut self, damage: &mut Damage) {
         let covered = self.covered();
         if damage.bad.first().is_some_and(|first| *first <= covered) {
-            // The snapshot has it.
+            // The snapshot covers the corrupt record.
             let to = covered.min(self.end().0 - 1);
             self.drop_up_to(to);
             damage.keep(|at| at > covered);

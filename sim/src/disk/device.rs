@@ -1,5 +1,4 @@
-//! The content of a device: term and vote, the snapshot in force, the log after it, and received
-//! snapshots that are not in force yet, or never will be.
+//! A device's contents: the hard state, the active snapshot, the log and staged snapshots.
 
 use crate::shared::SharedList;
 use crate::snapshot::Snapshot;
@@ -9,12 +8,12 @@ use raftwerk_core::{
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// What a device holds.
+/// A device's durable state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Device {
     pub hard_state: HardState,
     pub snapshot: Option<Arc<Snapshot>>,
-    /// Complete and verified, but not in force.
+    /// Received and verified snapshots that are not installed.
     pub staged: Vec<Arc<Snapshot>>,
     /// The position before the first entry.
     pub base: u64,
@@ -22,7 +21,7 @@ pub(crate) struct Device {
 }
 
 impl Device {
-    /// [`Durable::perform`] on a log that copies of a world share, which keeps time travel cheap.
+    /// [`Durable::perform`] on a log that copies of a world share, which keeps rewinding cheap.
     /// Debug builds compare the two while the log is short.
     pub fn perform(&mut self, write: Write) {
         let compares = cfg!(debug_assertions) && self.entries.len() < 64;
@@ -96,7 +95,7 @@ impl Device {
         }
     }
 
-    /// The node's own new snapshot is complete: it is in force, unless that one is as new.
+    /// Activates a local snapshot if it is newer, or replaces a corrupt one at the same index.
     pub fn keep(&mut self, snapshot: Arc<Snapshot>) {
         let last = snapshot.meta.last.index.0;
         let rotten = self.snapshot.as_ref().is_some_and(|one| !one.is_whole());
@@ -105,12 +104,12 @@ impl Device {
         }
     }
 
-    /// A staged snapshot is not needed.
+    /// Deletes a staged snapshot.
     pub fn discard(&mut self, meta: &SnapshotMeta) {
         self.staged.retain(|staged| staged.meta != *meta);
     }
 
-    /// Last position inside the snapshot in force.
+    /// The active snapshot's last index.
     pub fn covered(&self) -> u64 {
         let snapshot = self.snapshot.as_ref();
         snapshot.map_or(0, |snapshot| snapshot.meta.last.index.0)
@@ -139,7 +138,7 @@ impl Device {
         index <= self.covered() || (found.is_some() && found == term)
     }
 
-    /// What a node finds when it starts, apart from damage that only checksums reveal.
+    /// The state that a node reads at startup, ignoring corruption.
     pub fn read(&self) -> Durable {
         Durable {
             hard_state: self.hard_state,
@@ -149,7 +148,7 @@ impl Device {
         }
     }
 
-    /// The newest membership in the log, or that of the snapshot.
+    /// The latest membership in the log, or else in the snapshot.
     pub fn members(&self) -> Option<Members> {
         let named = self.entries.iter().filter_map(|entry| match &entry.body {
             EntryBody::Membership(members) => Some(Members::clone(members)),
@@ -248,8 +247,8 @@ mod tests {
         assert!(!device.holds(9, Some(2)) && !device.holds(10, None));
     }
 
-    /// Trap S3: after a crash at any point of a write that installs a snapshot, the disk holds the
-    /// old log or the snapshot, and a node can start from either.
+    /// Pitfall S3: after a crash at any point of a write that installs a snapshot, the disk holds
+    /// the old log or the snapshot, and a node can start from either.
     #[test]
     fn an_install_is_there_in_whole_or_not_at_all() {
         let mut before = device();

@@ -1,4 +1,4 @@
-//! Writes, syncs, and what a crash leaves.
+//! Tests of writes, fsyncs and crash recovery.
 
 use super::crash::{beginning, pieces};
 use super::*;
@@ -90,7 +90,7 @@ fn state(disk: &Disk) -> (u64, Vec<LogId>) {
     (disk.device.hard_state.term.0, ids)
 }
 
-/// Three synced entries, then writes that append, and one that cuts what a deposed leader left.
+/// Three synced entries, then pending writes that append and that truncate a stale suffix.
 fn busy() -> Disk {
     let mut disk = Disk::default();
     disk.submit(write(1, None, &[(1, 1), (1, 2), (1, 3)]), 0);
@@ -150,8 +150,8 @@ fn every_prefix(model: &DiskModel, seeds: u64) {
     assert!(torn > 300 && clean > 300, "{torn} torn, {clean} clean");
 }
 
-/// Trap D3: every subset of the pieces under way reaches the device. Pieces behind the first
-/// missing one are not recovered, however intact they are, and do not reappear later.
+/// Pitfall D3: tries every subset of the pending pieces. Pieces after the first gap are not
+/// recovered, even if intact, and do not reappear later.
 #[test]
 fn d3_what_is_behind_a_hole_is_not_taken() {
     let all: Vec<Write> = busy()

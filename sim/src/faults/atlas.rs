@@ -1,54 +1,55 @@
-//! Which nodes may lose what, so that a failure is always a bug and never bad luck (trap X5).
+//! Limits data loss to what Raft tolerates, so that every violation is a bug (pitfall X5).
 //!
-//! Crashes, hangs and full disks lose nothing that was promised: any number of nodes may suffer
-//! them, and when they end the cluster continues. A wiped disk is different, because its promises
-//! are gone for ever. The cluster survives it as long as the nodes that are not wiped are a
-//! majority of every membership that may be in force, and of each half of a joint one. Then:
+//! Crashes, stalls and full disks lose no acknowledged state. They may hit any number of nodes, and
+//! the cluster continues when they end. A wiped disk loses its state permanently. The cluster
+//! tolerates that as long as the remaining nodes are a majority of every membership that may be in
+//! effect, and of both sets of a joint membership. Then:
 //!
-//! - Everything committed is on a disk that is left: a majority of the voters had it, and fewer
-//!   than half of them are wiped.
-//! - No node is elected without it: a wiped node never votes again, so a majority without the entry
-//!   would have to come from the others, and they are too few.
-//! - The members can be changed without the wiped nodes, so the replacement of a wiped node can be
-//!   committed.
+//! - Every committed entry is on a remaining disk: a majority stored it, and only a minority is
+//!   wiped.
+//! - No node is elected without the entry: a wiped node never votes again, and the other nodes that
+//!   lack the entry are a minority.
+//! - The membership can change without the wiped nodes, so they can be replaced.
 //!
-//! Damage to a log or a snapshot (rot, misdirected and lost writes) never endangers what was
-//! promised, however much there is: a node that finds damage is silent until it has everything
-//! again (core, `suspect`). But only a leader can restore it, and none is elected if the nodes that
-//! are not silent are too few. So until it is undone, damage counts as well, on any node: a spare
-//! with a damaged log may become a voter.
+//! Log or snapshot corruption (bit rot, misdirected and lost writes) never affects safety: a node
+//! that detects it abstains until it is repaired (`suspect` in the core). But only a leader can
+//! repair it, and none is elected if too many nodes abstain. So unrepaired corruption also counts,
+//! on any node: a spare with a corrupt log may become a voter.
 //!
-//! Rot of term and vote ends in a wiped disk: the node cannot know what it promised, so it never
-//! starts again under its id (`World::refuse_start`). From the moment the record rots it counts
-//! like damage, on any node, even while the node still runs and remembers, unless term and vote are
-//! written again in time. Once the node is gone, it counts as lost.
+//! A corrupt hard state ends in a wiped disk: the node cannot know how it voted, so it never
+//! restarts under its ID (`World::refuse_start`). It counts as corrupt from the moment of
+//! injection, even while it still runs, unless it rewrites the hard state in time. After the wipe
+//! it counts as lost.
 //!
-//! **Which memberships count.** All that may be in force, now or later, without a new request: the
-//! newest committed one; every one in an entry above the committed ones, because it may be in a
-//! log, on a disk or on its way, and come back into force when logs are cut; the one that any node
-//! goes by; and the one that a leader has accepted but not yet appended. An entry at or below the
-//! commit index that differs from the committed one is in force only at nodes that are about to
-//! lose it. Healing makes voters of all remaining nodes, so they count too.
+//! **Which memberships count.** All that can take effect without a new request:
 //!
-//! **A request for other members** is granted only if the new ones survive what is already lost and
-//! damaged (`World::grant`). So every membership survives at all times: a fault strikes only if all
-//! memberships that may be in force survive it, and a new membership appears only if it does too. A
-//! joint one of two that survive also does, because it needs a majority of each. Newcomers that
-//! have not arrived yet count as lost, so nothing may depend on them. An operator only removes lost
-//! nodes and adds new ones, so those requests always pass.
+//! - the latest committed membership;
+//! - every uncommitted membership, which may be in a log, on a disk or in flight, and take effect
+//!   again after a truncation;
+//! - each node's active membership;
+//! - a membership that a leader has accepted but not yet appended;
+//! - all remaining nodes, because healing makes them voters.
 //!
-//! **An autopilot** changes the members without a request. It never reduces the voters below both
-//! the current and the wanted number. So if other requests may have made more voters, any set of
-//! the wanted size must survive, including the worst one with all lost and silent nodes in it.
-//! Without such requests there are that many voters from the start. A node that **dies for good**
-//! then counts like damage until it is dead and no longer a voter, because the autopilot must
-//! manage without it. Where requests may change the members, it returns with its disk when
-//! everything is healed, and is not a loss.
+//! A conflicting entry at or below the commit index is active only on nodes about to truncate it.
+//!
+//! **A membership request** is sent only if the new membership tolerates the existing losses and
+//! corruption (`World::grant`). A fault, in turn, is injected only if all memberships above
+//! tolerate it, so the rule holds at all times. It also holds for a joint membership, which needs a
+//! majority of each set. Spare nodes that have not started count as lost. The operator only removes
+//! lost nodes and adds new nodes, so its requests always pass.
+//!
+//! **An autopilot** changes the membership without a request. It never reduces the voter count
+//! below both the current count and its target. So if requests may have added voters, every set of
+//! the target size must keep a quorum, including the set with all lost and abstaining nodes.
+//! Without such requests the cluster has the target size from the start. A node that **fails
+//! permanently** then counts as corrupt until it is down and no longer a voter, because the
+//! autopilot must manage without it. In runs with membership requests, healing restarts that node
+//! with its disk, so it does not count as lost.
 
 use raftwerk_core::{Members, NodeId};
 
-/// Whether a cluster with these memberships survives if the nodes for which `lost` holds never
-/// return, and this many others are silent until they are repaired.
+/// Whether every membership keeps a quorum if the `lost` nodes never return and `silent` others
+/// abstain until they are repaired.
 pub(crate) fn survives_without<'a>(
     memberships: impl IntoIterator<Item = &'a Members>,
     lost: impl Fn(NodeId) -> bool,
@@ -62,7 +63,7 @@ pub(crate) fn survives_without<'a>(
     memberships.all(|members| majority(&members.voters) && majority(&members.outgoing))
 }
 
-/// Whether any set of this many voters survives with this many of them lost or silent.
+/// Whether `voters` voters keep a quorum with `missing` of them lost or abstaining.
 pub(crate) fn survive_any(voters: u64, missing: u64) -> bool {
     2 * voters.saturating_sub(missing) > voters
 }

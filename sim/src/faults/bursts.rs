@@ -1,14 +1,14 @@
-//! Storms of one kind: nodes that crash and restart again and again within a short time, perhaps
-//! all at once, and leaders that are repeatedly asked to transfer leadership.
+//! Fault bursts: rapid crashes and restarts, possibly of all nodes at once, or repeated leadership
+//! transfer requests.
 //!
-//! Single crashes and transfers leave a cluster time to settle; these do not. They have their own
-//! random stream, so other faults do not move.
+//! Unlike single faults, a burst leaves the cluster no time to settle. Bursts use their own random
+//! stream, so they do not shift other faults.
 
 use super::{AdminAction, AdminRequest, Fault, State};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Bursts, Setup};
 
-/// When the next event of a storm comes, and how many are left.
+/// The time of the next fault in a burst, and the number remaining.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Storms {
     pub next: u64,
@@ -30,8 +30,7 @@ impl Storms {
         }
     }
 
-    /// The next event of a storm, and how long a crashed node stays down. `None` if no node can be
-    /// struck.
+    /// Draws a burst's next fault and its duration. `None` if there is no target.
     pub fn draw(&mut self, now: u64, plan: &Bursts, state: State) -> Option<(Fault, u64)> {
         let draw = &mut self.stream;
         if self.left == 0 {

@@ -1,8 +1,9 @@
-//! Random requests to leaders: transfers and membership changes (thesis 3.10, 4).
+//! Random admin requests: leadership transfers and membership changes (thesis 3.10, 4).
 //!
-//! Any node that believes it leads may be asked at any moment, even a deposed one: right after its
-//! election, during a change, during a transfer. A core may refuse, but what it accepts must end.
-//! The requests have their own random stream, so other faults do not move.
+//! Any node that considers itself leader, even a deposed one, may get a request at any time: right
+//! after its election, or during a change or transfer. A core may reject a request, but must
+//! resolve those it accepts. Requests use their own random stream, so they do not shift other
+//! faults.
 
 use super::State;
 use crate::rng::{Purpose, Stream};
@@ -16,7 +17,7 @@ pub(crate) struct AdminRequest {
     pub what: AdminAction,
 }
 
-/// What a leader can be asked for.
+/// The kinds of admin request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum AdminAction {
     /// Transfer leadership, to this node or to one that the leader chooses.
@@ -38,7 +39,7 @@ pub(crate) enum Part {
     Nothing,
 }
 
-/// When the next request comes, and what it will be.
+/// The admin request schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct ChurnPlan {
     pub next: u64,

@@ -1,4 +1,4 @@
-//! The classes of faults, and how often each has struck in a run.
+//! Fault classes and their injection counts.
 //!
 //! A class that is drawn but never has an effect proves nothing. So faults are counted where they
 //! take effect, not where they are planned.
@@ -93,19 +93,19 @@ const ALL: [(Class, &str); 38] = [
     (Class::Busy, "busy host"),
 ];
 
-/// How often each class has struck.
+/// Injection counts by fault class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultCounts([u64; ALL.len()]);
 
 impl Default for FaultCounts {
-    /// No fault has struck.
+    /// All counts are zero.
     fn default() -> FaultCounts {
         FaultCounts([0; ALL.len()])
     }
 }
 
 impl FaultCounts {
-    /// Each class by name.
+    /// Iterates over (class name, count).
     pub fn each(&self) -> impl Iterator<Item = (&'static str, u64)> {
         ALL.iter()
             .map(|(class, name)| (*name, self.0[*class as usize]))
@@ -122,7 +122,7 @@ impl FaultCounts {
         self.0[class as usize] += 1;
     }
 
-    /// Counts one fault if it struck; returns `so`.
+    /// Counts one fault if `so` is true, and returns `so`.
     pub(crate) fn if_so(&mut self, class: Class, so: bool) -> bool {
         self.0[class as usize] += u64::from(so);
         so

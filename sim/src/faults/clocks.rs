@@ -1,20 +1,20 @@
-//! Clocks that run wrong: each node's clock has its own rate, which changes now and then, and
-//! clocks jump forward (traps L6 and L10).
+//! Clock faults: each node's clock drifts at a changing rate and may jump forward (pitfalls L6 and
+//! L10).
 //!
-//! Only leases depend on clocks. With leases on, a storm keeps every rate within the configured
-//! bound (`Timing::drift_ppm`), and no clock jumps. Without leases there are no limits. The clocks
-//! have their own random stream, so other faults do not move.
+//! Only leases depend on clocks. With leases enabled, every rate stays within the configured bound
+//! (`Timing::drift_ppm`) and no clock jumps. Without leases there are no limits. Clock faults use
+//! their own random stream, so they do not shift other faults.
 
 use super::{Fault, State};
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Clocks, MILLION, Setup};
 
-/// When the next clock changes.
+/// The clock fault schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Drifts {
     pub next: u64,
-    /// The first draws, all at the very beginning, give each node a rate; this counts them.
+    /// The number of nodes that have been given their initial rate, at time zero.
     begun: u64,
     stream: Stream,
 }

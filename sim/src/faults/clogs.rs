@@ -1,13 +1,13 @@
-//! Links that clog: a direction holds back all messages for a while and then releases them at once
+//! Clogged links: one direction queues all messages for a while, then releases them at once
 //! (`network::clogs`).
 //!
-//! They have their own random stream, so other faults do not move.
+//! Clogs use their own random stream, so they do not shift other faults.
 
 use super::{Fault, State};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Clogs, Setup};
 
-/// When the next link clogs.
+/// The clog schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct ClogPlan {
     pub next: u64,
@@ -22,8 +22,8 @@ impl ClogPlan {
         ClogPlan { next, stream }
     }
 
-    /// Which direction, and for how long. Half of the time it is one to or from a leader, if there
-    /// is one: late messages of a former leader are the most dangerous.
+    /// Draws a link direction and a duration. Half of the draws target the leader, if any, because
+    /// a former leader's delayed messages are the most dangerous.
     pub fn draw(&mut self, now: u64, plan: &Clogs, state: State) -> (Fault, u64) {
         let (draw, nodes) = (&mut self.stream, state.nodes);
         self.next = now + draw.within(plan.pause_min.max(1), plan.pause_max);

@@ -1,12 +1,12 @@
-//! Disks that fail a write: the node must stop for good (trap D2) and is restarted later.
+//! Write errors: the node must fence itself (pitfall D2) and is restarted later.
 //!
-//! They have their own random stream, so other faults do not move.
+//! Write errors use their own random stream, so they do not shift other faults.
 
 use super::State;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{FaultPlan, Setup};
 
-/// When the next disk fails.
+/// The write error schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Failures {
     pub next: u64,
@@ -26,7 +26,7 @@ impl Failures {
         Failures { next, stream }
     }
 
-    /// Whose disk fails, and when the node is restarted. `None` if too many nodes are down.
+    /// Draws a node and the delay until its restart. `None` if too many nodes are down.
     pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<(u64, u64)> {
         let draw = &mut self.stream;
         self.next = now + draw.within(plan.fail_pause_min.max(1), plan.fail_pause_max);

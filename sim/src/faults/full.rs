@@ -1,12 +1,12 @@
-//! Disks that are low on space for a while, and may run out of it (trap D7).
+//! Disks that are low on space for a while, and may run out of it (pitfall D7).
 //!
-//! They have their own random stream, so other faults do not move.
+//! These faults use their own random stream, so they do not shift other faults.
 
 use super::{Fault, State};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{FaultPlan, Setup};
 
-/// When the next disk is low on space.
+/// The schedule of low-space faults.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Fills {
     pub next: u64,
@@ -26,8 +26,7 @@ impl Fills {
         Fills { next, stream }
     }
 
-    /// Whose disk, how much space is left, and when there is space again. `None` if too many nodes
-    /// are down.
+    /// Draws a low-space fault and its duration. `None` if too many nodes are down.
     pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<(Fault, u64)> {
         let draw = &mut self.stream;
         self.next = now + draw.within(plan.fill_pause_min.max(1), plan.fill_pause_max);

@@ -1,15 +1,14 @@
-//! Disks that damage their content: a record rots in place, a write lands in the place of another
-//! record, a reported write never happens, term and vote rot, a snapshot rots (traps D3 and D9;
-//! FAST 2018, protocol-aware recovery).
+//! Disk corruption: bit rot in a log record, the hard state or a snapshot, misdirected writes and
+//! lost writes (pitfalls D3 and D9; FAST 2018, protocol-aware recovery).
 //!
-//! `atlas` decides which nodes may suffer it. They have their own random stream, so other faults do
-//! not move.
+//! `atlas` decides which nodes may be affected. These faults use their own random stream, so they
+//! do not shift other faults.
 
 use super::{Fault, State};
 use crate::rng::{Purpose, Stream};
 use crate::setup::{Rots, Setup};
 
-/// When the next disk damages something.
+/// The corruption schedule.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Damages {
     pub next: u64,
@@ -24,7 +23,7 @@ impl Damages {
         Damages { next, stream }
     }
 
-    /// What happens, and to which node.
+    /// Draws a corruption fault and its target node.
     pub fn draw(&mut self, now: u64, plan: &Rots, state: State) -> Option<Fault> {
         let draw = &mut self.stream;
         self.next = now + draw.within(plan.pause_min.max(1), plan.pause_max);
@@ -38,7 +37,7 @@ impl Damages {
         } = *plan;
         let class = draw.weighted(&[rot, misdirected, lost, vote, snapshot])?;
         let (node, place) = (draw.within(1, state.nodes), draw.bits());
-        // Damage to the newest records does the most harm.
+        // Favor the newest records, where corruption is most dangerous.
         let place = if draw.below(2) == 0 {
             place % 4
         } else {

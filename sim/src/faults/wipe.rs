@@ -1,19 +1,19 @@
-//! A wiped disk (trap D9), or one on which term and vote rotted: the node never returns under its
-//! id. Its machine returns as a new node with an empty disk that no other node knows yet. An
-//! operator replaces the old member with it, first as a learner, then as a voter. With an
-//! autopilot, the operator only adds the learner.
+//! A wiped disk (pitfall D9), or a corrupt hard state: the node never returns under its id. Its
+//! machine returns as a new node with an empty disk that no other node knows yet. An operator
+//! replaces the old member with it, first as a learner, then as a voter. With an autopilot, the
+//! operator only adds the learner.
 
 use super::{AdminAction, AdminRequest, Fault, State};
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::Setup;
 
-/// Delay of a wipe that the cluster could not survive now, microseconds.
+/// Retry delay for a wipe that the cluster cannot tolerate yet, in microseconds.
 const LATER: u64 = 300_000;
-/// Longest time between two checks of the operator, microseconds.
+/// The operator's maximum polling interval, in microseconds.
 const LOOKS: u64 = 800_000;
 
-/// Which disk is wiped when, and the state of the operator.
+/// The wipe schedule and the operator's state.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct WipePlan {
     wipe_at: u64,
@@ -53,9 +53,9 @@ impl WipePlan {
         self.watched = false;
     }
 
-    /// A node came back as another one.
+    /// Records that the machine of node `old` has returned as node `new`.
     pub fn came_back(&mut self, now: u64, old: u64, new: u64) {
-        // If the old node had itself replaced an earlier one, that one is now this node too.
+        // If `old` was itself a replacement, `new` takes over that role too.
         let again = self.back.iter_mut().filter(|(_, one)| *one == old);
         again.for_each(|(_, one)| *one = new);
         self.back.push((old, new));

@@ -1,4 +1,4 @@
-//! Clients that get another answer than the log implies are detected.
+//! Tests that responses which contradict the log are detected.
 
 use super::super::{Check, Checks, ReadAnswer, WriteAnswer, ledger};
 use super::{ask, name, others, run, settled};
@@ -43,7 +43,7 @@ fn put(revision: u64, previous: Option<KeyValue>) -> Answer {
     Answer::Put { revision, previous }
 }
 
-/// x as the request with this sequence number leaves it.
+/// The record for x after the request with this sequence number.
 fn item(sequence: u64) -> KeyValue {
     KeyValue {
         key: b"x".as_slice().into(),
@@ -155,7 +155,7 @@ fn a_state_machine_that_answers_wrongly_is_seen() {
     let wrong = Some(name(Check::Linearizable));
     assert_eq!(answers(request(3), &put(4, Some(item(1)))), wrong);
     assert_eq!(answers(request(3), &put(5, Some(item(2)))), wrong);
-    // A retry: executed once, answered twice alike.
+    // A retry is executed once and gets the same response.
     assert_eq!(answers(request(2), &put(3, Some(item(1)))), None);
     let wrong = Some(name(Check::SessionAnswers));
     assert_eq!(
@@ -168,7 +168,7 @@ fn a_state_machine_that_answers_wrongly_is_seen() {
     assert_eq!(answers(request(1), &Answer::UnknownSession), wrong);
 }
 
-/// Trap X2: an operation reported as failed must never turn out to be done; an unknown one may.
+/// Pitfall X2: a failed operation must never take effect. An unknown outcome allows either.
 #[test]
 fn what_failed_and_is_done_is_seen_before_and_after() {
     let mut checks = written();
@@ -244,7 +244,7 @@ fn reads_that_go_back_are_seen() {
     assert_eq!(read(&one, 2, 3).1, Some(name(Check::FreshReads)));
 }
 
-/// A read point that is too low stays wrong, even if the node happened to have applied more.
+/// A read index that is too low stays wrong, even if the node happened to have applied more.
 #[test]
 fn a_read_point_below_what_was_finished_is_seen() {
     let two = item(2);
@@ -279,7 +279,7 @@ fn get(world: &mut World, node: u64, mode: ReadMode) {
     ask(world, node, Op::Get { key, mode });
 }
 
-/// In a whole world: the answer is changed on its way to the client.
+/// End to end: the response is altered in flight.
 #[test]
 fn an_answer_that_changed_on_the_way_is_seen() {
     let (mut world, leader) = settled();
@@ -301,7 +301,7 @@ fn an_answer_that_changed_on_the_way_is_seen() {
     assert_eq!(failed_check(&world.checks), Some(name(Check::Linearizable)));
 }
 
-/// In a whole world: a deposed leader answers from its own state without asking other nodes.
+/// End to end: a deposed leader serves a read without contacting a quorum.
 #[test]
 fn a_deposed_leader_that_serves_reads_is_seen() {
     for mode in [ReadMode::Stale, ReadMode::Leader, ReadMode::Follower] {
@@ -342,7 +342,7 @@ fn a_deposed_leader_that_serves_reads_is_seen() {
     }
 }
 
-/// A stale answer may be old, but not older than it claims.
+/// A stale read may be old, but not older than it claims.
 #[test]
 fn a_state_that_is_older_than_it_says_is_seen() {
     let mut checks = Checks::default();
@@ -365,7 +365,7 @@ fn a_state_that_is_older_than_it_says_is_seen() {
     assert_eq!(says(0, None, 0), None, "it says nothing");
     assert_eq!(says(6, Some(950_000), 100_000), None, "its clock was slow");
     assert_eq!(says(6, Some(850_000), 100_000), wrong, "but not so slow");
-    // However many operations finish, old moments are thinned out, and never demand too much.
+    // Thinning out old samples must cause no false positives.
     for index in 8..5_000 {
         checks.now += 1_000;
         checks.finish(index);
@@ -380,7 +380,7 @@ fn a_state_that_is_older_than_it_says_is_seen() {
     assert_eq!(failed_check(&checks), wrong);
 }
 
-/// An answered write is undone when another entry takes the place of its entry.
+/// Overwriting an acknowledged write's entry is detected.
 #[test]
 fn what_clients_were_told_and_is_undone_is_seen() {
     let (mut world, leader) = settled();

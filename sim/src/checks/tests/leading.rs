@@ -1,5 +1,4 @@
-//! Leaders that lead, accept, or probe back more than allowed are detected, and so are new voters
-//! that are too slow.
+//! Tests the leader checks: quorum contact, log bounds, backtracking and learner promotion.
 
 use super::super::leading::RefusalContext;
 use super::super::{Check, Checks};
@@ -89,7 +88,7 @@ fn a_leader_that_looks_back_at_the_wrong_time_or_place_is_seen() {
             token: AgeToken::default(),
         },
     };
-    // The check that fails when a leader reacts like this to that refusal.
+    // Returns the check that fails if the leader reacts to the rejection with `does`.
     let judge = |raft: &Raft, refusal: &Message, does: &dyn Fn(&mut Raft)| {
         let before = RefusalContext::new(raft.view(), refusal).unwrap();
         let (mut raft, mut checks) = (raft.clone(), Checks::default());
@@ -105,7 +104,7 @@ fn a_leader_that_looks_back_at_the_wrong_time_or_place_is_seen() {
     assert_eq!(judge(&raft, &older, &goes_back), wrong, "too little");
     let newer = refusal(at(last.index.0 - 1), LogId::new(last.term.0 + 1, 1));
     assert_eq!(judge(&raft, &newer, &goes_back), wrong, "no such hint");
-    // While it probes, any other refusal must change nothing.
+    // While it probes, any other rejection must change nothing.
     let mut probing = raft.clone();
     probing.link(now, peer, false);
     while probing.poll().is_some() {}

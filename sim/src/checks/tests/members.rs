@@ -62,7 +62,7 @@ fn members_appended_at_the_wrong_time_are_seen() {
         })
     };
     let (world, leader) = settled();
-    // As if the commit index had not been there yet, and as if the term were another one.
+    // Pretend that the commit index was lower, or the term different.
     let judge = |commit: Option<u64>, term: u64| {
         let mut world = world.clone();
         change(&mut world, leader).unwrap();

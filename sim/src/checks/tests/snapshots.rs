@@ -1,4 +1,4 @@
-//! Snapshots that hold anything but the past are detected.
+//! Tests that snapshots which differ from the committed state are detected.
 
 use super::super::Check;
 use super::{name, settled};
@@ -59,7 +59,7 @@ fn bytes_that_say_nothing_are_seen() {
     assert_eq!(found, only(Check::Snapshots));
 }
 
-/// A store and the oracle beside it, after a session was opened and used twice.
+/// Compares a store with the oracle after a session was opened and used twice.
 #[test]
 fn a_session_that_is_left_out_or_behind_is_seen() {
     let tag = |sequence| {
@@ -87,7 +87,7 @@ fn a_session_that_is_left_out_or_behind_is_seen() {
     for (index, store) in stores.iter().enumerate() {
         assert_eq!(oracle.differs_from(store, index as u64), None);
     }
-    // The same keys, the same revisions, no session: trap S11.
+    // The same keys, the same revisions, no session: pitfall S11.
     let mut without = Store::new();
     for index in 2..=3 {
         let request = Request {

@@ -1,4 +1,4 @@
-//! Tickets that end twice, wrongly or never are detected, at once or in the step that loses them.
+//! Tests that tickets resolved twice, incorrectly or never are detected in the offending step.
 
 use super::super::{Check, Checks, TicketKind};
 use super::{ask, failing_checks, name, others, run, settled};
@@ -19,7 +19,7 @@ fn settles(ticket: u64, outcome: Outcome) -> Output {
     Output::Settled { ticket, outcome }
 }
 
-/// The check that fails when node 1 hands out `outputs` after it accepted `taken` as ticket 7.
+/// The check that fails when node 1 emits `outputs` after it accepted `taken` as ticket 7.
 fn judge(taken: TicketKind, outputs: &[Output]) -> Option<&'static str> {
     let mut checks = Checks::default();
     for term in [0, 1, 1] {
@@ -66,7 +66,7 @@ fn an_end_that_is_the_second_or_of_the_other_kind_is_seen() {
     assert_eq!(judge(entry, &[settles(8, Outcome::Unknown)]), wrong);
 }
 
-/// Trap R22: a ticket is bound to one entry.
+/// Pitfall R22: a ticket is bound to one entry.
 #[test]
 fn an_outcome_that_is_not_the_entrys_is_seen() {
     let wrong = Some(name(Check::Tickets));
@@ -131,7 +131,7 @@ fn a_ticket_number_that_is_still_open_is_seen() {
     );
 }
 
-/// A leader alone keeps a write and a read open, which is not a fault; a crash ends both silently.
+/// Without a quorum, a write and a read may stay pending. A crash drops both silently.
 #[test]
 fn what_waits_for_a_majority_may_stay_open_and_a_crash_swallows_it() {
     let (mut world, leader) = settled();
@@ -157,7 +157,7 @@ fn what_is_open_when_all_is_quiet_is_seen() {
     let (mut world, _) = settled();
     world.report_open();
     assert_eq!(world.violation(), None);
-    // Like a read that a node keeps in vain: it is counted and never ends.
+    // Simulate a leaked read.
     world.checks.on_taken(1, Ticket(1 << 40), TicketKind::Read);
     world.report_open();
     assert_eq!(

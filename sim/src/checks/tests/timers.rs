@@ -1,4 +1,4 @@
-//! Timers put off for no reason, leaders that cannot lead, and bad transfers are detected.
+//! Tests the election timer, stalled leader and leadership transfer checks.
 
 use super::super::{Arrival, Check, Checks, NodeSummary};
 use super::{name, others, settled};
@@ -37,7 +37,7 @@ fn append(raft: &Raft, from: u64) -> Message {
     message(raft, from, body)
 }
 
-/// The same for a vote for an incomplete log.
+/// Also covers a vote for a candidate with an outdated log.
 #[test]
 fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
     let (world, leader) = settled();
@@ -46,7 +46,7 @@ fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
     let before = voters.find(|raft| raft.view().vote() == Some(NodeId(leader)));
     let before = before.unwrap();
     let now = world.now() + 1;
-    // The check that fails when a node reacts like this to that message.
+    // Returns the check that fails if the node reacts to the message with `does`.
     let judge = |message: Message, does: fn(&mut Raft, raftwerk_core::Time, Message)| {
         let mut raft = before.clone();
         let arrival = Arrival::new(&raft, &message);
