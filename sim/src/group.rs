@@ -12,7 +12,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 pub use view::GroupView;
 
-/// A Raft group. A recovery gives a range a new group, and the old one lives on beside it.
+/// A Raft group. Recovery gives a range a new group, and the old group keeps running.
 #[derive(Clone, Debug)]
 pub struct Group {
     /// Its position in the world.
@@ -29,13 +29,13 @@ pub struct Group {
     pub(crate) setup: Arc<Setup>,
     /// The initial setup.
     pub(crate) first: Arc<Setup>,
-    /// Events so far, interventions included.
+    /// The number of events so far, including actions.
     pub(crate) events: u64,
     /// Replica 1 first.
     pub(crate) nodes: Vec<Node>,
     pub(crate) clients: Vec<Client>,
     pub(crate) checks: Checks,
-    /// The interventions so far, if they are recorded.
+    /// The actions so far, if recording is enabled.
     pub(crate) journal: Option<Vec<Act>>,
     /// For a range: the cut links that its journal has recorded.
     pub(crate) recorded_cuts: Vec<(u64, u64)>,

@@ -1,9 +1,9 @@
-//! What a person can do to a run: faults, messages, client operations. Each counts as one event.
+//! Actions that change a run: faults, message manipulation and client operations. Each counts as
+//! one event.
 //!
-//! A run is its setup plus its interventions, so interventions are plain data: they can be stored
-//! in a file or a URL and mean the same everywhere. The numbers of nodes, clients and messages are
-//! checked when an intervention is carried out. An invalid one returns an error and changes
-//! nothing.
+//! A run is its setup plus its actions, so actions are plain data that can be stored in a file or
+//! URL and mean the same everywhere. Node, client and message IDs are validated when an action is
+//! applied. An invalid action returns an error and changes nothing.
 
 pub(crate) mod entry;
 mod words;
@@ -13,7 +13,7 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 use serde::{Deserialize, Serialize};
 
-/// An operation of a client.
+/// A client operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Op {
     /// Set a key.
@@ -27,7 +27,7 @@ pub enum Op {
     Get {
         /// The key.
         key: String,
-        /// How fresh the answer must be.
+        /// The consistency mode.
         mode: ReadMode,
     },
     /// Remove a key.
@@ -46,26 +46,26 @@ pub enum Op {
     },
 }
 
-/// One thing a person does to a run.
+/// An external action on a run.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Intervention {
-    /// Stop a node; what its disk had not synced is lost.
+    /// Crash a node, losing its unsynced writes.
     Crash(u64),
     /// Start a crashed node from its disk.
     Restart(u64),
-    /// Stop a node without losing anything.
+    /// Pause a node without losing any state.
     Freeze(u64),
-    /// Let a frozen node go on.
+    /// Resume a frozen node.
     Thaw(u64),
-    /// Let a node's election timer expire now.
+    /// Fire a node's election timer now.
     TimeOut(u64),
-    /// Let a leader's heartbeat be due now.
+    /// Fire a leader's heartbeat timer now.
     Beat(u64),
-    /// Complete the current write of a node's disk now, even if the disk hangs.
+    /// Complete a node's pending write now, even if its disk is stalled.
     CompleteWrite(u64),
-    /// Let a node's disk hang: it finishes no write (trap D8).
+    /// Stall a node's disk, so that no write completes (pitfall D8).
     StallDisk(u64),
-    /// Let a hanging disk continue.
+    /// Resume a stalled disk.
     ResumeDisk(u64),
     /// Cut both directions of every link of a node.
     Isolate(u64),
@@ -73,29 +73,29 @@ pub enum Intervention {
     Reconnect(u64),
     /// Cut one direction between two nodes.
     Cut {
-        /// From.
+        /// The sender.
         from: u64,
-        /// To.
+        /// The receiver.
         to: u64,
     },
     /// Undo a cut of one direction.
     Restore {
-        /// From.
+        /// The sender.
         from: u64,
-        /// To.
+        /// The receiver.
         to: u64,
     },
     /// Cut all links between groups; the remaining nodes form another group.
     Partition(Vec<Vec<u64>>),
     /// Undo every cut; clogged links release their messages.
     Heal,
-    /// Lose a message that is on the way.
+    /// Drop an in-flight message.
     Drop(u64),
-    /// Let a message that is on the way arrive now.
+    /// Deliver an in-flight message now.
     Deliver(u64),
-    /// Send a second copy of a message that is on the way.
+    /// Duplicate an in-flight message.
     Duplicate(u64),
-    /// Keep a message on the way until it is released.
+    /// Hold an in-flight message until it is released.
     Hold(u64),
     /// Release a held message; it arrives after the shortest delay.
     Release(u64),
@@ -128,99 +128,96 @@ pub enum Intervention {
     CutOff(Vec<u64>),
     /// Undo [`Intervention::CutOff`].
     Rejoin(Vec<u64>),
-    /// Let a node's disk fail its next write: the node stops for good (trap D2).
+    /// Fail a node's next write, which fences the node (pitfall D2).
     FailDisk(u64),
     /// Cancel [`Intervention::FailDisk`].
     MendDisk(u64),
     /// End every fault and every random operation, and start no new ones: nodes run, disks and
     /// links work, no message is lost.
     Calm,
-    /// The same, but a node that died for good stays down.
+    /// Like `Calm`, but a permanently failed node stays down.
     CalmButGone,
-    /// From now on a node's clock advances by `rate` microseconds in a million; 1,000,000 is
-    /// correct.
+    /// Set a node's clock `rate`. The nominal rate is 1,000,000.
     RunClock {
         /// The node.
         node: u64,
         /// Parts per million.
         rate: u32,
     },
-    /// A node's clock jumps ahead.
+    /// Move a node's clock forward.
     JumpClock {
         /// The node.
         node: u64,
         /// Microseconds.
         by: u64,
     },
-    /// Leave this much space for the log on a node's disk; a write that needs more fails, and the
-    /// node stops for good (traps D2, D7).
+    /// Limit the free space for a node's log. A write that needs more fails and fences the node
+    /// (pitfalls D2, D7).
     FillDisk {
         /// The node.
         node: u64,
         /// Bytes.
         left: u64,
     },
-    /// A node's disk has space again.
+    /// Remove a disk's space limit.
     FreeDisk(u64),
     /// Wipe a node's disk. The node never returns; its machine returns as the next newcomer, with
-    /// an empty disk (trap D9).
+    /// an empty disk (pitfall D9).
     Wipe(u64),
-    /// A record of a node's log rots; the node finds it when it starts (trap D3).
+    /// Corrupt a log record. The node detects it at its next start (pitfall D3).
     Rot {
         /// The node.
         node: u64,
         /// Its distance before the last record.
         before: u64,
     },
-    /// The last entry of a node's next write lands in the place of another, and its own place stays
-    /// unchanged.
+    /// Misdirect the last entry of a node's next write, so that it overwrites an earlier record.
     Misdirect {
         /// The node.
         node: u64,
-        /// The distance between the two places.
+        /// The number of records between the intended and the overwritten position.
         before: u64,
     },
-    /// The last entry of a node's next write is never written, though the disk reports it.
+    /// Drop the last entry of a node's next write, while the disk reports success.
     LoseWrite(u64),
     /// Hold back all messages from one node to another.
     Clog {
-        /// From.
+        /// The sender.
         from: u64,
-        /// To.
+        /// The receiver.
         to: u64,
     },
     /// Release all messages of a clogged direction at once.
     Unclog {
-        /// From.
+        /// The sender.
         from: u64,
-        /// To.
+        /// The receiver.
         to: u64,
     },
-    /// Term and vote of a node rot. When it starts, it cannot know what it promised, so it does not
-    /// return; its machine returns as the next newcomer (trap D9).
+    /// Corrupt a node's currentTerm and votedFor. The node cannot restart safely, so its machine
+    /// returns as the next newcomer (pitfall D9).
     RotVote(u64),
-    /// A byte of a node's snapshot rots; the node finds it when it starts or sends the snapshot.
+    /// Corrupt a byte of a node's snapshot. The node detects it on startup or when sending it.
     RotSnapshot(u64),
-    /// A new node starts with an empty disk, under the next number. It is not a member until a leader
-    /// is asked to make it one.
+    /// Start a node with the next ID and an empty disk. It is not a member until a leader adds it.
     Join(u64),
-    /// From now on messages between nodes travel like this, both ways.
+    /// Set the delay, loss and duplication between nodes, in both directions.
     Link {
         /// The ends of one link; `None`: every link that has no quality of its own.
         ends: Option<(u64, u64)>,
-        /// `None`: like all others, or, for all links, as at the start of the run.
+        /// `None` removes this link's override or, without `ends`, all overrides.
         quality: Option<LinkQuality>,
     },
-    /// Every running node restarts with these timeouts; `None`: those of the start of the run.
+    /// Restart all running nodes with these timeouts. `None` restores the initial timeouts.
     Timeouts(Option<Timeouts>),
-    /// A node proposes a map of ranges, or a step of a hand-over of keys, as it did in its cluster.
+    /// Replay a node's proposal of a range map or a key migration step.
     Propose {
         /// The node.
         node: u64,
-        /// The entry, as a word that says how it differs from the settings of that node.
+        /// The entry, encoded as a delta against the node's settings.
         entry: String,
     },
-    /// A node has the leader confirm that its map of ranges is the newest.
+    /// Make a node confirm with the leader that its range map is current.
     Confirm(u64),
 }
 
@@ -255,10 +252,10 @@ impl Op {
         }
     }
 
-    /// Whether the store would accept it.
+    /// Checks that the store would accept the operation.
     ///
     /// # Errors
-    /// What is wrong, in one sentence.
+    /// Returns a one-sentence reason if it is invalid.
     pub fn validate(&self) -> Result<(), String> {
         let command = self
             .command()
@@ -292,7 +289,7 @@ impl Intervention {
             )
     }
 
-    /// Whether this ends what `other` began.
+    /// Whether this action undoes `other`.
     #[must_use]
     pub fn ends(&self, other: &Intervention) -> bool {
         use Intervention as It;

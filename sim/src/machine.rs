@@ -18,12 +18,12 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-/// A confirmation of the map counts for this long, microseconds.
+/// How long a range map confirmation is valid, in microseconds.
 pub(crate) const CONFIRMED: u64 = 1_000_000;
-/// A sign of life or a report counts for this long, microseconds.
+/// How long a heartbeat or leader report is valid, in microseconds.
 pub(crate) const LATELY: u64 = 250_000;
 
-/// Quicker than a server, so that a person can watch.
+/// Shorter than the server's timing, so that placement is easy to watch in the web UI.
 const TIMING: Timing = Timing {
     round: Span(TICK),
     report_lifetime: Span(LATELY),
@@ -31,12 +31,12 @@ const TIMING: Timing = Timing {
     dead_after: Span::millis(2_000),
     return_after: Span::millis(100),
     retry: Span::millis(2_000),
-    // Longer than a check waits, which would otherwise miss a move that never ends.
+    // Exceeds the checker's timeout, so that a stuck move is reported.
     leave: Span::millis(120_000),
     leave_blocked: Span::millis(3_000),
 };
 
-/// The options of a node's process. Outside a cluster, it places nothing.
+/// A node's process options. Placement is disabled outside a sharded cluster.
 pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
     let mut options = Options::default();
     let placement = &mut options.placement;
@@ -46,7 +46,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
         placement.zone = zone.unwrap_or_default();
         (placement.floor, placement.timing) = (Some(FLOOR), TIMING);
     }
-    // Otherwise a hand-over copies one key at a time, so that a person can watch.
+    // Otherwise a key migration copies one key at a time, so that it is easy to watch.
     if setup.pauses {
         placement.is_server = true;
         options.confirmed_for = Some(Span(CONFIRMED));
@@ -61,17 +61,17 @@ pub(crate) struct Machine {
     pub process: Option<Rc<Process>>,
     /// False in a classic run, which never calls `Node::advance`.
     pub is_driven: bool,
-    /// What its disk says about range replicas, oldest first.
+    /// The range replicas recorded on its disk, oldest first.
     pub log: Vec<(u32, Replica)>,
     pub roster: Roster,
     pub peers: BTreeMap<u64, Peer>,
     /// Numbers its connections, across restarts.
     pub connections: u64,
-    /// Packets and their senders, until the process's next turn.
+    /// Packets and their senders, queued for the next loop iteration.
     pub inbox: Vec<(u64, Packet)>,
-    /// Replies to send in that turn.
+    /// Replies to send in the next loop iteration.
     pub replies: Vec<(Caller, Served)>,
-    /// Whether `main` has served one of the node's own reads since the last turn.
+    /// Whether `main` has served one of the node's own reads since the last loop iteration.
     pub has_read: bool,
     pub next_heartbeat: u64,
     /// What the web UI shows while it is crashed.

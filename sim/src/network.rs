@@ -1,11 +1,10 @@
-//! Messages on the way: delay, loss, duplication, reordering, and cuts and clogs of single
-//! directions.
+//! The simulated network: delay, loss, duplication, reordering, and one-way cuts and clogs.
 //!
-//! A message that will be lost still travels, marked, so that people can see it vanish. A cut
-//! direction loses messages that are sent or arrive while it is cut. A clogged one loses nothing:
-//! it holds back arriving messages and later releases them all at once (`clogs`). Clients are never
-//! cut off, but their messages are subject to everything else. At most [`MAX_FLIGHTS`] messages are
-//! on the way; any more are lost at once.
+//! A message that will be lost stays in flight with a mark, so that the web UI can show the loss. A
+//! cut direction drops messages that are sent or arrive during the cut. A clogged direction queues
+//! arriving messages and later releases them all at once (`clogs`). Clients are never cut off, but
+//! their messages can be delayed, lost, duplicated and reordered. Messages beyond [`MAX_FLIGHTS`]
+//! are dropped immediately.
 
 mod clogs;
 mod content;
@@ -27,7 +26,7 @@ use quality::Qualities;
 use raftwerk_wire::view::Clog;
 use std::hash::{Hash, Hasher};
 
-/// Most messages on the way at once.
+/// Maximum number of messages in flight.
 pub(crate) const MAX_FLIGHTS: usize = 4_096;
 
 /// Random streams of one sender.
@@ -83,11 +82,11 @@ impl Endpoints {
 /// A group's index, a sender and a receiver.
 pub(crate) type Route = (usize, Place, Place);
 
-/// All messages on the way, and which directions are cut.
+/// In-flight messages and link states.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     pub model: NetworkModel,
-    /// What a person has changed of it.
+    /// User overrides of the model.
     pub qualities: Qualities,
     nodes: u64,
     /// For each node the set of nodes that it cannot reach, as bits.
@@ -99,7 +98,7 @@ pub(crate) struct Network {
     groups: Vec<Endpoints>,
     /// Slots taken in this step, so that the cause can be recorded when the step is over.
     pub fresh: Vec<u32>,
-    /// Random faults that messages suffered.
+    /// Counts of the injected message faults.
     pub struck: FaultCounts,
 }
 
@@ -137,7 +136,7 @@ impl Network {
         machines.push(machine);
     }
 
-    /// Adds a machine that reaches the same machines as another one, and that one.
+    /// Adds a machine on the same side of every cut as `beside`.
     pub fn add_machine(&mut self, beside: u64) {
         self.nodes += 1;
         let node = self.nodes;
@@ -148,7 +147,7 @@ impl Network {
         }
     }
 
-    /// Sends a message; it may be lost on the way, or arrive twice.
+    /// Sends a message, which may be lost or duplicated.
     pub fn send(&mut self, queue: &mut Queue, now: u64, route: Route, content: Content) {
         let (group, sender, receiver) = route;
         let (from, to) = self.groups[group].link(sender, receiver);
@@ -243,7 +242,7 @@ impl Network {
         self.fresh.push(place);
     }
 
-    /// Puts a held-back message on the way again, to arrive now.
+    /// Requeues a held-back message for immediate delivery.
     pub fn put_back(&mut self, queue: &mut Queue, now: u64, flight: Flight) {
         let (route, cause) = ((flight.group, flight.from, flight.to), flight.cause);
         self.launch(queue, flight.sent, now, route, false, flight.content);
@@ -262,7 +261,7 @@ impl Network {
         }
     }
 
-    /// Takes an arriving message, if it is still on the way and no clog holds it back.
+    /// Takes an arriving message, if it is still in flight and no clog holds it back.
     pub fn arrive(&mut self, place: u32, seq: u64) -> Option<Flight> {
         let flight = self.flights[place as usize].as_mut();
         let flight = flight.filter(|flight| flight.seq == seq)?;
@@ -294,7 +293,7 @@ impl Network {
         self.flights[self.place_of(id)?].as_ref()
     }
 
-    /// Loses a message on the way.
+    /// Drops an in-flight message.
     pub fn lose(&mut self, id: u64) {
         if let Some(place) = self.place_of(id) {
             self.flights[place] = None;
@@ -302,7 +301,7 @@ impl Network {
         }
     }
 
-    /// Lets a message arrive now, even one that was to be lost.
+    /// Delivers a message now, even if it was marked as lost.
     pub fn hurry(&mut self, queue: &mut Queue, now: u64, id: u64) {
         let Some(place) = self.place_of(id) else {
             return;
@@ -314,7 +313,7 @@ impl Network {
         }
     }
 
-    /// Keeps a message on the way: no event in the queue delivers it.
+    /// Holds a message in flight by cancelling its arrival event.
     pub fn hold(&mut self, id: u64) {
         if let Some(place) = self.place_of(id)
             && let Some(flight) = &mut self.flights[place]
@@ -350,7 +349,7 @@ impl Network {
         self.caused_by(flight.cause);
     }
 
-    /// Whether one place cannot reach the other.
+    /// Whether the direction from `from` to `to` is cut.
     pub fn is_cut(&self, from: Place, to: Place) -> bool {
         match (from, to) {
             (Place::Node(from), Place::Node(to)) => self.cuts[from as usize] & (1 << to) != 0,
@@ -417,13 +416,13 @@ impl Network {
         self.clogs.all().map(clog).collect()
     }
 
-    /// Changes messages on the way, which no network with checksums does.
+    /// Modifies in-flight messages, which checksums rule out on a real network.
     pub fn forge(&mut self, mut change: impl FnMut(&mut Content)) {
         let flights = self.flights.iter_mut().flatten();
         flights.for_each(|flight| change(&mut flight.content));
     }
 
-    /// A group's messages on the way, by number.
+    /// A group's in-flight messages, ordered by ID.
     pub fn flights(&self, group: usize) -> Vec<&Flight> {
         let mut flights: Vec<&Flight> = self
             .flights
@@ -435,7 +434,7 @@ impl Network {
         flights
     }
 
-    /// How many messages are on the way.
+    /// The number of messages in flight.
     pub fn count(&self) -> usize {
         self.flights.len() - self.free.len()
     }
@@ -447,13 +446,13 @@ impl Network {
 
     /// Hashes everything that determines the future.
     pub fn hash(&self, group: usize, to: &mut impl Hasher) {
-        // Links hold hashes that were made with 16 bits for each set.
+        // Hash 16 bits at a time, so that the hashes in older run links stay valid.
         for shift in (0..=self.nodes).step_by(16) {
             let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
             part.hash(to);
         }
         self.clogs.hash(to);
-        // Links hold hashes of runs in which nothing was set.
+        // Likewise, older run links were hashed without overrides.
         if !self.qualities.is_default() {
             self.qualities.hash(to);
         }

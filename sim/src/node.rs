@@ -1,8 +1,8 @@
-//! One simulated host of a replica: the machine `Node` of `raftwerk_node`, a clock and a disk.
+//! A replica's simulated host: a clock and a disk around the `Node` of `raftwerk_node`.
 //!
-//! The host drives the machine as the server does. It drains everything after its inputs and
-//! performs writes in order, but it applies entries in batches that take time. A crash leaves only
-//! the disk: the store is rebuilt from the snapshot in force and the log after it.
+//! The host drives the node as the server does. It drains all outputs after its inputs, performs
+//! writes in order, and applies entries in batches that take time. Only the disk survives a crash:
+//! the store is rebuilt from the active snapshot and the log after it.
 
 mod access;
 mod applying;
@@ -49,7 +49,7 @@ pub(crate) enum Presence {
     Wiped,
 }
 
-/// How far its machine has got with a replica.
+/// A replica's lifecycle stage on its machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     Planned,
@@ -72,19 +72,19 @@ pub(crate) struct Node {
     /// Its group's number.
     pub group: u32,
     pub stage: Stage,
-    /// Only a node that runs as a server has one.
+    /// Present only if the node runs with the server's options.
     pub host_state: Option<Box<HostState>>,
     pub disk: Disk,
-    /// The last entry of the current batch, and when that is done.
+    /// The last index of the current apply batch, and its completion time.
     applying: u64,
     apply_at: u64,
-    /// The last ticket of the life before.
+    /// The last ticket of the previous incarnation.
     last_ticket: u64,
     /// Messages that arrived while it was frozen or busy.
     pub inbox: VecDeque<Flight>,
     /// Until when the host processes no input.
     pub busy_until: Option<u64>,
-    /// Snapshots under way.
+    /// Snapshots being written, sent or received.
     pub snapshots: Snapshots,
     /// A received snapshot that the state machine must load next.
     loading: Option<Arc<Snapshot>>,
@@ -94,16 +94,16 @@ pub(crate) struct Node {
     pub timer: Time,
     pub timer_cause: u64,
     pub last_event: u64,
-    /// The event that handed out the current batch.
+    /// The event that emitted the current batch.
     pub apply_cause: u64,
     /// When the running sync ends, if the disk does not hang.
     sync_at: u64,
     /// The disk finishes no write.
     pub stalled: bool,
-    /// The disk will fail its next write; it has failed one in this life.
+    /// Whether the next write will fail, and whether a write has failed in this incarnation.
     pub failing: bool,
     pub failed: bool,
-    /// The snapshot in force cannot be loaded: the node must restart.
+    /// The active snapshot cannot be loaded, so the node must restart.
     pub spoiled: bool,
     /// It has restarted with an empty disk under its old ID.
     pub has_lost_disk: bool,
@@ -112,9 +112,9 @@ pub(crate) struct Node {
     tear: Stream,
     pace: Stream,
     pub busy: Stream,
-    /// Random faults that it suffered.
+    /// Counts of the faults injected into this host.
     pub struck: FaultCounts,
-    /// A rule that this host breaks.
+    /// The mutant that is active on this host.
     #[cfg(feature = "sabotage")]
     pub careless: Option<crate::setup::HostRule>,
 }
@@ -173,7 +173,7 @@ impl Node {
     fn power_off(&mut self, model: &DiskModel) {
         self.condition = NodeCondition::Crashed;
         (self.applying, self.apply_at) = (0, NEVER);
-        // The log comes last: a lying disk lies about everything written after a certain point.
+        // Crash the log last: losing a volatile cache also rolls back the snapshot files.
         self.snapshots.crash(&mut self.disk, model, &mut self.tear);
         self.disk.crash(model, &mut self.tear);
         self.inbox.clear();
@@ -215,12 +215,12 @@ impl Node {
         }
     }
 
-    /// The time on its own clock at a moment of the world.
+    /// The local time at a simulation time.
     pub fn time(&self, now: u64) -> Time {
         self.clock.at(now)
     }
 
-    /// Its disk is replaced, and everything it ever promised is lost.
+    /// Replaces the disk, losing all durable state.
     pub fn wipe(&mut self, durable: Durable) {
         let struck = self.disk.struck;
         self.disk = Disk::new(durable);
@@ -342,18 +342,18 @@ impl NodeRef<'_> {
         replica.map_or(self.last_ticket, |replica| replica.last_ticket())
     }
 
-    /// Whether its replica drops the messages of its peers, at a moment of the world.
+    /// Whether the replica drops peer messages at simulation time `now`.
     pub fn is_paused(&self, now: u64) -> bool {
         let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
         self.replica().is_some_and(is_paused)
     }
 
-    /// When the core's next deadline is, in the world's time.
+    /// The core's next deadline, in simulation time.
     pub fn deadline(&self) -> u64 {
         self.clock.when(self.timer_by_its_clock())
     }
 
-    /// The same on the node's own clock.
+    /// The core's next deadline, in local time.
     pub fn timer_by_its_clock(&self) -> Time {
         match (self.replica(), self.condition) {
             (Some(replica), NodeCondition::Up) => replica.deadline(),
@@ -374,7 +374,7 @@ impl NodeRef<'_> {
         }
     }
 
-    /// Approximate bytes of memory of another copy.
+    /// The approximate memory cost of a clone, in bytes.
     pub fn memory(&self) -> u64 {
         // Stores share their rows; between two copies only a few chunks differ.
         const STORE: u64 = 8 << 10;

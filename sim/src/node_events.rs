@@ -11,33 +11,33 @@ use raftwerk_node::watches::OpenWatches;
 /// Most open watches of a node.
 const MAX_WATCHES: usize = 8;
 
-/// Something that a replica has done.
+/// An observable replica event.
 #[derive(Clone, Debug)]
 pub enum NodeEvent {
-    /// It has started from its disk.
+    /// The replica started from its disk.
     Started,
-    /// It has replaced its store by that of a snapshot.
+    /// The replica installed a snapshot.
     Installed,
-    /// It has applied this command, with this answer.
+    /// The replica applied this command, with this response.
     Applied(Payload, Answer),
-    /// It has told its driver whether it knows a leader.
+    /// The replica reported whether it knows a leader.
     KnowsLeader(bool),
-    /// It has replied to the [`World::call`](crate::World::call) with this number.
+    /// The replica replied to the [`World::call`](crate::World::call) with this number.
     Replied(u64, Reply),
 }
 
-/// What the host of a replica keeps for it.
+/// The state that a host keeps for its replica.
 #[derive(Clone, Debug)]
 pub struct HostState {
-    /// The open watches. A reader is a number that the laboratory chooses.
+    /// The open watches. The workload chooses the reader IDs.
     pub watches: OpenWatches<usize>,
-    /// The readers that the replica has woken, until the laboratory takes them.
+    /// The readers that the replica has woken, until the workload takes them.
     pub woken: Vec<usize>,
     pub(crate) turns: Option<Turns>,
 }
 
 impl HostState {
-    /// That of a node that starts.
+    /// Creates the state for a starting node.
     #[must_use]
     pub fn new(setup: &Setup) -> HostState {
         let watches = OpenWatches::new(MAX_WATCHES);
@@ -54,7 +54,7 @@ impl HostState {
 pub(crate) struct NodeEvents(Option<Vec<(u64, NodeEvent, Store)>>);
 
 impl NodeEvents {
-    /// A record that stays empty unless it is on.
+    /// Creates a buffer that records events only if `on` is true.
     pub fn new(on: bool) -> NodeEvents {
         NodeEvents(on.then(Vec::new))
     }

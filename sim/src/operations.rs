@@ -1,5 +1,4 @@
-//! Views of client operations for a screen: requests and answers on their way, and chunks of
-//! snapshots between nodes.
+//! Web UI views of client operations and of in-flight requests, responses and snapshot chunks.
 
 use crate::clients::{Client, Ending, FinishedOperation, Operation};
 use crate::intervention::Op;
@@ -84,7 +83,7 @@ fn result(op: &Op, ending: &Ending) -> (&'static str, String) {
     }
 }
 
-/// For a stale read, the age of its answer.
+/// Formats the age of a stale read.
 fn old(op: &Op, age: Option<u64>) -> String {
     let stale = ReadMode::Stale;
     match (op, age) {
@@ -134,7 +133,7 @@ fn written(op: &Op, answer: &Answer) -> (&'static str, String) {
     }
 }
 
-/// A request on its way.
+/// The view of an in-flight request.
 pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageView {
     let request = match &question.what {
         RequestBody::Write(command) => Request::decode(command).ok(),
@@ -176,7 +175,7 @@ pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageVie
     }
 }
 
-/// An answer on its way back to a client that waits for `op`.
+/// The view of an in-flight response to `op`.
 pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> MessageView {
     let (term, accepted) = match &reply.result {
         ReplyBody::Done { id, .. } => (id.term.0, Some(true)),
@@ -235,7 +234,7 @@ fn learned(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
     fields
 }
 
-/// A chunk of a snapshot on its way, or the answer to one.
+/// The view of an in-flight snapshot chunk or acknowledgement.
 pub(crate) fn shipped(content: &Content, with_fields: bool) -> Option<MessageView> {
     let field = |name: &str, value: String| (name.to_string(), value);
     let (kind, term, accepted, mut fields) = match content {

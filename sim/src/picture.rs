@@ -1,7 +1,7 @@
-//! Fills the view types from which every screen is drawn.
+//! Builds the views that the web UI renders.
 //!
-//! It only shows state and computes no protocol state. A crashed node shows what its disk holds,
-//! because nothing else remains.
+//! This module only shows state and computes no protocol state. A crashed node shows what its disk
+//! holds, because nothing else remains.
 
 use crate::checks::Violation;
 use crate::network::{self, Content, Place};
@@ -26,7 +26,7 @@ pub struct PeerFlight {
     pub from: u64,
     /// Receiver.
     pub to: u64,
-    /// Whether it is held on the way.
+    /// Whether the message is held.
     pub held: bool,
 }
 
@@ -34,7 +34,7 @@ pub struct PeerFlight {
 const SHOWN_ENTRIES: usize = 64;
 
 impl World {
-    /// The view for a screen; `now` is the time of the playhead.
+    /// The full view for the web UI. `now` is the playhead time.
     #[must_use]
     pub fn view(&self, now: u64) -> ClusterView {
         let (flights, client_flights) = self.flights(0, |_| true);
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// Messages between nodes that are on the way, oldest first.
+    /// In-flight messages between nodes, oldest first.
     #[must_use]
     pub fn peer_flights(&self) -> Vec<PeerFlight> {
         let flights = self.network.flights(self.index).into_iter();
@@ -94,8 +94,7 @@ impl World {
         }
     }
 
-    /// The messages on the way that are newer than this one; `with_fields` selects those with their
-    /// fields.
+    /// In-flight messages with IDs above `after`. `with_fields` selects which include their fields.
     pub(crate) fn flights(
         &self,
         after: u64,
@@ -200,7 +199,7 @@ fn card(node: NodeRef, now: u64) -> NodeCard {
     let view = match node.raft().zip(node.store()) {
         Some((raft, store)) => {
             let mut view = NodeView::of(raft, store, now, SHOWN_ENTRIES);
-            // Nodes report the beginning of long keys and values; here all of them can be read.
+            // Node views truncate long keys and values. The simulator shows them in full.
             let page = store.range(b"", None, view.store.items.len());
             for (shown, item) in view.store.items.iter_mut().zip(&page.items) {
                 shown.key = String::from_utf8_lossy(&item.key).into_owned();
@@ -232,7 +231,7 @@ fn card_with(node: NodeRef, view: NodeView) -> NodeCard {
     }
 }
 
-/// A view uses one time, the world's, whatever the node's clock shows.
+/// Converts a view's local times to simulation time.
 fn by_the_world(node: NodeRef, mut view: NodeView) -> NodeView {
     let when = |shown: u64| node.clock.when(Time(shown));
     let timers = [
@@ -249,7 +248,7 @@ fn by_the_world(node: NodeRef, mut view: NodeView) -> NodeView {
     view
 }
 
-/// What is left of a crashed node.
+/// The view of a crashed node, built from its disk.
 fn on_disk(node: NodeRef, clock: u64, shown: usize) -> NodeView {
     let (disk, device) = (node.disk.hard_state(), node.disk.device());
     let entries = &device.entries;

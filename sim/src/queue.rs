@@ -1,6 +1,6 @@
 //! The queue of future events, ordered by (time, sequence).
 //!
-//! It holds two kinds of events. *Arrivals* happen once: messages on the way. *Slots* are permanent
+//! It holds two kinds of events. *Arrivals* happen once: messages in flight. *Slots* are permanent
 //! and are moved: the timer and the disk of each node, each client, the fault plan. Moving a slot
 //! leaves no stale entry behind, which matters because a follower's deadline moves with every
 //! heartbeat. Everything that is scheduled gets the next sequence number, so two events at the same

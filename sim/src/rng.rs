@@ -11,23 +11,23 @@ use raftwerk_core::rng::{Rng, mix};
 pub enum Purpose {
     /// Drawing a setup.
     Setup = 1,
-    /// Seeds of the nodes' own generators, one per life.
+    /// Seeds for the cores' generators, one per incarnation.
     Boot = 2,
-    /// How long messages travel.
+    /// Message delays.
     Delay = 3,
     /// Whether a message is lost.
     Loss = 4,
-    /// Whether a message is doubled.
+    /// Whether a message is duplicated.
     Duplicate = 5,
     /// Whether a message is held up, and how long.
     Reorder = 6,
     /// How long a sync takes.
     Disk = 7,
-    /// When faults come and which.
+    /// Fault timing and selection.
     Faults = 8,
-    /// What clients do.
+    /// Client operations.
     Workload = 9,
-    /// When clients do it.
+    /// Pauses between client operations.
     Pause = 10,
     /// What a crash leaves of unsynced writes.
     Tear = 11,
@@ -43,23 +43,23 @@ pub enum Purpose {
     Stranger = 16,
     /// When disks fail, and whose.
     DiskFailure = 17,
-    /// What a course changes in a setup.
+    /// A profile's adjustments to the setup.
     Course = 18,
     /// How long a snapshot takes.
     Snapshot = 19,
     /// How fast clocks run.
     Clock = 20,
-    /// When many nodes restart, or many transfers are asked for.
+    /// Bursts of restarts and leadership transfers.
     Burst = 21,
     /// When disks are full, and whose.
     Full = 22,
     /// When an operator takes care of a wiped node.
     Wipe = 23,
-    /// When disks damage their content, and which part.
+    /// Disk corruption.
     Rot = 24,
     /// When links clog, and which.
     Clog = 25,
-    /// What happens between the groups of a partitioned store.
+    /// Cross-group events in a sharded cluster.
     Ranges = 26,
     /// Delays and losses of packets between processes.
     Peers = 27,
@@ -109,7 +109,7 @@ impl Stream {
         per_million > 0 && self.below(1_000_000) < u64::from(per_million)
     }
 
-    /// Picks a place in a list of weights; `None` when all are 0.
+    /// Picks an index by weight; `None` if all weights are 0.
     pub fn weighted(&mut self, weights: &[u32]) -> Option<usize> {
         let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
         if total == 0 {

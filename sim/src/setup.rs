@@ -1,7 +1,7 @@
 //! Everything that determines a run: the number of nodes, one seed, and the behaviour of network,
 //! disks, clients and faults.
 //!
-//! A [`Setup`], the list of interventions, and the code determine a run completely. All rates are
+//! A [`Setup`], the list of actions, and the code determine a run completely. All rates are
 //! integers per million and all times are microseconds. There are no floats, so the same setup
 //! gives the same run natively and in the browser. [`Setup::validate`] reports errors before a
 //! world is built.
@@ -22,26 +22,26 @@ pub use snapshots::SnapshotModel;
 pub const MAX_NODES: u64 = 9;
 /// Most clients a world can have.
 pub const MAX_CLIENTS: u64 = 16;
-/// One million: what every rate is out of.
+/// The denominator of every rate.
 pub const MILLION: u32 = 1_000_000;
 
-/// Everything that determines a run, apart from interventions.
+/// Everything that determines a run, apart from actions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setup {
     /// Nodes S1 to Sn; 1 to 9.
     pub nodes: u64,
-    /// How many of them, the last ones, are learners at first; the others are voters.
+    /// The number of initial learners. They follow the voters in ID order.
     #[serde(default)]
     pub learners: u64,
-    /// How many nodes, the last ones of all, are not members and have an empty disk. Each starts
-    /// when another node's disk is wiped: it is the wiped machine under a new id (trap D9).
+    /// The number of spare nodes, which have the highest IDs and empty disks and are not members.
+    /// One starts whenever a disk is wiped, as that machine under a new ID (pitfall D9).
     #[serde(default)]
     pub newcomers: u64,
-    /// Where every random number comes from.
+    /// The seed of all random streams.
     pub seed: u64,
     /// Clients C1 to Cn; at most 16.
     pub clients: u64,
-    /// How messages travel.
+    /// Message delays and faults.
     pub network: NetworkModel,
     /// How long writes take.
     pub disk: DiskModel,
@@ -50,7 +50,7 @@ pub struct Setup {
     /// How nodes take and send snapshots. `limits` controls how often, `switches` whether at all.
     #[serde(default)]
     pub snapshots: SnapshotModel,
-    /// How long clients wait.
+    /// Client timeouts.
     pub patience: Patience,
     /// Timing of the core.
     pub timing: Timing,
@@ -58,7 +58,7 @@ pub struct Setup {
     pub limits: Limits,
     /// Optional rules of the core.
     pub switches: Switches,
-    /// The policy by which leaders change the members by themselves, if they do.
+    /// The policy for automatic membership changes, if enabled.
     #[serde(default)]
     pub autopilot: Option<Policy>,
     /// Random faults.
@@ -69,30 +69,30 @@ pub struct Setup {
     /// ([`World::take_node_events`](crate::World::take_node_events)).
     #[serde(default)]
     pub as_server: bool,
-    /// These nodes are those of a [`Cluster`](crate::ranges::Cluster), in so many zones; 0: none are named.
+    /// For the nodes of a [`Cluster`](crate::ranges::Cluster): the number of zones, or 0 for none.
     #[serde(skip)]
     pub zones: Option<u64>,
     /// The range whose replicas these nodes are, if they run as servers; otherwise 0.
     #[serde(skip)]
     pub group: u32,
-    /// In such a range: what the clocks of its cluster showed when it began.
+    /// For a range: the cluster's time when the range was created.
     #[serde(skip)]
     pub born: u64,
-    /// Replicas of a range pause unless their map is confirmed, which only a storm of hand-overs does.
+    /// Whether range replicas pause until their map is confirmed. Used by key migration runs.
     #[serde(skip)]
     pub pauses: bool,
-    /// In that storm: a bit for each replica that is destroyed or lost.
+    /// In key migration runs: the destroyed or lost replicas, as a bit set.
     #[serde(skip)]
     pub gone: u32,
-    /// A rule that some nodes break, to prove that a check notices.
+    /// A core mutant that is active on some nodes.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
     pub sabotage: Option<Sabotage>,
-    /// A rule that the hosts of all nodes break.
+    /// A host mutant that is active on all nodes.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
     pub careless: Option<HostRule>,
-    /// Only checks of harm count ([`HARM`](crate::HARM)), not those of how it is prevented.
+    /// Report only safety violations ([`HARM`](crate::HARM)).
     #[cfg(feature = "sabotage")]
     #[serde(default)]
     pub only_harm: bool,
@@ -102,15 +102,15 @@ pub struct Setup {
 #[cfg(feature = "sabotage")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HostRule {
-    /// The state machine remembers its answers in a session (thesis 6.3).
+    /// The state machine caches each session's last response (thesis 6.3).
     Sessions,
     /// A request older than the last one of its session is not executed (thesis 6.3).
     StaleSequence,
-    /// A snapshot holds the sessions with their answers (trap S11).
+    /// A snapshot holds the sessions with their cached responses (pitfall S11).
     SnapshotSessions,
-    /// A node whose disk was wiped comes back under another id (trap D9).
+    /// A node whose disk was wiped comes back under another id (pitfall D9).
     NewId,
-    /// After a value was read under a lease, the clock is checked again (trap L6).
+    /// After a value was read under a lease, the clock is checked again (pitfall L6).
     LeaseAgain,
 }
 
@@ -130,7 +130,7 @@ impl HostRule {
         raftwerk_kv::sabotage::activate(self.name_and_effect().0)
     }
 
-    /// Its name, and what happens without it.
+    /// The mutant's name and a description of its effect.
     #[must_use]
     pub const fn name_and_effect(self) -> (&'static str, &'static str) {
         match self {
@@ -168,46 +168,44 @@ pub struct Sabotage {
     pub nodes: u16,
 }
 
-/// How messages travel. Also used between clients and nodes.
+/// Message delays and faults, for both peer and client traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkModel {
-    /// Shortest time on the way, microseconds.
+    /// Minimum delay, microseconds.
     pub delay_min: u64,
-    /// Longest time on the way, microseconds. Every delay between the two is equally likely, so
-    /// messages of one link overtake each other.
+    /// Maximum delay, microseconds. Delays are uniform, so messages on a link can be reordered.
     pub delay_max: u64,
-    /// How many of a million messages are lost.
+    /// The message loss rate.
     pub loss_per_million: u32,
-    /// How many of a million messages arrive twice.
+    /// The message duplication rate.
     pub duplicate_per_million: u32,
-    /// How many of a million messages are held up and arrive far out of order.
+    /// The rate of messages that get an extra delay and arrive far out of order.
     pub reorder_per_million: u32,
-    /// Longest extra time of a message that is held up, microseconds.
+    /// Maximum extra delay, microseconds.
     pub reorder_extra: u64,
-    /// For how many of a million messages between nodes another cluster adds one of its own.
+    /// The rate of peer messages that are accompanied by a stray message from another cluster.
     #[serde(default)]
     pub strangers_per_million: u32,
 }
 
-/// How long a disk takes, and what a crash leaves of unsynced writes.
+/// Disk latency and crash behavior.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskModel {
-    /// Shortest time of a write with its sync, microseconds.
+    /// Minimum fsync latency, microseconds.
     pub sync_min: u64,
-    /// Longest time of a write with its sync, microseconds.
+    /// Maximum fsync latency, microseconds.
     pub sync_max: u64,
-    /// How many of a million crashes leave more than the synced writes: some of the writes under
-    /// way, in order unless `reorder_per_million` says otherwise. The others leave none.
+    /// The rate of crashes that keep some unsynced writes, in order unless `reorder_per_million`
+    /// applies. Other crashes keep none.
     pub keep_per_million: u32,
-    /// How many of a million of those also leave part of the next write, which the node finds as a
-    /// torn tail.
+    /// Among crashes that keep writes, the rate that also leave a torn write.
     pub tear_per_million: u32,
-    /// How many of a million of those leave any pieces of the writes under way instead, including
-    /// later ones without earlier ones; the node finds the hole and cuts there.
+    /// Among crashes that keep writes, the rate that keep arbitrary pieces instead of a prefix.
+    /// Recovery truncates the log at the first gap.
     #[serde(default)]
     pub reorder_per_million: u32,
-    /// How many syncs every disk reports as done while they are in a cache that loses power; 0:
-    /// disks are honest. Raft does not promise to survive anything else.
+    /// The number of acknowledged fsyncs that each disk keeps in a volatile cache. Raft's
+    /// guarantees hold only for 0.
     #[serde(default)]
     pub lies: u32,
 }
@@ -222,21 +220,21 @@ pub struct HostModel {
     pub apply_max: u64,
     /// Most entries of a batch.
     pub apply_entries: u64,
-    /// How many of a million inputs find the host busy. All inputs that arrive until it is free are
+    /// The rate of inputs that find the host busy. All inputs that arrive until it is free are
     /// processed together, before one drain.
     pub busy_per_million: u32,
     /// Longest time a host is busy, microseconds.
     pub busy_max: u64,
 }
 
-/// How long clients wait.
+/// Client timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Patience {
-    /// After this long without an answer a client asks another node, microseconds.
+    /// The timeout of one attempt, after which the client tries another node, microseconds.
     pub attempt: u64,
-    /// After this long it gives up: the outcome is unknown, microseconds.
+    /// The timeout of the whole operation, microseconds.
     pub operation: u64,
-    /// Pause before it asks again after a refusal, microseconds.
+    /// The backoff after a rejection, microseconds.
     pub backoff: u64,
 }
 
@@ -244,9 +242,9 @@ pub struct Patience {
 pub(crate) const CLUSTER: ClusterId = ClusterId(0x7261_6674_7765_726b);
 
 impl Setup {
-    /// A world to watch: slow enough to follow, no random faults, no random operations.
+    /// An interactive setup: slow enough to follow, with no random faults or operations.
     ///
-    /// `nodes` is brought into 1 to 9.
+    /// `nodes` is clamped to 1 to 9.
     #[must_use]
     pub fn playground(nodes: u64, seed: u64) -> Setup {
         let demo = Config::demo(NodeId(1), CLUSTER, 0);
@@ -310,8 +308,7 @@ impl Setup {
         }
     }
 
-    /// Leaders keep this many voters (3, 5 or 7) by themselves. The other nodes begin as learners:
-    /// they are the spares.
+    /// Enables an autopilot that maintains 3, 5 or 7 voters. The other nodes start as learners.
     #[must_use]
     pub fn with_autopilot(mut self, wanted: Option<u64>) -> Setup {
         self.autopilot = wanted.map(Policy::demo);
@@ -319,8 +316,8 @@ impl Setup {
         self
     }
 
-    /// The node that a client asks when this one has not helped it. A recovered range has so many ids that
-    /// are gone that trying them all would use up its patience.
+    /// The node that a client tries next. Skips destroyed and lost replicas: a recovered range has
+    /// so many that trying them all would exceed the client's timeout.
     pub(crate) fn node_after(&self, node: u64) -> u64 {
         let next = node % self.nodes + 1;
         let mut all = (next..=self.nodes).chain(1..next);
@@ -338,15 +335,14 @@ impl Setup {
         }
     }
 
-    /// How long a node is silent after it heard its leader, voted or started; `None` without
-    /// leases.
+    /// The quiet period after a node hears its leader, votes or starts; `None` without leases.
     #[must_use]
     pub fn silence(&self) -> Option<Span> {
         let leases = self.switches.lease_reads;
         leases.then_some(self.timing.election_min)
     }
 
-    /// The configuration of a node's core. `seed` is drawn anew for every life of the node.
+    /// A core's configuration. Each incarnation gets a new `seed`.
     #[must_use]
     pub fn config(&self, node: u64, seed: u64) -> Config {
         Config {

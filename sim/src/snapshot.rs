@@ -10,7 +10,7 @@ use std::sync::Arc;
 pub(crate) struct Snapshot {
     pub meta: SnapshotMeta,
     pub bytes: Arc<[u8]>,
-    /// A byte has rotted. Only the simulator itself uses this; nodes verify the hash.
+    /// Whether corruption was injected. Only the simulator reads this; nodes verify the hash.
     pub rotten: bool,
 }
 
@@ -26,7 +26,7 @@ impl Snapshot {
         }
     }
 
-    /// The same with a rotten byte.
+    /// Returns a copy with one bit flipped.
     pub fn rotted(&self) -> Snapshot {
         let mut bytes = self.bytes.to_vec();
         let place = bytes.len() / 2;
@@ -57,7 +57,7 @@ impl Snapshot {
         snapshot.is_whole().then_some(snapshot)
     }
 
-    /// The state machine inside.
+    /// Decodes the store.
     pub fn load(&self) -> Result<Store, DecodeError> {
         Store::decode(&self.bytes)
     }

@@ -56,7 +56,7 @@ pub struct Span {
     pub condition: NodeCondition,
 }
 
-/// A moment worth a mark.
+/// A notable event on the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landmark {
     /// When, microseconds.
@@ -67,7 +67,7 @@ pub struct Landmark {
     pub kind: LandmarkKind,
     /// A short description.
     pub text: String,
-    /// For a fault: the intervention.
+    /// For a fault: the action.
     #[serde(default)]
     pub what: Option<Intervention>,
 }
@@ -114,7 +114,7 @@ impl Recorder {
         recorder
     }
 
-    /// The same up to an earlier world, for a branch that starts there.
+    /// A copy truncated to an earlier world, for a branch that starts there.
     pub fn until(&self, world: &impl Simulation) -> Recorder {
         let (time, position) = (world.now(), world.events());
         let mut copy = self.clone();
@@ -257,7 +257,7 @@ impl Recorder {
         timeline
     }
 
-    /// Bytes held, about.
+    /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
         let spans: usize = self
             .timeline

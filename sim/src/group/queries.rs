@@ -9,13 +9,13 @@ use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_wire::view::NodeCondition::{self, Up};
 
 impl Group {
-    /// Events played so far, interventions included.
+    /// The number of events processed, including actions.
     #[must_use]
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// The setup with what was changed since the start: nodes and timing.
+    /// The current setup, including added nodes and changed timeouts.
     #[must_use]
     pub fn setup(&self) -> &Setup {
         &self.setup
@@ -89,7 +89,7 @@ impl Group {
             .is_some_and(|client| client.current.is_none())
     }
 
-    /// The node that answered the last operation of a client; `None` if none did.
+    /// The node that responded to a client's last operation, or `None`.
     #[must_use]
     pub fn answered_by(&self, client: u64) -> Option<u64> {
         let last = self.client(client)?.done.back()?;
@@ -97,7 +97,7 @@ impl Group {
         answered.then_some(last.node)
     }
 
-    /// Whether the last operation of a client ended without an answer.
+    /// Whether a client's last operation failed or has an unknown outcome.
     #[must_use]
     pub fn last_was_unanswered(&self, client: u64) -> bool {
         let last = self.client(client).and_then(|client| client.done.back());
@@ -116,7 +116,7 @@ impl Group {
             && self.checks.open_tickets() == 0
     }
 
-    /// The change that the plain state machine made after so many others.
+    /// The reference model's change with this zero-based number.
     #[must_use]
     pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
         self.checks.model_change(number)
@@ -140,8 +140,8 @@ impl Group {
         self.client(client).map_or(0, |client| client.read_at)
     }
 
-    /// Whether the newest hand-over has turned away the write of a client. An older refusal proves nothing:
-    /// another attempt may have been executed since.
+    /// Whether the latest key migration rejected a client's write. An older rejection proves
+    /// nothing: another attempt may have been executed since.
     pub(crate) fn is_held(&self, client: u64) -> bool {
         let began = self.checks.hand_over_began();
         self.client(client)
@@ -155,7 +155,7 @@ impl Group {
         Some((&current.op, current.started))
     }
 
-    /// What a node's own clock shows at a moment of the world.
+    /// A node's local time at a simulation time.
     ///
     /// # Panics
     /// If there is no such node.
@@ -164,7 +164,7 @@ impl Group {
         self.nodes[node as usize - 1].time(at.0)
     }
 
-    /// The record so far; empty unless the world is recorded.
+    /// The recorded actions; empty unless recording is enabled.
     #[must_use]
     pub fn journal(&self) -> &[Act] {
         self.journal.as_deref().unwrap_or_default()
@@ -177,7 +177,7 @@ impl Group {
         nodes.map(NodeId)
     }
 
-    /// The same, as bits.
+    /// The running leaders as a bit set.
     pub(crate) fn leads(&self) -> u32 {
         let leads = self
             .nodes

@@ -62,13 +62,13 @@ impl<'a> GroupView<'a> {
         world
     }
 
-    /// The view for a screen; `now` is the time of the playhead.
+    /// The view for the web UI. `now` is the playhead time.
     #[must_use]
     pub fn view(self, now: u64) -> ClusterView {
         self.to_world().view(now)
     }
 
-    /// The first keys in the store of the node that has applied most.
+    /// Up to `most` keys from the node with the highest applied index.
     #[must_use]
     pub fn keys(&self, most: usize) -> Vec<String> {
         let newest = self.replicas().max_by_key(|node| node.applied());
@@ -80,7 +80,7 @@ impl<'a> GroupView<'a> {
         items.iter().map(text).collect()
     }
 
-    /// Hash over everything that determines the future; equal on every platform.
+    /// Hashes all state that affects future events. The result is platform-independent.
     #[must_use]
     pub fn hash(&self) -> u64 {
         let mut hasher = StableHasher::new();
@@ -96,7 +96,7 @@ impl<'a> GroupView<'a> {
             .iter()
             .for_each(|client| client.hash(&mut hasher));
         self.world.faults.hash(&mut hasher);
-        // Links hold hashes of runs in which nothing was set.
+        // Skip unchanged timing, so that the hashes in older run links stay valid.
         if self.setup.timing != self.first.timing {
             self.setup.timing.hash(&mut hasher);
         }
@@ -104,7 +104,7 @@ impl<'a> GroupView<'a> {
         hasher.finish()
     }
 
-    /// Approximate bytes of memory of another copy.
+    /// The approximate memory cost of a clone, in bytes.
     #[must_use]
     pub fn memory_estimate(&self) -> u64 {
         let nodes: u64 = self.replicas().map(|node| node.memory()).sum();
@@ -113,7 +113,8 @@ impl<'a> GroupView<'a> {
         nodes + clients + self.world.network.memory() + self.checks.memory() / 16 + 4_096
     }
 
-    /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in force.
+    /// Whether the undamaged nodes outside `down` are a quorum of every membership that may be in
+    /// effect.
     #[must_use]
     pub fn has_quorum_without(&self, down: &[u64]) -> bool {
         let is_unfit =
@@ -123,7 +124,7 @@ impl<'a> GroupView<'a> {
         survives_without(self.members_in_force(), lost, 0)
     }
 
-    /// Every membership that may be in force without a new request, except for those known only to
+    /// Every membership that may take effect without a new request, except for those known only to
     /// nodes that are down.
     pub(crate) fn members_in_force(self) -> impl Iterator<Item = &'a Members> {
         let rafts = self.replicas().filter_map(|node| node.raft());

@@ -1,23 +1,23 @@
-//! The entry of an [`Intervention::Propose`](super::Intervention::Propose), as one word.
+//! Text encoding for the entry of an [`Intervention::Propose`](super::Intervention::Propose).
 //!
-//! Most are maps of some kilobytes, and a link has room for only a few of those. But a map is nearly the same
-//! as the one that its node has applied, so the word has only the difference.
+//! Most entries are range maps of several kilobytes, and only a few would fit in a run link. A
+//! proposed map differs little from the node's applied map, so only the delta is encoded.
 
 use crate::recording::{seal, unseal};
 use raftwerk_core::Payload;
 use raftwerk_kv::{Command, Request, Store};
 
-/// Bytes of the settings, by their offset and their number, and then new ones.
+/// The offset and length of bytes to copy from the settings, followed by literal bytes.
 type Piece = (usize, usize, Vec<u8>);
 
-/// No word stands for a longer entry.
+/// Maximum size of a decoded entry.
 const LONGEST: usize = 1 << 20;
 
 fn settings_in(store: &Store) -> &[u8] {
     store.settings().map_or(&[], |(_, json)| json)
 }
 
-/// The word for an entry at a node with this store.
+/// Encodes an entry as a delta against the store's settings.
 pub fn word(entry: &[u8], store: &Store) -> String {
     let old = settings_in(store);
     let commas = (1..=old.len()).filter(|at| old[at - 1] == b',');
@@ -35,7 +35,8 @@ pub fn word(entry: &[u8], store: &Store) -> String {
     seal(postcard::to_allocvec(&pieces).expect("plain data"))
 }
 
-/// The entry, if a node with this store could have proposed it. With other settings its checksum is wrong.
+/// Decodes an entry, if a node with this store could have proposed it. Decoding against other
+/// settings fails the checksum.
 pub fn of_word(word: &str, store: &Store) -> Option<Payload> {
     let (old, mut entry) = (settings_in(store), Vec::new());
     for (offset, length, new) in postcard::from_bytes::<Vec<Piece>>(&unseal(word).ok()?).ok()? {

@@ -1,4 +1,4 @@
-//! Operations and interventions as sentences.
+//! Human-readable descriptions of operations and actions.
 
 use super::{Intervention, Op};
 use crate::text::t;
@@ -128,7 +128,7 @@ impl fmt::Display for Intervention {
 }
 
 impl Intervention {
-    /// What follows from it, unless the name makes that plain.
+    /// Explains the action's effect, unless its name already does.
     #[must_use]
     pub fn meaning(&self) -> Option<&'static str> {
         match self {

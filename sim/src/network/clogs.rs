@@ -1,10 +1,9 @@
 //! Clogged directions: a link holds back all messages for a while and then releases them at once,
 //! oldest first.
 //!
-//! Nothing is lost by it, but the released messages are outdated: appends, votes and answers of
-//! terms that are over, sent to a node that has long moved on. The buffer of a link is limited;
-//! messages beyond the limit are lost, as in a full socket buffer. If the direction is cut as well,
-//! its messages are lost on arrival.
+//! This delivers stale requests and responses from past terms. A link's buffer is limited; messages
+//! beyond the limit are lost, as in a full socket buffer. If the direction is cut as well, its
+//! messages are lost on arrival.
 
 use super::{Flight, Place};
 use std::collections::BTreeMap;
@@ -50,8 +49,8 @@ impl Clogs {
         all.map(|((from, to), held)| (*from, *to, held.as_slice()))
     }
 
-    /// Whether a message that would arrive now is held back. Without room for it, it is lost
-    /// instead: it arrives, marked.
+    /// Queues an arriving message and returns true if its link is clogged. If the buffer is full,
+    /// marks the message as lost instead.
     pub fn holds_back(&mut self, flight: &mut Flight, ends: (Place, Place)) -> bool {
         let (Place::Node(from), Place::Node(to)) = ends else {
             return false;

@@ -19,7 +19,7 @@ pub(crate) enum Content {
     Peer(Message),
     /// A chunk of a snapshot, between nodes.
     Chunk(Box<Chunk>),
-    /// The answer to a chunk.
+    /// A chunk acknowledgement.
     ChunkAck(ChunkAck),
     /// From a client to a node.
     Request(ClientRequest),
@@ -76,16 +76,16 @@ pub(crate) struct Reply {
 /// The result of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ReplyBody {
-    /// Committed as this entry, with this answer.
+    /// Committed as this entry, with this response.
     Done { id: LogId, answer: Answer },
-    /// Read from a state that covers everything up to `applied`, at the read point `point`.
+    /// Served from the state at `applied`, with read index `point`.
     Read {
         item: Option<KeyValue>,
         point: u64,
         applied: u64,
         age: Option<u64>,
     },
-    /// Refused.
+    /// Rejected.
     Refused(Refusal),
     /// Certainly not executed, now or later.
     Lost,

@@ -1,9 +1,9 @@
-//! A message on the way.
+//! In-flight messages.
 
 use super::{Content, Place};
 use raftwerk_core::{Body, Message};
 
-/// A message on the way.
+/// A message in flight.
 #[derive(Clone, Debug)]
 pub(crate) struct Flight {
     pub id: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Flight {
 pub(super) const HELD: u64 = 0;
 
 impl Flight {
-    /// Whether it is held on the way until somebody releases it.
+    /// Whether the message is held until explicitly released.
     pub fn is_held(&self) -> bool {
         self.seq == HELD
     }
@@ -35,8 +35,8 @@ impl Flight {
     }
 }
 
-/// A message that a node with the same name in another cluster might send at the same time. Terms
-/// and votes of that cluster are independent.
+/// A message that a node with the same ID in another cluster might send at the same time. Terms and
+/// votes of that cluster are independent.
 pub(super) fn stray(message: &Message, ahead: u64) -> Message {
     let mut stray = message.clone();
     stray.cluster.0 ^= 1;

@@ -1,22 +1,22 @@
-//! How messages travel between nodes, where a person has set it.
+//! User overrides of the link quality between nodes.
 
 use super::Place;
 use crate::setup::NetworkModel;
 use raftwerk_wire::view::LinkQuality;
 use std::collections::BTreeMap;
 
-/// What was set; empty at the start of a run.
+/// The overrides; empty at the start of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Qualities {
-    /// Of every link without one of its own.
+    /// Applies to every link without its own override.
     all: Option<LinkQuality>,
-    /// Of single links, by their ends, the lower id first.
+    /// Per-link overrides, keyed by (lower ID, higher ID).
     own: BTreeMap<(u64, u64), LinkQuality>,
 }
 
 impl Qualities {
-    /// Sets the quality of a link, or of all others; `None` takes it back, and without a link
-    /// everything.
+    /// Overrides one link, or the default if `link` is `None`. A `quality` of `None` removes the
+    /// link's override or, without a link, all overrides.
     pub fn set(&mut self, link: Option<(u64, u64)>, quality: Option<LinkQuality>) {
         match (link.map(ends), quality) {
             (None, None) => *self = Qualities::default(),
@@ -35,8 +35,7 @@ impl Qualities {
         self.all.is_none() && self.own.is_empty()
     }
 
-    /// The model of the run with what is set for these two places. Links of clients stay as they
-    /// are.
+    /// Applies the overrides for a link to `model`. Client links are unaffected.
     pub fn apply(&self, model: NetworkModel, from: Place, to: Place) -> NetworkModel {
         let (Place::Node(from), Place::Node(to)) = (from, to) else {
             return model;
@@ -54,12 +53,12 @@ impl Qualities {
         }
     }
 
-    /// The quality of all links without one of their own, where it is set.
+    /// The default override, if any.
     pub fn all(&self) -> Option<LinkQuality> {
         self.all
     }
 
-    /// The links that have a quality of their own.
+    /// The per-link overrides.
     pub fn own(&self) -> Vec<((u64, u64), LinkQuality)> {
         let own = self.own.iter();
         own.map(|(link, quality)| (*link, *quality)).collect()

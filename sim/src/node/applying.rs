@@ -1,4 +1,4 @@
-//! The pace of the state machine: it applies entries in batches that take time, and loads snapshots.
+//! Simulates apply latency: the state machine applies batches and loads snapshots over time.
 
 use super::{Node, NodeMut, NodeRef};
 use crate::node_events::NodeEvent;
@@ -14,23 +14,23 @@ impl Node {
         self.apply_at
     }
 
-    /// The core hands out a snapshot that is in force on disk. False if it is not there.
+    /// Queues the active snapshot for loading. Returns false if it is missing or corrupt.
     pub fn hand_out_snapshot(&mut self, meta: &SnapshotMeta) -> bool {
         let snapshot = self.disk.snapshot();
         self.loading = snapshot.filter(|one| one.meta == *meta).cloned();
-        // It may have rotted after it was received.
+        // It may have been corrupted after it was received.
         self.spoiled |= self.loading.take_if(|one| !one.is_whole()).is_some();
         self.loading.is_some()
     }
 }
 
 impl NodeRef<'_> {
-    /// The last entry applied in this life.
+    /// The last index applied in this incarnation.
     pub fn applied(&self) -> u64 {
         self.replica().map_or(0, |one| one.applied().0)
     }
 
-    /// The last entry that the core has handed out in this life.
+    /// The last index that the core has emitted for applying in this incarnation.
     pub fn given(&self) -> u64 {
         self.replica().map_or(0, |one| one.applicable().0)
     }
@@ -62,7 +62,7 @@ impl NodeMut<'_> {
         takes == 0
     }
 
-    /// The batch is done.
+    /// Completes the current batch or snapshot load.
     pub fn apply(&mut self, now: u64) {
         #[cfg(feature = "sabotage")]
         let _mutant = self.careless.map(crate::HostRule::activate);
@@ -80,7 +80,7 @@ impl NodeMut<'_> {
             // Otherwise the snapshot to install is missing, which a check has reported.
             if !replica.is_installing() {
                 process.step(now, host.group, Step::Apply(to), &mut host);
-                // What the host has put off belongs to the next batch.
+                // Entries that the host deferred belong to the next batch.
                 if host.is_executing() {
                     self.applying = self.view().applied();
                 }

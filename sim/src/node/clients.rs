@@ -16,7 +16,7 @@ use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
 
-/// Most waiting client attempts of a node; more are refused as overload.
+/// Maximum number of pending client attempts per node. More are rejected as overload.
 const MAX_WAITING: usize = 1_024;
 
 /// A client's attempt that waits for its reply.
@@ -28,11 +28,11 @@ pub(crate) struct Attempt {
     key: Option<Payload>,
 }
 
-/// Who waits for a reply of a node.
+/// The recipient of a node's reply.
 #[derive(Clone, Debug)]
 pub(crate) enum Caller {
     Client(Attempt),
-    /// The call of a laboratory, whose client waits until this time of the node.
+    /// A lab workload's call, with its deadline in the node's local time.
     Laboratory {
         group: usize,
         number: u64,
@@ -42,9 +42,9 @@ pub(crate) enum Caller {
     Forwarded(RequestId),
     /// The numbered call of a [`Platform`](crate::Platform).
     Platform(u64),
-    /// The request with this number of a cluster's operator.
+    /// A numbered request from the cluster's operator.
     Operator(u64),
-    /// Whoever has told a machine to leave its cluster.
+    /// A decommission request.
     Leaver,
     /// The replies to admin requests are not delivered.
     Nobody,
@@ -56,11 +56,11 @@ impl node::Caller for Caller {
     }
 }
 
-/// What a server runs, and one of its replicas.
+/// The server's node and replica types.
 pub(crate) type Process = machine::Node<Caller>;
 pub(crate) type SimReplica = Replica<Recipient>;
 
-/// The node around a replica.
+/// A replica's `Host` implementation, which reports to the checks.
 pub(crate) struct CheckedHost<'a> {
     node: u64,
     /// The group of the replica in its process.
@@ -225,7 +225,7 @@ impl NodeMut<'_> {
         let is_driven = self.machine.is_driven;
         let (process, mut host) = self.hosted()?;
         process.handle(now, Input::Call(Call::direct(host.group, request), caller));
-        // A classic run has no process turns that would take the resulting output.
+        // A classic run has no process loop to consume the resulting output.
         while !is_driven && process.poll().is_some() {}
         process.step(now, host.group, Step::Queued, &mut host);
         Some(())
@@ -311,7 +311,7 @@ impl NodeMut<'_> {
 }
 
 impl NodeRef<'_> {
-    /// Hashes the clients that wait. Links hold hashes of runs, so this form must not change.
+    /// Hashes the waiting clients. Run links store this hash, so its form must not change.
     pub(super) fn hash_waiting(&self, to: &mut impl Hasher) {
         let clients = || {
             let all = self.replica().into_iter().flat_map(Replica::waiting);

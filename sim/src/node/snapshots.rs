@@ -1,10 +1,10 @@
 //! Snapshots at a host: taking, sending and receiving them (paper 7, thesis 5.1).
 //!
-//! The bytes travel in chunks, one at a time per stream. Each answer says how much the receiver
-//! has. So a stream that restarts, after a break or from another sender, continues where the last
-//! one stopped (trap S7). A complete snapshot is verified and staged on disk before the core learns
-//! of it. A crash leaves a whole file or none; a partly received one is continued, and dropped at
-//! the end if its hash is wrong. Sending is in `sending`.
+//! The bytes travel in chunks, one at a time per stream. Each acknowledgement says how much the
+//! receiver has. So a stream that restarts, after a break or from another sender, continues where
+//! the last one stopped (pitfall S7). A complete snapshot is verified and staged on disk before the
+//! core learns of it. A crash leaves a whole file or none; a partly received one is continued, and
+//! dropped at the end if its hash is wrong. Sending is in `sending`.
 
 mod sending;
 
@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// The snapshots that a host is working on.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Snapshots {
-    /// Being written, and when that is done.
+    /// The snapshot being written, and its completion time.
     taking: Option<(Arc<Snapshot>, u64)>,
     outgoing: Vec<Outgoing>,
     incoming: Option<Incoming>,
@@ -67,8 +67,8 @@ impl Snapshots {
         }
     }
 
-    /// A crash. A file that was being written or synced exists completely or not at all; of a
-    /// partly received one some may be left, perhaps with a torn end.
+    /// Simulates a crash. A file being written or synced survives completely or not at all. A
+    /// partly received snapshot may leave a prefix, possibly with a torn end.
     pub fn crash(&mut self, disk: &mut Disk, model: &DiskModel, luck: &mut Stream) {
         let old = std::mem::replace(self, Snapshots::new(self.pace));
         let mut survives = || luck.chance(model.keep_per_million) && luck.below(2) == 0;
@@ -82,12 +82,12 @@ impl Snapshots {
         self.incoming = incoming.map(|incoming| incoming.torn(model, luck));
     }
 
-    /// The random stream, to continue it in the next life.
+    /// The random stream, for the next incarnation to continue.
     pub fn pace(&self) -> Stream {
         self.pace
     }
 
-    /// The own snapshot and the received one that are complete, but not on disk yet.
+    /// The local and the received snapshot that are complete but not yet durable.
     pub fn unsynced(&self) -> (Option<&Arc<Snapshot>>, Option<&Arc<Snapshot>>) {
         let own = self.taking.as_ref().map(|(snapshot, _)| snapshot);
         (own, self.syncing.as_ref().map(|one| &one.snapshot))
@@ -109,8 +109,7 @@ impl Snapshots {
         again.min().unwrap_or(NEVER)
     }
 
-    /// Stores the bytes of a chunk. Returns how much is here now; `None` if the chunk needs no
-    /// answer.
+    /// Stores a chunk and returns the total bytes received, or `None` if no response is due.
     fn receive(&mut self, from: u64, chunk: &Chunk, now: u64, setup: &Setup) -> Option<u64> {
         let (lane, meta) = (chunk.lane, &chunk.meta);
         let syncing = self.syncing.as_mut();
@@ -152,7 +151,7 @@ impl Snapshots {
 }
 
 impl Incoming {
-    /// What a crash leaves of it.
+    /// The part of the transfer that survives a crash.
     fn torn(mut self, model: &DiskModel, luck: &mut Stream) -> Incoming {
         let kept = luck.below(self.bytes.len() as u64 + 1) as usize;
         self.bytes.truncate(kept);
@@ -207,7 +206,7 @@ impl NodeMut<'_> {
             staged,
         };
         if commit.is_some_and(|commit| meta.last.index <= commit) {
-            // It is no longer needed; the core answers the leader.
+            // The snapshot is no longer needed. The core responds to the leader.
             let (answer, staged) = (Some(got(meta.bytes, true)), None);
             return ChunkOutcome { answer, staged };
         }

@@ -1,25 +1,25 @@
-//! A host that bounds its turns as the server does, and measures whether the bound holds.
+//! Limits the work per loop iteration as the server does, and checks that the limit holds.
 //!
-//! A turn is one batch of the state machine. A command that is executed aside takes a batch of its own.
+//! An iteration applies one batch. A command executed in the background takes its own batch.
 
 use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_node::apply_budget::{ApplyBudget, Execution};
 
-/// So few keys that the small commands of a storm fill a turn, or fit in none.
+/// Low enough that the simulator's small commands can fill or exceed an iteration's budget.
 const KEYS_IN_A_TURN: u64 = 8;
 
-/// See the module.
+/// The apply budget and the work measured against it.
 #[derive(Clone, Debug)]
 pub(crate) struct Turns {
     turn: ApplyBudget,
-    /// The entry that is being executed aside.
+    /// The entry being executed in the background.
     aside: Option<u64>,
-    /// The changes that this turn has made or compacted.
+    /// The number of changes made or compacted in this iteration.
     work: u64,
 }
 
 impl Turns {
-    /// One seed in sixteen has them, since measuring is slow.
+    /// Enabled for one seed in sixteen, since measuring is slow.
     pub fn of(setup: &crate::Setup) -> Option<Turns> {
         let turn = ApplyBudget::new(KEYS_IN_A_TURN);
         (setup.seed % 16 == 6).then_some(Turns {
@@ -47,12 +47,12 @@ impl Turns {
         self.aside.is_some() || self.turn.is_over()
     }
 
-    /// A snapshot has overtaken what was waiting.
+    /// Drops the background entry after a snapshot has superseded it.
     pub fn forget(&mut self) {
         self.aside = None;
     }
 
-    /// Counts by what happens to the history, not by what the store has predicted.
+    /// Executes an entry. Work is measured from the MVCC history, not from the store's estimate.
     pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
         let before = kept_changes(store);
         let answer = store.apply_decoded(index, 0, entry);
@@ -64,7 +64,7 @@ impl Turns {
         answer
     }
 
-    /// The work of this turn, if that is too much.
+    /// This iteration's work, if it exceeds the budget.
     pub fn excess(&self) -> Option<u64> {
         (self.work > KEYS_IN_A_TURN).then_some(self.work)
     }

@@ -1,9 +1,11 @@
-//! What must hold across groups, beside the checks of each world.
+//! Invariants across groups, in addition to each group's own checks.
 //!
-//! Always: an acknowledged write is in the group to which the newest map sends its readers, no voter is
-//! destroyed before its range is retired, and no range is steered by a map that has long been replaced
-//! (`world::process`). At rest: every hand-over has ended, every replica has every acknowledged write, those of
-//! retired ranges are destroyed, and placement has reached its goals.
+//! Always: an acknowledged write is in the group that the latest map routes its key to, no voter is
+//! destroyed before its range is retired, and no range is reconciled against a long-outdated map
+//! (`world::process`).
+//!
+//! Once the cluster is idle: every key migration has ended, every replica has every acknowledged
+//! write, retired ranges have no replicas, and placement has converged.
 
 use super::writers::Receipt;
 use super::{Cluster, Event, FLOOR, Member};
@@ -74,7 +76,7 @@ impl Cluster {
             && view.decide(Some(FLOOR)).is_none()
     }
 
-    /// Heals the cluster, lets it come to rest, writes to every range, and checks everything.
+    /// Heals the cluster, waits until it is idle, writes to every range, and checks everything.
     ///
     /// # Errors
     /// The violation.
@@ -113,7 +115,7 @@ impl Cluster {
         self.check_placement()
     }
 
-    /// Plays until a condition holds.
+    /// Runs until a condition holds.
     ///
     /// # Errors
     /// The violation, or `otherwise` if the condition does not hold within a simulated minute.
@@ -131,7 +133,8 @@ impl Cluster {
         }
     }
 
-    /// Whether every node knows of all hand-overs, and has destroyed its replicas of retired ranges.
+    /// Whether every node knows of all key migrations, and has destroyed its replicas of retired
+    /// ranges.
     fn has_retired_all(&self) -> bool {
         let map = self.map();
         let knows = |(node, _)| {

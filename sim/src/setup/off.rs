@@ -1,4 +1,4 @@
-//! Describes the rules that a run switches off, for the person who opens it.
+//! Describes a run's active mutant for the web UI.
 
 use super::Setup;
 

@@ -15,7 +15,7 @@ pub struct FaultPlan {
     pub lasts_max: u64,
     /// Most nodes crashed or frozen at once; also, most disks that hang at once.
     pub most_down: u64,
-    /// How many of a million faults of a single node target a leader.
+    /// The rate of single-node faults that target the leader.
     pub aim_per_million: u32,
     /// Weight of crashes; unsynced writes are lost, or most of them (see [`DiskModel`]).
     pub crash: u32,
@@ -25,7 +25,7 @@ pub struct FaultPlan {
     pub cut_one_way: u32,
     /// Weight of cutting both directions between two nodes.
     pub cut_both_ways: u32,
-    /// Weight of cutting everything around one node.
+    /// Weight of isolating one node.
     pub isolate: u32,
     /// Weight of splitting the nodes into two groups.
     pub partition: u32,
@@ -39,7 +39,7 @@ pub struct FaultPlan {
     pub stall_min: u64,
     /// Longest time a disk hangs, microseconds.
     pub stall_max: u64,
-    /// Shortest time until another disk fails a write, microseconds. Its node stops for good and is
+    /// Shortest time until another disk fails a write, microseconds. Its node fences itself and is
     /// restarted as after a crash.
     #[serde(default)]
     pub fail_pause_min: u64,
@@ -49,10 +49,10 @@ pub struct FaultPlan {
     /// Requests to leaders.
     #[serde(default)]
     pub churn: Churn,
-    /// How wrong clocks run.
+    /// Clock drift and jumps.
     #[serde(default)]
     pub clocks: Clocks,
-    /// Storms of restarts and of transfers.
+    /// Bursts of restarts and leadership transfers.
     #[serde(default)]
     pub bursts: Bursts,
     /// Shortest time until another disk runs low on space, microseconds.
@@ -61,26 +61,26 @@ pub struct FaultPlan {
     /// Longest time until another disk runs low on space, microseconds; 0: none does.
     #[serde(default)]
     pub fill_pause_max: u64,
-    /// Most bytes left for the log then; below [`SPACE_RESERVE`] a node refuses client writes.
+    /// Maximum free bytes on such a disk. Below [`SPACE_RESERVE`] a node rejects client writes.
     #[serde(default)]
     pub fill_left_max: u64,
-    /// The node that dies for good: it is restarted only when everything is healed; 0: none.
+    /// The node that fails permanently, until full healing; 0 for none.
     #[serde(default)]
     pub gone: u64,
-    /// When it dies, microseconds.
+    /// The time of the permanent failure, microseconds.
     #[serde(default)]
     pub gone_at: u64,
     /// Links that clog.
     #[serde(default)]
     pub clogs: Clogs,
-    /// Disks that damage what they hold.
+    /// Disk corruption.
     #[serde(default)]
     pub rots: Rots,
     /// The node whose disk is wiped; its machine returns as a newcomer, see
     /// [`Setup::newcomers`](super::Setup::newcomers); 0: none.
     #[serde(default)]
     pub wiped: u64,
-    /// When, microseconds; later if the cluster could not survive it then.
+    /// The time of the wipe, microseconds. It is postponed until the cluster can tolerate it.
     #[serde(default)]
     pub wiped_at: u64,
 }
@@ -101,58 +101,58 @@ pub struct Churn {
     pub many: u32,
 }
 
-/// Bytes of the disk that are reserved for writes that a node cannot refuse (trap D7).
+/// Bytes of the disk that are reserved for writes that a node cannot reject (pitfall D7).
 pub const SPACE_RESERVE: u64 = 2_000;
 
-/// Storms of one kind: crashes and restarts, or requests for a transfer, in quick succession.
+/// Bursts of restarts or leadership transfer requests in quick succession.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bursts {
-    /// Shortest time between two storms, microseconds.
+    /// Shortest time between two bursts, microseconds.
     pub pause_min: u64,
-    /// Longest time between two storms, microseconds; 0: there are none.
+    /// Longest time between two bursts, microseconds; 0: there are none.
     pub pause_max: u64,
-    /// Longest time between two events of a storm, and longest time a node is down, microseconds.
+    /// Longest time between two events of a burst, and longest time a node is down, microseconds.
     pub gap_max: u64,
-    /// Most events of a storm.
+    /// Maximum number of events in a burst.
     pub most: u64,
-    /// Weight of storms of restarts.
+    /// Weight of restart bursts.
     pub restart: u32,
-    /// Weight of storms of transfers.
+    /// Weight of leadership transfer bursts.
     pub transfer: u32,
 }
 
 impl Bursts {
-    /// Whether there are storms of one kind at all.
+    /// Whether bursts are enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0 && (self.restart > 0 || self.transfer > 0)
     }
 }
 
-/// Disks that damage their log. Weights are relative to each other.
+/// Disk corruption. Weights are relative to each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rots {
-    /// Shortest time between two damages, microseconds.
+    /// Shortest time between two corruptions, microseconds.
     pub pause_min: u64,
-    /// Longest time between two damages, microseconds; 0: there are none.
+    /// Longest time between two corruptions, microseconds; 0: there are none.
     pub pause_max: u64,
-    /// Weight of records that rot in their place.
+    /// Weight of bit rot in a log record.
     pub rot: u32,
-    /// Weight of writes that land in another's place.
+    /// Weight of misdirected writes.
     pub misdirected: u32,
-    /// Weight of writes that never happen.
+    /// Weight of lost writes.
     pub lost: u32,
-    /// Weight of rotting terms and votes. Each needs a newcomer, see
+    /// Weight of hard state corruptions. Each needs a newcomer, see
     /// [`Setup::newcomers`](super::Setup::newcomers).
     #[serde(default)]
     pub vote: u32,
-    /// Weight of snapshots that rot.
+    /// Weight of snapshot corruptions.
     #[serde(default)]
     pub snapshot: u32,
 }
 
 impl Rots {
-    /// Whether there is any damage.
+    /// Whether corruption is enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0
@@ -171,13 +171,13 @@ impl Rots {
 /// Links that hold back all messages of one direction and then release them at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clogs {
-    /// Shortest time until another one clogs, microseconds.
+    /// Shortest time between two clogs, microseconds.
     pub pause_min: u64,
-    /// Longest time until another one clogs, microseconds; 0: none does.
+    /// Longest time between two clogs, microseconds; 0 disables them.
     pub pause_max: u64,
-    /// Shortest time that one is clogged, microseconds.
+    /// Shortest duration of a clog, microseconds.
     pub lasts_min: u64,
-    /// Longest time that one is clogged, microseconds.
+    /// Longest duration of a clog, microseconds.
     pub lasts_max: u64,
 }
 
@@ -189,21 +189,21 @@ impl Clogs {
     }
 }
 
-/// How wrong the nodes' clocks run; when all faults end, they run right again.
+/// Clock drift and jumps. Healing restores the nominal rate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clocks {
     /// Shortest time between two changes of a clock, microseconds.
     pub pause_min: u64,
-    /// Longest time between two changes of a clock, microseconds; 0: all clocks run right.
+    /// Longest time between two changes of a clock, microseconds; 0 disables clock faults.
     pub pause_max: u64,
-    /// How far a clock may deviate from the right rate, either way, in parts per million.
+    /// Maximum drift in either direction, in parts per million.
     pub drift_ppm: u32,
     /// How far a clock may jump forward, microseconds; 0: none does.
     pub jump_max: u64,
 }
 
 impl Clocks {
-    /// Whether any clock runs wrong.
+    /// Whether clock faults are enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0

@@ -11,9 +11,9 @@ pub struct SnapshotModel {
     pub take_max: u64,
     /// Bytes in one message.
     pub chunk_bytes: u64,
-    /// A chunk without an answer is sent again after this long, microseconds.
+    /// The timeout for resending an unacknowledged chunk, microseconds.
     pub resend: u64,
-    /// After this many unanswered attempts in a row the sender gives up.
+    /// The number of consecutive resends after which the sender gives up.
     pub tries: u32,
 }
 

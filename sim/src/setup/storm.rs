@@ -1,11 +1,11 @@
-//! The setup of a storm, drawn from the seed.
+//! Draws the setup of a random simulation run from its seed.
 //!
 //! | file      | what it draws                                                           |
 //! |-----------|-------------------------------------------------------------------------|
-//! | `basics`  | sizes, network, disks, clients, the faults of all storms, limits, rules |
-//! | `hosts`   | what crashes leave, hanging disks, state machines, snapshots            |
-//! | `members` | requests to leaders, the autopilot, a node that dies for good           |
-//! | `classes` | the classes of faults with their own plans                              |
+//! | `basics`  | sizes, network, disks, clients, basic faults, limits, optional rules    |
+//! | `hosts`   | crash behavior, disk stalls, apply latency, snapshots                   |
+//! | `members` | admin requests, the autopilot, a permanent node failure                 |
+//! | `classes` | the fault classes with their own schedules                              |
 
 mod basics;
 mod classes;
@@ -15,9 +15,8 @@ mod members;
 use super::Setup;
 use crate::rng::{Purpose, Stream};
 
-/// The random streams of a storm. Features that were added later have their own streams, so that
-/// older seeds keep their meaning; those that share a stream draw in the order given here. A new
-/// class takes the next number.
+/// The random streams for drawing a setup. Give each new feature the next stream number, so that
+/// existing seeds keep their meaning. Features that share a stream draw in the order listed.
 struct Streams {
     /// Everything in `basics`, from network delays to optional rules.
     basics: Stream,
@@ -27,7 +26,7 @@ struct Streams {
     requests: Stream,
     /// Quorum reads, lease reads, and whether there are leases.
     reads: Stream,
-    /// The autopilot, and the node that dies for good.
+    /// The autopilot and the permanent node failure.
     pilot: Stream,
     /// How clocks run.
     clocks: Stream,
@@ -35,13 +34,13 @@ struct Streams {
     bursts: Stream,
     /// The node whose disk is wiped.
     wipe: Stream,
-    /// Damage to logs.
+    /// Log corruption.
     rots: Stream,
     /// Links that clog.
     clogs: Stream,
     /// Whether a crash leaves later writes without earlier ones.
     holes: Stream,
-    /// Damage to disks apart from their logs.
+    /// Hard state and snapshot corruption.
     other_rots: Stream,
     /// How often snapshots are taken, and how they are sent.
     snapshots: Stream,
@@ -69,9 +68,9 @@ impl Streams {
 }
 
 impl Setup {
-    /// A world to break. The seed draws its size, which classes of faults are on, how often they
-    /// strike, and what the clients do (swarm testing: a run with few kinds of faults goes deeper
-    /// into each than a run with all of them).
+    /// A random setup. The seed selects the cluster size, the enabled fault classes, their rates
+    /// and the workload. This is swarm testing: a run with few fault classes explores each more
+    /// deeply than a run with all of them.
     #[must_use]
     pub fn storm(seed: u64) -> Setup {
         let mut from = Streams::of(seed);
@@ -93,7 +92,7 @@ impl Setup {
     }
 }
 
-/// A rate per million, up to `most`; above 0 only in one of `one_in` storms.
+/// A rate per million, up to `most`; above 0 only in one of `one_in` runs.
 fn rate(draw: &mut Stream, one_in: u64, most: u32) -> u32 {
     let rate = draw.between(1, u64::from(most) + 1);
     if draw.below(one_in) == 0 {

@@ -1,9 +1,9 @@
-//! Validates a setup. Anyone can write a link with one, and a valid setup must be playable, so
-//! every number has a limit.
+//! Validates a setup. Run links are untrusted and every valid setup must be runnable, so every
+//! number has a limit.
 
 use super::{MAX_CLIENTS, MAX_NODES, MILLION, Setup};
 
-/// Most syncs a disk can lie about.
+/// Maximum number of fsyncs in a disk's volatile cache.
 const MAX_LIES: u32 = 64;
 /// Most entries that are applied at once.
 const MAX_BATCH: u64 = 1_000_000;

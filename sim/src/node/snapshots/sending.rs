@@ -1,8 +1,9 @@
-//! Sending a snapshot: one chunk after the other, each after the previous one was answered.
+//! Sends a snapshot in chunks, waiting for each acknowledgement.
 //!
-//! A file can rot (trap D3). So a sender verifies the hash whenever a stream starts. A rotten
-//! snapshot is not sent; the node still has its state and takes another one. If bytes rot on the
-//! way, the receiver drops them and asks from the start, where the sender verifies again.
+//! A snapshot file can be corrupt (pitfall D3), so the sender verifies its hash whenever a stream
+//! starts. On a mismatch the node takes a new snapshot instead of sending it. If corruption occurs
+//! mid-transfer, the receiver discards the bytes and restarts from offset 0, where the sender
+//! verifies the hash again.
 
 use crate::faults::Class;
 use crate::network::{Chunk, ChunkAck};
@@ -15,13 +16,13 @@ use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
 use raftwerk_node::Input;
 use std::sync::Arc;
 
-/// A snapshot on its way to a peer.
+/// A snapshot transfer to a peer.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Outgoing {
     to: u64,
     lane: Lane,
     snapshot: Arc<Snapshot>,
-    /// How much the peer has, by its last answer.
+    /// The number of bytes that the peer has acknowledged.
     upto: u64,
     /// How often the next chunk was sent, and when it is sent again.
     tries: u32,
@@ -39,14 +40,14 @@ pub(crate) enum Sending {
 /// The result of starting a stream.
 pub(crate) enum StreamStart {
     Chunk(Chunk),
-    /// The snapshot has rotted: the stream ends without a message.
+    /// The snapshot is corrupt, so nothing is sent.
     Rotten,
     /// There is no such snapshot.
     Missing,
 }
 
 impl Outgoing {
-    /// Whether the snapshot is intact.
+    /// Whether the snapshot may be sent. The hash is verified only at offset 0.
     fn is_good(&self) -> bool {
         self.upto > 0 || self.snapshot.is_whole()
     }
@@ -91,7 +92,7 @@ impl NodeMut<'_> {
         let opened = if outgoing.is_good() {
             StreamStart::Chunk(outgoing.chunk(now, model))
         } else {
-            // To the core it looks as if the peer had not answered for a while.
+            // To the core this looks like an unresponsive peer.
             outgoing.again = now + model.resend;
             self.input(now, Input::SnapshotDamaged);
             StreamStart::Rotten
@@ -114,7 +115,7 @@ impl NodeMut<'_> {
         Sending::End(lane, Streamed::Failed)
     }
 
-    /// A peer answered how much it has.
+    /// Handles a chunk acknowledgement.
     pub fn hear_got(
         &mut self,
         now: u64,
@@ -138,8 +139,7 @@ impl NodeMut<'_> {
         Some(self.send_on(place, now, model))
     }
 
-    /// A chunk was not answered: it is sent again, or the stream is abandoned. Also returns the
-    /// peer.
+    /// Resends an unacknowledged chunk, or abandons the stream. Also returns the peer.
     pub fn resend(&mut self, now: u64, model: &SnapshotModel) -> Option<(u64, Sending)> {
         let outgoing = &mut self.snapshots.outgoing;
         let place = outgoing.iter().position(|one| one.again <= now)?;
@@ -165,7 +165,7 @@ impl NodeMut<'_> {
 }
 
 impl Node {
-    /// A byte of the snapshot rots, also in the copy that is being sent.
+    /// Corrupts a byte of the snapshot, including any copy being sent.
     pub fn rot_snapshot(&mut self) {
         self.disk.rot_snapshot();
         let rotten = self.disk.snapshot().filter(|one| one.rotten);

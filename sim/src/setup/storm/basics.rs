@@ -1,12 +1,12 @@
-//! What every storm draws first: its size, network, disks, clients, the faults of all storms,
-//! limits and optional rules.
+//! The first draws of every random setup: size, network, disks, clients, basic faults, limits and
+//! optional rules.
 
 use super::rate;
 use crate::rng::Stream;
 use crate::setup::{DiskModel, FaultPlan, NetworkModel, Patience, Setup, Workload};
 use raftwerk_core::{Limits, Switches};
 
-/// Draws all of it, in this order.
+/// Draws the basic settings. Changing the order changes every seed's run.
 pub(super) fn draw(draw: &mut Stream, setup: &mut Setup) {
     setup.network = network(draw);
     setup.disk = disk(draw);
@@ -23,7 +23,7 @@ pub(super) fn draw(draw: &mut Stream, setup: &mut Setup) {
     setup.switches = switches(draw);
 }
 
-/// Quorum reads and lease reads, and in half of all storms leases.
+/// Draws the weights of quorum and lease reads, and enables leases in half of all runs.
 pub(super) fn reads(draw: &mut Stream, setup: &mut Setup) {
     setup.workload.read_quorum = (draw.below(2) * draw.between(1, 6)) as u32;
     setup.workload.read_lease = draw.below(7) as u32;

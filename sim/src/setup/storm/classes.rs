@@ -1,10 +1,10 @@
-//! The classes of faults with their own plans. Each has its own random stream, so that a new class
-//! moves no other.
+//! Fault classes with their own schedules. Each has its own random stream, so that adding a class
+//! does not shift the others.
 
 use crate::rng::Stream;
 use crate::setup::{Bursts, Clocks, Clogs, FaultPlan, Rots, SPACE_RESERVE, Setup};
 
-/// In one storm of three every clock has its own rate. Leases are configured for the largest
+/// In a third of all runs, every clock has its own rate. Leases are configured for the largest
 /// difference; without leases, clocks run at any rate and jump.
 pub(super) fn clocks(draw: &mut Stream, setup: &mut Setup) {
     let leases = setup.switches.lease_reads;
@@ -28,7 +28,7 @@ pub(super) fn clocks(draw: &mut Stream, setup: &mut Setup) {
     };
 }
 
-/// In one storm of three links clog, for less than an election timeout or for many of them.
+/// In a third of all runs, links clog, for less than an election timeout or for many of them.
 pub(super) fn clogs(draw: &mut Stream) -> Clogs {
     let on = draw.below(3) == 0;
     let pause_min = draw.between(20_000, 1_000_000);
@@ -42,7 +42,7 @@ pub(super) fn clogs(draw: &mut Stream) -> Clogs {
     if on { clogs } else { Clogs::default() }
 }
 
-/// In one storm of four disks damage their content, as far as the cluster survives it (`atlas`).
+/// In a quarter of all runs, disks corrupt data, within the limits set by `atlas`.
 pub(super) fn rots(draw: &mut Stream, other: &mut Stream, faults: &mut FaultPlan) {
     let on = draw.below(4) == 0;
     let pause_min = draw.between(20_000, 1_000_000);
@@ -63,7 +63,7 @@ pub(super) fn rots(draw: &mut Stream, other: &mut Stream, faults: &mut FaultPlan
     }
 }
 
-/// In one storm of four a disk is wiped, when the cluster survives it (`atlas`).
+/// In a quarter of all runs, a disk is wiped once the cluster can tolerate it (`atlas`).
 pub(super) fn wipe(draw: &mut Stream, setup: &mut Setup) {
     if draw.below(4) == 0 {
         setup.faults.wiped = draw.within(1, setup.nodes - setup.learners);
@@ -71,8 +71,7 @@ pub(super) fn wipe(draw: &mut Stream, setup: &mut Setup) {
     }
 }
 
-/// In one storm of four nodes restart, or leaders are asked to transfer leadership, in quick
-/// succession; in one of four disks run low on space.
+/// Enables fault bursts and low disk space, each in a quarter of all runs.
 pub(super) fn bursts(draw: &mut Stream, faults: &mut FaultPlan) {
     let on = draw.below(4) == 0;
     let pause_min = draw.between(300_000, 3_000_000);

@@ -1,11 +1,10 @@
-//! Random disks and processes of a storm: what crashes leave, hanging disks, state machines,
-//! snapshots.
+//! Random host settings: crash behavior, disk stalls, apply latency and snapshots.
 
 use super::rate;
 use crate::rng::Stream;
 use crate::setup::{HostModel, MILLION, Setup, SnapshotModel};
 
-/// What a crash leaves of the writes under way, and in half of all storms hanging disks.
+/// Draws the crash behavior, and enables disk stalls in half of all runs.
 pub(super) fn disks(draw: &mut Stream, holes: &mut Stream, setup: &mut Setup) {
     setup.disk.keep_per_million = rate(draw, 2, MILLION);
     setup.disk.tear_per_million = rate(draw, 2, MILLION);
@@ -22,10 +21,9 @@ pub(super) fn disks(draw: &mut Stream, holes: &mut Stream, setup: &mut Setup) {
     faults.stall_max = faults.stall_min + draw.between(100_000, 5_000_000);
 }
 
-/// Half of the state machines apply at once, a few take longer than an election timeout, so that
-/// reads and answers pile up behind them. The values are the longest time of a batch, its entries,
-/// and how many entries may be handed out. Slow ones take more at a time, or a restarted node would
-/// never catch up.
+/// Apply settings, as (maximum batch latency, batch size, limit of unapplied entries). Half apply
+/// instantly. The slowest exceeds an election timeout, so that reads and responses queue up. Slow
+/// settings use larger batches, or a restarted node would never catch up.
 const APPLYING: [(u64, u64, u64); 8] = [
     (0, 1_024, 16_384),
     (0, 1_024, 16_384),
@@ -53,8 +51,8 @@ pub(super) fn state_machines(draw: &mut Stream, setup: &mut Setup) {
     };
 }
 
-/// Two storms of three take snapshots, and half of those so often that hardly any entry is kept for
-/// long.
+/// Two thirds of all runs take snapshots, and half of those so often that hardly any entry is kept
+/// for long.
 pub(super) fn snapshots(draw: &mut Stream, setup: &mut Setup) {
     setup.switches.snapshots = draw.below(3) > 0;
     let often = draw.below(2) == 0;

@@ -1,14 +1,12 @@
-//! Random membership events of a storm: requests to leaders, the autopilot, a node that dies for
-//! good, and newcomers that replace wiped nodes. Failing disks and messages of another cluster
-//! share the stream of the requests.
+//! Random membership settings: admin requests, the autopilot, a permanent node failure, and spares
+//! for wiped nodes. Write errors and stray messages share the admin requests' stream.
 
 use crate::rng::Stream;
 use crate::setup::{Churn, Setup};
 use raftwerk_core::Span;
 use raftwerk_core::autopilot::Policy;
 
-/// In one storm of three leaders get requests; in one of three disks fail; in one of three another
-/// cluster sends messages.
+/// Enables admin requests, write errors and stray messages, each in a third of all runs.
 pub(super) fn requests(draw: &mut Stream, setup: &mut Setup) {
     let churn = churn(draw);
     if draw.below(3) == 0 {
@@ -24,7 +22,7 @@ pub(super) fn requests(draw: &mut Stream, setup: &mut Setup) {
     }
 }
 
-/// Requests come while others are under way, or long after.
+/// The intervals cover both overlapping and isolated requests.
 fn churn(draw: &mut Stream) -> Churn {
     let pause_min = draw.between(10_000, 400_000);
     let mut weight = || draw.between(1, 10) as u32 * draw.below(2) as u32;
@@ -38,8 +36,8 @@ fn churn(draw: &mut Stream) -> Churn {
     }
 }
 
-/// In one of three storms with five nodes or more, the surplus nodes begin as spares. In half of
-/// these one node dies for good.
+/// A third of the runs with five or more nodes use an autopilot, with the surplus nodes as spares.
+/// In half of those runs, one node fails permanently.
 pub(super) fn autopilot(draw: &mut Stream, setup: &mut Setup) {
     let nodes = setup.nodes;
     let on = draw.below(3) == 0 && nodes >= 5;
@@ -69,8 +67,7 @@ fn policy(draw: &mut Stream, nodes: u64) -> Policy {
     }
 }
 
-/// One newcomer for each node that will not return under its name, because its disk is wiped or its
-/// term and vote rot.
+/// Adds a newcomer for each enabled fault that retires a node ID: wipes and hard state corruption.
 pub(super) fn newcomers(setup: &mut Setup) {
     let (wiped, forgot) = (setup.faults.wiped > 0, setup.faults.rots.vote > 0);
     setup.newcomers = u64::from(wiped) + u64::from(forgot);
