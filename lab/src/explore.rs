@@ -1,45 +1,40 @@
-//! Every schedule of a small world: a breadth-first search over the real core.
+//! A model checker: breadth-first search over every schedule of a small cluster of real cores.
 //!
 //! `explore --scope NAME` searches one of the named [`scopes`]; [`explore`] does the same in code.
-//! A world consists of the nodes with their disks, the messages on the way, and the rest of the
-//! scope's budgets. A step is one event at one node: a message arrives, late, twice or never; a
-//! write reaches the disk; a timer fires; a client proposes or reads; somebody asks for a transfer
-//! or a membership change; the power fails, with any number of the waiting writes kept. After every
-//! step three sets of checks must hold: those of the core, those on the node's disk (`promise`),
-//! and those between nodes (`judge`). The first violation found is one with a shortest path. It is
-//! reported step by step, with the core's own reasons ([`Counterexample`]).
+//! A state (a *world*) consists of the nodes, their disks, the in-flight messages and the remaining
+//! budgets. A step is one event at one node: a message delivery, a completed write, a timer, a
+//! client or admin request, or a crash that keeps any prefix of the pending writes. Messages may be
+//! delayed, duplicated or lost. Each step is checked against the core's invariants, the durability
+//! rules (`promise`) and the cross-node invariants (`judge`). The first violation found has a
+//! shortest path, which is reported with the core's own trace ([`Counterexample`]).
 //!
-//! **What a search proves.** An exhausted scope has no violation within its budgets, whatever the
-//! order of events. Three kinds of steps are left out, because everything that follows from them
-//! also follows without them (`moves`): losses, deliveries that change nothing, and being down.
-//! Worlds that differ only in the names of nodes are merged; that this is sound is checked at every
-//! step, not assumed (`group`). Some scopes deliver messages in order (`-far`). Such a scope is
-//! complete when every schedule with the allowed number of deviations was searched, but it is never
-//! called exhausted. States are distinguished by 128-bit fingerprints.
+//! **What a search proves.** An exhausted scope has no violation within its budgets, in any event
+//! order. Message losses, no-op deliveries and downtime are omitted, because they reach no new
+//! behavior (`moves`). States that differ only in node IDs are merged, and this symmetry reduction
+//! is verified at every step (`group`). Some scopes deliver messages in order (`-far`). They are
+//! complete once every schedule within the delay budget is searched, but never count as exhausted.
+//! States are identified by 128-bit fingerprints.
 //!
-//! **The reference machine.** [`refine`](crate::refine) is a machine written from the paper. It
-//! reads what the nodes trace on every path through a scope ([`Judging::Ways`]), and every event
-//! that it rejects is a violation. Where there are too many paths, it reads each step once, on the
-//! first path to it ([`Judging::Steps`]). A search ends with some hundreds of random walks, which
-//! it reads too, as it does the path to every violation.
+//! **Trace validation.** [`refine`](crate::refine) is a reference machine written from the paper.
+//! It validates the nodes' trace on every path through a scope ([`Judging::Ways`]), and a rejected
+//! event is a violation. If there are too many paths, it validates each step only on the first path
+//! to it ([`Judging::Steps`]). It also validates several hundred random walks after the search, and
+//! every counterexample.
 //!
-//! **Time.** Clocks stand still, and timers fire when the search decides. So all moments in a core
-//! are the same moment, and the core's hash, which leaves times out, covers its whole state. What
-//! depends on time:
+//! **Time.** Except in the lease scopes, clocks stand still, and the search decides when timers
+//! fire. All timestamps in a core are then equal, so its hash, which omits them, covers its whole
+//! state. Time-dependent behavior is modeled as follows:
 //!
-//! - *Stickiness* (the voters of a live leader refuse other candidates): a leader that was heard
-//!   once counts as live until the node's own timer fires. The rule only prevents elections, so
-//!   scopes turn it off, which allows more behaviour, and one scope is about it. The same applies
-//!   to pre-vote.
-//! - *Check-quorum*: a separate step lets an election timeout pass at a leader that hears nothing.
-//!   It may happen at any moment, because a leader cannot distinguish silence from messages on
-//!   their way.
-//! - *The limit of a transfer*: a separate step. The limit is shorter than any other, so that
+//! - *Leader stickiness* (a live leader's voters reject other candidates): a leader counts as live
+//!   until the follower's own timer fires. The rule only prevents elections, so most scopes disable
+//!   it to allow more behavior, and a dedicated scope tests it. The same applies to pre-vote.
+//! - *Check-quorum*: a separate step lets an election timeout pass at a leader. It may happen at
+//!   any time, because a leader cannot distinguish lost messages from delayed ones.
+//! - *The leadership transfer timeout*: a separate step. It is the shortest timeout, so that
 //!   waiting for it triggers nothing else.
-//! - *Retries*: a repeated read request is a duplicated message (`duplicates`); an append sent
-//!   again after a loss is one that arrives late.
-//! - *A stalled disk* and *the patience with a learner* take election timeouts and do not occur
-//!   here.
+//! - *Retries*: a repeated read request is a duplicated message (`duplicates`), and a retransmitted
+//!   append is a delayed message.
+//! - *Disk stall detection* and *learner catch-up timeouts* are not modeled.
 //!
 //! | file      | content                                                             |
 //! |-----------|---------------------------------------------------------------------|

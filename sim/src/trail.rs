@@ -1,11 +1,11 @@
-//! State hashes of a storm, to compare two platforms: the same seed gives the same run everywhere.
+//! State hashes of a random run, for checking that a seed behaves the same on every platform.
 
 use crate::setup::Setup;
 use crate::world::World;
 use raftwerk_core::StableHasher;
 use std::hash::Hasher;
 
-/// State hash after every event of a storm.
+/// The state hash after each event of a random run.
 #[must_use]
 pub fn hash_trail(seed: u64, events: u64) -> Vec<u64> {
     let mut trail = Vec::with_capacity(usize::try_from(events).unwrap_or_default());
@@ -13,7 +13,7 @@ pub fn hash_trail(seed: u64, events: u64) -> Vec<u64> {
     trail
 }
 
-/// The same, reduced to one number.
+/// A single digest of [`hash_trail`].
 #[must_use]
 pub fn hash_trail_digest(seed: u64, events: u64) -> u64 {
     let mut hasher = StableHasher::new();

@@ -1,5 +1,5 @@
-//! A comparison as a transaction: clients send it in this form if the workload says so. Then
-//! transactions go through the same faults and checks as everything else.
+//! Encodes compare-and-set as a transaction when the workload asks for it, so that transactions are
+//! exposed to the same faults and checks as other commands.
 
 use crate::intervention::Op;
 use raftwerk_kv::{
@@ -29,7 +29,7 @@ pub(crate) fn command(op: &Op) -> Option<Command> {
     }))
 }
 
-/// The answer as the plain command gets it.
+/// Converts a transaction's response to the equivalent compare-and-set response.
 pub(crate) fn plain(answer: Answer) -> Answer {
     match answer {
         Answer::Transaction {

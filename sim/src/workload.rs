@@ -1,4 +1,4 @@
-//! Random operations of clients that have no other task; every written value is unique.
+//! Generates random client operations. Every written value is unique.
 
 use crate::intervention::Op;
 use crate::queue::NEVER;
@@ -7,7 +7,7 @@ use crate::setup::Setup;
 use raftwerk_kv::{Answer, KeyValue};
 use raftwerk_wire::client::ReadMode;
 
-/// How many of a million operations begin at a random node instead of the one that answered last.
+/// The rate of operations that start at a random node instead of the last node contacted.
 const WANDER_PER_MILLION: u32 = 250_000;
 
 /// How reads are made, in the order of their weights.
@@ -22,7 +22,7 @@ const READS: [ReadMode; 5] = [
 /// Generates the operations of a client.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct OperationSource {
-    /// Whether it generates any.
+    /// Whether the source generates operations.
     pub on: bool,
     /// When the next operation begins; never if there is none.
     pub next: u64,
@@ -32,7 +32,7 @@ pub(crate) struct OperationSource {
     pause_max: u64,
     /// Writes so far: the next value.
     values: u64,
-    /// The node that answered last.
+    /// The last node contacted.
     node: u64,
     /// The last value this client saw for each key.
     known: Vec<Option<u64>>,
@@ -112,7 +112,7 @@ impl OperationSource {
         value_text((client << 32) | self.values)
     }
 
-    /// An operation is over; `node` was asked last.
+    /// Schedules the next operation. `node` is the last node contacted.
     pub fn done(&mut self, now: u64, node: u64) {
         self.node = node;
         if self.on {
@@ -120,7 +120,7 @@ impl OperationSource {
         }
     }
 
-    /// The client read something.
+    /// Remembers the value that a read returned.
     pub fn saw(&mut self, op: &Op, item: Option<&KeyValue>) {
         let seen = item.and_then(|item| value_number(&item.value));
         if let Some(known) = self.known_of(op) {
@@ -128,7 +128,7 @@ impl OperationSource {
         }
     }
 
-    /// The client wrote something.
+    /// Remembers the key's value after a write.
     pub fn wrote(&mut self, op: &Op, answer: &Answer) {
         let seen = match (op, answer) {
             (Op::Put { value, .. }, Answer::Put { .. }) => value_number(value.as_bytes()),

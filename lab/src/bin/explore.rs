@@ -1,8 +1,8 @@
-//! Searches small worlds of the real core, in every schedule, for a violation.
+//! The model checker's command line.
 //!
 //! `explore [--scope NAME] [--states N] [--json]` searches all scopes, or the named ones. On a
 //! violation it prints the shortest path to it, with what every node did and why, and exits with
-//! status 1. It also exits with 1 when a scope has more worlds than the default limit; a limit
+//! status 1. It also exits with 1 when a scope has more states than the default limit; a limit
 //! given with `--states` is the caller's choice. With `--json` the last line is one object.
 
 use clap::error::ErrorKind;
@@ -19,13 +19,13 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// Most worlds of one scope, unless `--states` gives another limit.
+/// The default state limit per scope; see `--states`.
 const MOST_STATES: usize = 10_000_000;
 
 /// Time between two progress updates on a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Searches small worlds of the real core, in every schedule, for a violation.
+/// Model-checks the Raft core by exploring every schedule of a small cluster.
 #[derive(Parser)]
 #[command(name = "explore", args_override_self = true)]
 struct Options {
@@ -43,11 +43,12 @@ struct Options {
     /// How many scopes to search at once
     #[arg(long, value_name = "N", default_value_t = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN))]
     threads: NonZeroUsize,
-    /// Check every path through every scope against the reference machine, also where there are so
-    /// many that by default each step is checked once (election, lease, lease-late)
+    /// Validate every path against the reference machine, even in the large scopes that validate
+    /// each step only once by default (election, lease, lease-late)
     #[arg(long)]
     ways: bool,
-    /// Search worlds with a broken host or network: each must have a violation, or the status is 1
+    /// Search the scopes with a faulty host or network; exit with status 1 unless each has a
+    /// violation
     #[arg(long)]
     broken: bool,
     /// List the scopes with their purpose
@@ -93,14 +94,14 @@ impl Options {
         Ok(chosen)
     }
 
-    /// Most worlds of one scope.
+    /// The state limit per scope.
     fn most(&self) -> usize {
         self.states.map_or(MOST_STATES, usize::from)
     }
 
-    /// What is wrong with a finished search; `None` if nothing is. A sound scope must have no
-    /// violation and a broken one must have one. Some node must have led, or nothing could have
-    /// gone wrong. And the search must be complete, unless the caller limited it.
+    /// Why a finished search fails, or `None` if it passes. A sound scope must have no violation
+    /// and a broken one must have one. Some node must have led, or nothing could have gone wrong.
+    /// And the search must be complete, unless the caller limited it.
     fn lacks(&self, report: &Report) -> Option<String> {
         match &report.violation {
             Some(violation) => (!self.broken).then(|| violation.finding.check.to_string()),

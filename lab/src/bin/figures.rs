@@ -1,9 +1,8 @@
-//! Repeats figure 16 of the extended Raft paper in the simulator; `cargo xtask figures` draws it.
+//! Reproduces Figure 16 of the extended Raft paper. `cargo xtask figures` plots the results.
 //!
-//! `figures [--trials N] [--reasons] [--json]` plays at most N crashes per line. `--reasons` adds
-//! the lines that test why others differ from the paper's; it needs the feature `sabotage`. With
-//! `--json` the last line is one object that holds the time of every trial, in microseconds, in
-//! ascending order.
+//! `figures [--trials N] [--reasons] [--json]` simulates at most N crashes per series. `--reasons`
+//! runs the variants that explain differences from the paper, and needs the `sabotage` feature.
+//! With `--json` the last line is an object with every trial's duration in microseconds, sorted.
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
@@ -12,14 +11,14 @@ use raftwerk_lab::figures::{
 };
 use serde_json::{Value, json};
 
-/// Repeats figure 16 of the extended Raft paper in the simulator.
+/// Reproduces Figure 16 of the extended Raft paper in the simulator.
 #[derive(Parser)]
 #[command(name = "figures", args_override_self = true)]
 struct Options {
-    /// Play at most N crashes for each line
+    /// Simulate at most N crashes per series
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     trials: Option<u64>,
-    /// Play the lines that test why the others differ from the paper's (needs the feature `sabotage`)
+    /// Run the variants that explain differences from the paper (needs the `sabotage` feature)
     #[arg(long)]
     reasons: bool,
     /// End with one line of JSON
@@ -65,7 +64,7 @@ fn figure(most: u64) -> Value {
     json!({"figure": 16, "patience": PATIENCE, "panels": panels})
 }
 
-/// The lines that change one assumption.
+/// Runs the variants, each of which changes one assumption.
 fn tried(most: u64) -> Value {
     let lines = REASONS.iter().map(|reason| {
         let mut line = run(reason.line, reason.what, reason.assumed, most);
@@ -75,7 +74,7 @@ fn tried(most: u64) -> Value {
     json!({"figure": 16, "patience": PATIENCE, "lines": lines.collect::<Vec<Value>>()})
 }
 
-/// Runs all trials of a line; prints and returns the result.
+/// Runs all trials of a series; prints and returns the result.
 fn run(line: Line, name: &str, assumed: Assumptions, most: u64) -> Value {
     let trials = line.trials.min(most);
     let ended = (0..trials).filter_map(|number| trial(line, assumed, number));

@@ -7,14 +7,13 @@ use raftwerk_core::ReadPath;
 pub(crate) enum Action {
     /// A message arrives and is gone.
     Deliver(u32),
-    /// A message arrives, and a copy stays on its way.
+    /// A message arrives, and a copy stays in flight.
     Duplicate(u32),
-    /// The message whose turn it is gives it up: it may now arrive at any time, or never.
+    /// Delays the next message in order: it may now arrive at any time, or never.
     Delay(u32),
-    /// The same for a write of a node.
+    /// Delays a node's pending writes in the same way.
     Stall(u8),
-    /// A granted vote arrives as that of another node, and will later arrive as its own (a broken
-    /// network).
+    /// A faulty network delivers a copy of a granted vote under another voter's ID.
     Forge { message: u32, voter: u8 },
     /// The oldest `count` writes reach the disk.
     Persist { node: u8, count: u8 },
@@ -22,9 +21,9 @@ pub(crate) enum Action {
     Timeout(u8),
     /// The heartbeat timer fires.
     Heartbeat(u8),
-    /// A leader notices that no node answers.
+    /// A leader's check-quorum timer expires without responses.
     Silence(u8),
-    /// A leader's transfer takes too long.
+    /// A leadership transfer times out.
     Wait(u8),
     /// A client proposes; the number is both ticket and command.
     Propose { node: u8, ticket: u8 },
@@ -36,11 +35,11 @@ pub(crate) enum Action {
     Read { node: u8, ticket: u8, path: u8 },
     /// A node's clock advances by one step.
     Tick(u8),
-    /// Power off and on; `kept` waiting writes had reached the disk.
+    /// Crash and restart; `kept` pending writes survive.
     Reboot { node: u8, kept: u8 },
-    /// Power off and on; only `kept` entries of the log on disk can be read (trap D3).
+    /// Crash and restart with a corrupt log; only `kept` entries are readable (pitfall D3).
     Rot { node: u8, kept: u8 },
-    /// The disk fails for good; `kept` waiting writes had reached it.
+    /// The disk fails permanently; `kept` pending writes survive.
     Fail { node: u8, kept: u8 },
     /// The host reports that a connection broke.
     LinkDown { node: u8, peer: u8 },
@@ -49,7 +48,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    /// Packs it, with its kind in the high byte.
+    /// Encodes the action, with its kind in the high bits.
     pub fn code(self) -> u32 {
         let pack = |kind: u32, node: u8, argument: u8| {
             kind << 27 | u32::from(node) << 8 | u32::from(argument)
@@ -139,7 +138,7 @@ impl Action {
         self
     }
 
-    /// Unpacks what [`Action::code`] made.
+    /// The inverse of [`Action::code`].
     pub fn from_code(code: u32) -> Action {
         let message = code & 0x00ff_ffff;
         let (node, argument) = ((code >> 8) as u8, code as u8);

@@ -1,7 +1,7 @@
 //! The committed sequence: every entry that any node ever committed, in order, with its term.
 //!
-//! The nodes may lose this history, the checks must not. Like node states, each sequence is stored
-//! once under a number, together with its twins.
+//! The checks keep this history even if the nodes lose it. Like node states, each sequence is
+//! interned together with its symmetric twins.
 
 use super::facts::Row;
 use super::fingerprint::Fingerprint;

@@ -12,7 +12,8 @@ pub(crate) fn check(before: &Host, host: &Host) -> Result<(), Finding> {
     only_voters_campaign(host)
 }
 
-/// Within a life, the term and the commit index never fall, and a vote stays given (trap E2).
+/// Within an incarnation, currentTerm and commitIndex never decrease, and votedFor never changes
+/// within a term (pitfall E2).
 fn nothing_falls(before: &Host, host: &Host) -> Result<(), Finding> {
     if before.life != host.life {
         return Ok(());
@@ -45,7 +46,8 @@ fn nothing_falls(before: &Host, host: &Host) -> Result<(), Finding> {
     Err(Finding::new("NothingFalls", detail))
 }
 
-/// Every open request is known to the core (traps L2, L12), and only a leader keeps proposals open.
+/// Every open request is known to the core (pitfalls L2, L12), and only a leader keeps proposals
+/// open.
 fn nobody_is_forgotten(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     let is_read = |ticket: &&Ticket| ticket.0 >= u64::from(FIRST_READ);
@@ -81,7 +83,8 @@ pub(crate) fn note_vote_request(host: &mut Host, body: &Body) {
 }
 
 /// A node that campaigns is a voter in the newest membership of its log, or in the previous one
-/// while the newest is not known to be committed (trap E16), or a learner that blocks an election.
+/// while the newest is not known to be committed (pitfall E16), or a learner that blocks an
+/// election.
 fn only_voters_campaign(host: &Host) -> Result<(), Finding> {
     let view = host.raft.view();
     if !matches!(view.role(), Role::Candidate | Role::PreCandidate) {

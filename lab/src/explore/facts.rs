@@ -1,5 +1,4 @@
-//! What the checks between nodes and the choice of steps need to know, computed once per node
-//! state.
+//! A cached summary of each node state, used by the cross-node checks and to enumerate steps.
 
 use super::fingerprint::Fingerprint;
 use super::host::Host;
@@ -11,7 +10,7 @@ use raftwerk_core::{Entry, EntryBody, Members, Term};
 pub(crate) struct Row {
     pub term: Term,
     pub digest: u64,
-    /// The request that it answers, if it is a client's command.
+    /// The ticket, if the entry is a client command.
     pub command: Option<u8>,
 }
 
@@ -22,25 +21,25 @@ pub(crate) struct Facts {
     pub term: Term,
     pub term_on_disk: Term,
     pub commit: usize,
-    /// Handed to the state machine.
+    /// The last index passed to the state machine.
     pub applying: usize,
     pub log: Box<[Row]>,
     /// The log on disk.
     pub disk: Box<[Row]>,
-    /// The members in force.
+    /// The active membership.
     pub members: Members,
     /// Writes that are not on disk.
     pub writes: usize,
-    /// The node says that part of its log rotted, and that it has not recovered all it promised.
+    /// Whether the node has detected log corruption and has not yet recovered.
     pub suspect: bool,
-    /// By its own clock it may serve reads from a lease.
+    /// Whether the node holds a valid lease by its own clock.
     pub leased: bool,
     /// How often its clock advanced.
     pub ticks: u8,
 }
 
 impl Facts {
-    /// Reads them from a node.
+    /// Summarizes a node.
     pub fn of(host: &Host) -> Facts {
         let view = host.raft.view();
         Facts {

@@ -66,7 +66,7 @@ impl Fingerprint {
     }
 }
 
-/// Spreads every bit over all of them.
+/// Mixes the bits, so that each input bit affects every output bit.
 pub(crate) fn mix(value: u128) -> u128 {
     let folded = (value ^ (value >> 71)).wrapping_mul(FACTOR);
     let folded = (folded ^ (folded >> 59)).wrapping_mul(FACTOR);
@@ -83,7 +83,7 @@ pub(crate) fn mix(value: u128) -> u128 {
 pub(crate) struct Blind(Option<usize>);
 
 impl Blind {
-    /// Finds it by experiment.
+    /// Locates the generator's word by experiment.
     pub fn find(config: &Config, now: Time) -> Blind {
         let Ok(mut fresh) = Raft::boot(config.clone(), Durable::default(), now) else {
             return Blind(None);
@@ -105,8 +105,8 @@ impl Blind {
     }
 }
 
-/// Drains a core and sets its last input, which only affects the wording of its trace, to the same
-/// value: the form in which cores are compared.
+/// Normalizes a core for comparison: drains it and resets its last input, which affects only the
+/// wording of its trace.
 fn settle(raft: &mut Raft, now: Time) {
     while raft.poll().is_some() {}
     raft.link(now, NOBODY, true);
@@ -178,7 +178,7 @@ mod tests {
         sum.get()
     }
 
-    /// The same heartbeat twice: a follower resets its timer and answers as before.
+    /// The same heartbeat twice: a follower resets its timer and responds as before.
     #[test]
     fn a_timer_that_was_reset_once_more_is_the_same_state() {
         let blind = Blind::find(&config(), NOW);

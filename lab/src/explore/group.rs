@@ -1,4 +1,4 @@
-//! Symmetry: a world in which nodes have swapped their names is the same world.
+//! Symmetry reduction: states that differ only by a permutation of node IDs are equivalent.
 //!
 //! A state can stand for all states that result from renaming its nodes, provided that the core
 //! treats all nodes alike. That is verified, not assumed. Every node state is stored with its
@@ -67,7 +67,7 @@ impl Group {
         self.perms[perm][usize::from(node)]
     }
 
-    /// The new name of a node; an unknown node keeps its own.
+    /// A node's ID under a permutation. Unknown IDs are unchanged.
     pub fn node(&self, perm: usize, node: NodeId) -> NodeId {
         let known = |n: u8| usize::from(n) < self.perms[perm].len();
         match number(node).filter(|n| known(*n)) {
@@ -76,12 +76,12 @@ impl Group {
         }
     }
 
-    /// The message with all names changed.
+    /// The message with all node IDs permuted.
     pub fn message(&self, perm: usize, message: &Message) -> Message {
         let mut renamed = message.clone();
         renamed.from = self.node(perm, message.from);
         renamed.to = self.node(perm, message.to);
-        // Bodies without names stay as they are; `table` would detect a new kind that has names.
+        // Other bodies contain no node IDs. `table` would detect a new kind that does.
         if let Body::Append { entries, .. } = &mut renamed.body {
             let mut own = entries.to_vec();
             own.iter_mut().for_each(|entry| self.entry(perm, entry));
@@ -90,7 +90,7 @@ impl Group {
         renamed
     }
 
-    /// Changes the names inside an entry.
+    /// Permutes the node IDs in an entry.
     pub fn entry(&self, perm: usize, entry: &mut Entry) {
         if let EntryBody::Membership(members) = &mut entry.body {
             self.members(perm, members);
@@ -112,12 +112,12 @@ impl Group {
     }
 }
 
-/// Name of the node with a number.
+/// Converts a zero-based node number to an ID.
 pub(crate) fn name(number: u8) -> NodeId {
     NodeId(u64::from(number) + 1)
 }
 
-/// Number of the node with a name, if it has one.
+/// Converts an ID to a zero-based node number, if it fits.
 pub(crate) fn number(name: NodeId) -> Option<u8> {
     u8::try_from(name.0.checked_sub(1)?).ok()
 }

@@ -1,4 +1,5 @@
-//! One node with its disk, driven by hand: every input is one step, and every step ends drained.
+//! One node with its disk, driven by the search: every input is one step, and every step ends
+//! drained.
 //!
 //! The core is the real one. The host around it is as small as the contract of `core::io` allows:
 //! it applies entries at once, a write waits until the search completes it, and a crash keeps any
@@ -6,11 +7,11 @@
 //! disk. A node that is down behaves like one that has restarted and hears nothing, so a crash and
 //! the following start are one step.
 //!
-//! Time stands still. All moments inside a core are the same moment, so leaving times out of a
-//! fingerprint loses nothing; `explore` explains the consequences. Two steps move a clock:
-//! [`Input::Silence`] lets an election timeout pass at a leader that hears no node, [`Input::Wait`]
-//! lets a moment pass that only a transfer notices. Afterwards every relevant moment is the new
-//! one, except for when waiting writes were issued; whether that was earlier is part of the state.
+//! Time stands still. All timestamps inside a core are equal, so leaving times out of a fingerprint
+//! loses nothing; `explore` explains the consequences. Two steps move a clock: [`Input::Silence`]
+//! lets an election timeout pass at a leader that hears no node, [`Input::Wait`] lets a moment pass
+//! that only a transfer notices. Afterwards every relevant timestamp equals the new time, except
+//! for the submission times of pending writes. Whether those are earlier is part of the state.
 
 use super::fingerprint::{Blind, Fingerprint, NOBODY};
 use super::scope::Clocks;
@@ -50,12 +51,12 @@ pub enum HostFault {
     ReportsEarly,
     /// Keeps its term but loses its vote in a crash (trap E1).
     ForgetsVote,
-    /// Restarts after a crash under its own name with an empty disk, which no host may allow (trap
-    /// D9); trap M10 limits what such a node can do.
+    /// Restarts under its old ID with an empty disk, which no host may allow (pitfall D9). Pitfall
+    /// M10 limits what such a node can do.
     LosesDisk,
     /// A crash may keep a write and lose the one before it (trap R19).
     KeepsLaterWrites,
-    /// Uses the same seed in every life (trap L3).
+    /// Uses the same seed in every incarnation (pitfall L3).
     SameSeed,
     /// The network delivers a granted vote as that of another voter (trap E3).
     ForgesVotes,
@@ -66,7 +67,7 @@ pub enum HostFault {
 pub(crate) struct Setting {
     /// Configuration of every node, except for its id and seed.
     pub config: Config,
-    /// The first members.
+    /// The initial members.
     pub members: Members,
     /// Memberships that may be requested.
     pub targets: Vec<Members>,
@@ -91,19 +92,19 @@ pub(crate) struct Host {
     pub disk: Durable,
     /// Submitted but not on disk, each with the time on the clock.
     pub writes: VecDeque<(Write, Time)>,
-    /// Counts its starts.
+    /// The incarnation number.
     pub life: u8,
-    /// What its clock shows.
+    /// The local time.
     pub now: Time,
     /// How often the clock advanced by a step.
     pub ticks: u8,
-    /// What its state machine has applied.
+    /// The last applied index.
     pub applied: Index,
     /// Snapshots on its disk and under way.
     pub shots: Shots,
-    /// Requests of this life that have not ended.
+    /// This incarnation's unresolved requests.
     pub open: Vec<Ticket>,
-    /// The disk failed: the node must be silent for the rest of this life (trap D2).
+    /// The disk failed, so this incarnation must not write or send anything (pitfall D2).
     pub failed: bool,
     /// A membership in which it is a learner, and under which its log has blocked a candidate.
     pub blocked_under: Option<LogId>,
@@ -166,8 +167,8 @@ impl Host {
 }
 
 impl Host {
-    /// What a host does by itself: it reports what is applied and, with a fast disk, what is
-    /// written.
+    /// Performs one automatic host task, such as reporting applied entries or, with a fast disk, a
+    /// completed write. Returns false if there is none.
     pub fn serve(&mut self, setting: &Setting) -> bool {
         let now = self.now;
         let (applied, writing) = (self.raft.view().applied(), self.raft.view().writing());
@@ -191,7 +192,7 @@ impl Host {
         true
     }
 
-    /// Brings the oldest waiting writes to the disk.
+    /// Persists the oldest pending writes.
     pub fn perform(&mut self, count: usize) {
         for _ in 0..count {
             if let Some((write, _)) = self.writes.pop_front() {
@@ -221,8 +222,8 @@ impl Host {
         self.disk.perform(&write);
     }
 
-    /// The log on disk can be read only up to a position: the host cuts it there and notes, in the
-    /// same step, what may have been promised. Further rot extends that note.
+    /// Simulates log corruption: truncates the log after `kept` entries and atomically records the
+    /// range that may have been acknowledged. Further corruption extends that range.
     pub fn rot(&mut self, kept: usize) {
         let disk = &mut self.disk;
         let end = disk.entries.last().map_or(Index(0), |last| last.id.index);
@@ -256,7 +257,7 @@ impl Host {
             (self.disk, self.shots) = (Durable::default(), Shots::default());
         }
         self.life += 1;
-        // The state machine is loaded from the snapshot in force.
+        // The state machine is loaded from the active snapshot.
         self.applied = Index(self.shots.past.len() as u64);
         self.shots.staged.clear();
         self.open.clear();
@@ -267,8 +268,8 @@ impl Host {
     }
 }
 
-/// What decides whether a leader is kept: when it was heard, or, at the leader itself, when its
-/// peers were.
+/// The times that leader stickiness depends on: the last contact with the leader or, on the leader,
+/// with each peer.
 fn last_contacts(view: &View<'_>) -> Vec<u64> {
     let majority = view.check_quorum().map(|deadline| deadline.set);
     let peers = view.peers().into_iter().map(|peer| peer.heard);
@@ -287,8 +288,8 @@ fn boot(
         Some(HostFault::SameSeed) => 0,
         _ => u64::from(life),
     };
-    // Nodes of the same life share a seed, or they would not be twins. Here it only determines the
-    // number of a node's first read request, which no other node looks at.
+    // Nodes with the same incarnation number share a seed, or they would not be twins. Here the
+    // seed only determines the number of a node's first read request, which no other node looks at.
     let seed = setting.config.seed + life;
     let config = Config {
         id,

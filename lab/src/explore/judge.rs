@@ -1,4 +1,4 @@
-//! What must hold between nodes and over time (paper figure 3).
+//! Cross-node safety invariants (paper Figure 3).
 //!
 //! | check                      | statement                                                       |
 //! |----------------------------|-----------------------------------------------------------------|
@@ -13,7 +13,7 @@
 //! | `HandsOverToCaughtUp`      | a node that is asked to campaign has the leader's log on disk   |
 //! | `AnsweredOnce`             | a ticket ends once, and as committed only if that is true       |
 //!
-//! What a single node does wrong is detected when its step is taken (`host`, `promise`).
+//! Single-node violations are detected during the node's step (`host`, `promise`).
 
 use super::chain::{Chains, Link};
 use super::facts::{Facts, Row, matching};
@@ -27,7 +27,7 @@ use raftwerk_core::{
     Body, EntryBody, Index, LogId, Members, NodeId, Outcome, Output, Ticket, quorum,
 };
 
-/// Adds what a node's step showed to the history of the world, and detects contradictions.
+/// Adds a step's effects to the world's history and checks for contradictions.
 pub(crate) fn note(
     world: &mut World,
     table: &Table,
@@ -56,7 +56,7 @@ pub(crate) fn note(
     Ok(())
 }
 
-/// A node that may serve reads without asking is the only one (thesis 6.4.1).
+/// At most one node holds a leader lease (thesis 6.4.1).
 fn one_lease(world: &World, table: &Table, node: u8) -> Result<(), Finding> {
     if !table.facts(world.state(node)).leased {
         return Ok(());
@@ -173,8 +173,7 @@ fn has_led(world: &World, ticket: Ticket, to: NodeId) -> Result<(), Finding> {
     Err(Finding::new("AnsweredOnce", detail))
 }
 
-/// A read is answered at a point that covers everything committed when it began, and that is
-/// applied.
+/// A read index must be applied, and must cover everything committed when the read began.
 fn read_covers(
     world: &mut World,
     table: &Table,
@@ -197,7 +196,7 @@ fn read_covers(
     Err(Finding::new("ReadCovers", detail))
 }
 
-/// A node that is asked to campaign now has the whole log (thesis 3.10, trap E13).
+/// The target of TimeoutNow must have the leader's full log (thesis 3.10, pitfall E13).
 pub(crate) fn hands_over(
     world: &World,
     table: &Table,
@@ -259,7 +258,7 @@ pub(crate) fn look(world: &World, table: &Table, chains: &Chains, node: u8) -> R
             return Err(Finding::new("LogMatching", detail));
         }
     }
-    // If the members never change, the same quorum must keep it for ever.
+    // With a fixed membership, committed entries must stay on a quorum forever.
     if table.setting.targets.is_empty() {
         on_quorum_of_disks(world, table, chains, &table.setting.members)
     } else {
@@ -299,7 +298,7 @@ fn on_quorum_of_disks(
     let at = links.len() - 1;
     let holds = |disk: &[Row]| disk.get(at) == Some(&last.row);
     let on_disk = |node: u8| holds(&table.facts(world.state(node)).disk);
-    // A node that knows what it may have lost does not undo it (FAST 2018).
+    // A suspect node counts, because it never helps to overwrite lost entries (FAST 2018).
     let keeps = |node: u8| on_disk(node) || table.facts(world.state(node)).suspect;
     if quorum::reached(members, |node| number(node).is_some_and(keeps)) {
         return Ok(());

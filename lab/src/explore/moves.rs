@@ -1,12 +1,12 @@
-//! What may happen next in a world, and the result.
+//! The transition function: applies an action to a state.
 //!
 //! If messages arrive in any order, three kinds of steps are left out, because whatever follows
 //! from them also follows without them: losing a message (it may as well never arrive), a delivery
-//! that changes nothing and gets no answer (equivalent to a loss), and being down (equivalent to
+//! that changes nothing and gets no response (equivalent to a loss), and being down (equivalent to
 //! hearing nothing). With `Scope::forget`, replies that can never matter again are removed: those
-//! of a term below the receiver's term *on disk*, and those to a candidacy that is over for good.
-//! That the core ignores them is a rule of the core itself (trap E4), so it is verified: a reply
-//! that the receiver does not ignore stays.
+//! of a term below the receiver's term *on disk*, and those to a candidacy that has ended
+//! permanently. That the core ignores them is a rule of the core itself (pitfall E4), so it is
+//! verified: a reply that the receiver does not ignore stays.
 
 use super::action::Action;
 use super::chain::Chains;
@@ -24,7 +24,7 @@ pub(crate) struct Moves {
     pub scope: Scope,
     pub table: Table,
     pub chains: Chains,
-    /// The start is reached: from here on the scope's lost messages are dropped.
+    /// True once the prelude is over. From then on, the scope's lost messages are dropped.
     pub searching: bool,
     /// The node step taken in the last action; `None` if no node moved.
     pub taken: Option<u32>,
@@ -33,9 +33,9 @@ pub(crate) struct Moves {
 /// The result of an action.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// Nothing: the node refused, or nothing changed.
+    /// The node rejected the input, or nothing changed.
     Nothing,
-    /// Another world, stored in the given place, and which node moved.
+    /// A new state was written to the output argument. Holds the node that took a step, if any.
     World(Option<u8>),
     /// A violation.
     Finding(Finding),
@@ -179,8 +179,8 @@ impl Moves {
         Effect::World(Some(node))
     }
 
-    /// With ordered messages, writes have their turns between them. Behind a late write of a node,
-    /// all of its writes are late.
+    /// With ordered delivery, writes share the message queue. Once one of a node's writes is
+    /// delayed, so are all its later writes.
     fn queue_writes(&self, world: &mut World, node: u8, action: Action, before: usize) {
         let token = WRITE | u32::from(node);
         let mut before = before;

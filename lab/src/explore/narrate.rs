@@ -1,4 +1,4 @@
-//! A counterexample in words: every action on the path, and what the node did and why.
+//! Formats a counterexample: every action on the path, and what the node did and why.
 //!
 //! The path is replayed with the real nodes and their trace, so the reasons are the core's own.
 
@@ -23,16 +23,15 @@ pub struct Counterexample {
     pub prelude: Vec<PathStep>,
     /// The path from there.
     pub path: Vec<PathStep>,
-    /// The objection of the reference machine to that path; `None` if it has none. It knows what
-    /// each node may do, but not what goes wrong between nodes, or on disks through anything but
-    /// the core.
+    /// Why the reference machine rejects the path, or `None` if it accepts it. It validates each
+    /// node's actions, but cannot see network or disk faults.
     pub rejected: Option<String>,
 }
 
 /// An action and its effects.
 #[derive(Clone, Debug)]
 pub struct PathStep {
-    /// What happened, from outside.
+    /// A description of the action.
     pub action: String,
     /// What the node did, one or two sentences each, with the rule it followed.
     pub why: Vec<String>,

@@ -1,4 +1,4 @@
-//! Which steps are possible in a world.
+//! Enumerates the enabled actions of a state.
 
 use super::action::{Action, number_of};
 use super::group::name;
@@ -83,7 +83,7 @@ impl Moves {
         let facts = self.table.facts(world.state(node));
         let leads = facts.role == Role::Leader;
         let may = |budget| world.left(budget) > 0;
-        // A leader has no election timer; that firing it does nothing is a rule as well (trap E12).
+        // Also fire on leaders, to check that they ignore the election timer (pitfall E12).
         if may(Budget::Timeouts) && facts.term.0 < self.scope.terms {
             options.push(Action::Timeout(node));
         }
@@ -124,7 +124,7 @@ impl Moves {
         self.asked_of(world, node, leads, options);
     }
 
-    /// What clients and operators may ask of a node.
+    /// Adds the enabled client and admin requests for a node.
     fn asked_of(&self, world: &World, node: u8, leads: bool, options: &mut Vec<Action>) {
         let budgets = &self.scope.budgets;
         let next = |budget, all: u8| {

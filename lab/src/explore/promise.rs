@@ -1,7 +1,7 @@
-//! What a node may say only when its disk holds it (thesis 3.8; traps E1, D1, R15, R18).
+//! Durability checks for outgoing messages (thesis 3.8; pitfalls E1, D1, R15, R18).
 //!
-//! The core holds such messages back by itself. This checks the real disk, whenever a message
-//! leaves and after every step, and never relies on the core's own account.
+//! The core holds a message back until its state is durable. This module checks the host's disk,
+//! whenever a message leaves and after every step, and never relies on the core's own account.
 
 use super::host::{Finding, Host};
 use raftwerk_core::{AppendResult, Body, Durable, EntryBody, HardState, Index, Message};

@@ -1,20 +1,15 @@
-//! The state of the reference machine ([`refine`](crate::refine)) on every path through a scope.
+//! Runs the reference machine ([`refine`](crate::refine)) along every path through a scope.
 //!
-//! That state depends on the path to a world, not only on the world. So a search that merges equal
-//! worlds must distinguish *paths*: a path is a world together with the machine that has read the
-//! events on the way there. Two paths are merged only if both the world and the machine are in the
-//! same state, because then whatever follows is judged alike. Each step of each path is read. So if
-//! a scope is searched completely, every schedule is read, and the first event that the machine
-//! rejects is a violation.
+//! The machine's state depends on the path to a world, not only on the world. So the search tracks
+//! *paths*: pairs of a world and a machine state. Two paths are merged only if both parts are
+//! equal, because all continuations then get the same verdict. A complete search therefore
+//! validates every schedule, and the first rejected event is a violation.
 //!
-//! There are few machine states for many worlds, because the machine does not see messages on their
-//! way. Each is stored once under a number, and the effect of each node step on it is computed
-//! once.
+//! The machine does not see in-flight messages, so many worlds share a machine state. Machine
+//! states are interned, and their transitions are memoized.
 //!
-//! Worlds that are equal up to the names of nodes are merged, and so are paths. That the machine
-//! treats all names alike is verified: for each step that it reads for the first time, it also
-//! reads the same step of renamed nodes, under one renaming after the other, and must end in the
-//! renamed state.
+//! Symmetry reduction applies to paths too, and is verified: each new transition is repeated under
+//! one of the permutations, in rotation, and must end in the permuted state.
 
 use super::fingerprint::{Fingerprint, mix};
 use super::group::Group;
@@ -27,23 +22,23 @@ use raftwerk_core::trace::Event;
 /// A state of the machine.
 struct MachineRecord {
     machine: Machine,
-    /// What it contributes to the fingerprint of a path, under every permutation.
+    /// This state's contribution to a path's fingerprint, by permutation.
     parts: Box<[u128]>,
 }
 
-/// All machine states, and what each became after the steps it has read.
+/// Interned machine states and memoized transitions.
 #[derive(Default)]
 pub(crate) struct Reading {
     machines: Vec<MachineRecord>,
     index: Index,
     /// Pairs of a machine and a step.
     read: Index,
-    /// The machine after each of them.
+    /// The resulting machine state for each pair.
     after: Vec<u32>,
 }
 
 impl Reading {
-    /// Number of a machine.
+    /// Interns a machine state and returns its number.
     pub fn learn(&mut self, group: &Group, machine: Machine) -> u32 {
         let (number, new) = self.index.insert(Fingerprint::of(&machine));
         if new {
@@ -85,7 +80,7 @@ impl Reading {
         Ok(number)
     }
 
-    /// Verifies that the machine treats all names alike, under one permutation at a time.
+    /// Verifies that the machine treats all node IDs alike, under one permutation at a time.
     fn compare_twins(&self, table: &Table, machine: u32, step: u32, after: u32) {
         let perms = table.group.len();
         if perms == 1 {
@@ -104,7 +99,7 @@ impl Reading {
     }
 }
 
-/// Reads the trace events of a node.
+/// Validates a node's trace events.
 pub(crate) fn read(machine: &mut Machine, events: &[Event]) -> Result<(), Finding> {
     let mut events = events.iter();
     events

@@ -1,4 +1,4 @@
-//! Replays a path with the real nodes and records their trace: why they do what they do.
+//! Replays a path on real cores to collect their trace events.
 
 use super::action::Action;
 use super::fingerprint::NOBODY;

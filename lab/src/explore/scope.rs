@@ -1,4 +1,4 @@
-//! A scope: a small cluster, what may happen to it, and where it starts.
+//! Scopes: a cluster configuration, its event budgets and its initial state.
 
 use super::fingerprint::Blind;
 use super::group::{Group, name};
@@ -17,11 +17,11 @@ pub enum Order {
     Any,
     /// In the order of sending, each as soon as possible, with nothing else in between.
     /// `Budgets::delays` grants exceptions: a message or a write is late and may come at any later
-    /// time, or never; or something else happens while messages are on their way.
+    /// time, or never; or something else happens while messages are in flight.
     InTurn,
 }
 
-/// What the reference machine ([`refine`](crate::refine)) reads of a search.
+/// How much of a search the reference machine ([`refine`](crate::refine)) validates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judging {
     /// Nothing.
@@ -29,7 +29,7 @@ pub enum Judging {
     /// Every step between two worlds once, on the first path to the world where it starts.
     Steps,
     /// Every step on every path. Paths to a world are merged only if they leave the machine in the
-    /// same state, so everything that can happen in a completely searched scope is read.
+    /// same state, so everything that can happen in a completely searched scope is validated.
     Ways,
 }
 
@@ -63,9 +63,9 @@ pub struct Scope {
     pub about: &'static str,
     /// How many nodes there are.
     pub nodes: u8,
-    /// How many of them, the first ones, are voters at first.
+    /// The number of initial voters, which have the lowest IDs.
     pub voters: u8,
-    /// How many of them, those after the voters, are learners at first. The others know nothing.
+    /// The number of initial learners, which follow the voters. Remaining nodes start empty.
     pub learners: u8,
     /// Memberships that may be requested.
     pub targets: &'static [Target],
@@ -75,33 +75,32 @@ pub struct Scope {
     pub budgets: Budgets,
     /// In which order messages arrive.
     pub order: Order,
-    /// How clients read; if empty: at the leader, and through the others.
+    /// The read paths to try. If empty, each node uses the leader or follower path for its role.
     pub paths: &'static [ReadPath],
     /// Clocks that advance independently; without them, no time passes.
     pub clocks: Option<Clocks>,
-    /// What happens before the search.
+    /// The prelude that leads to the initial state.
     pub start: &'static [Before],
     /// Writes complete when the search says so; otherwise at once.
     pub slow_disk: bool,
     /// Changes to the configuration of every node.
     pub configure: fn(&mut Config),
-    /// Messages that the network always loses: a scope about something else is smaller without
-    /// them.
+    /// Selects messages that are always dropped, to shrink the state space.
     pub lost: fn(&Body) -> bool,
     /// Replies that can never matter again are forgotten (see `moves`).
     pub forget: bool,
-    /// Worlds that differ only in the names of nodes are one world.
+    /// Whether states that differ only in node IDs are merged.
     pub symmetric: bool,
     /// Outgoing messages are compared with the sender's disk.
     pub promises: bool,
-    /// How much of the search the reference machine reads: nothing in scopes with a deliberate
+    /// How much of the search the reference machine validates: nothing in scopes with a deliberate
     /// fault, unless a test asks for it.
     pub judging: Judging,
-    /// Number of random walks that it reads after the search, in the same scopes.
+    /// The number of random walks to validate after the search.
     pub walks: u64,
     /// The fault of the host or network, to prove that the search finds it.
     pub broken: Option<HostFault>,
-    /// A rule that the cores break.
+    /// The core mutant to activate.
     #[cfg(feature = "sabotage")]
     pub sabotage: Option<raftwerk_core::Rule>,
 }
@@ -137,8 +136,8 @@ impl Scope {
         }
     }
 
-    /// The same with cores that break a rule. Nothing is forgotten and nodes are not merged,
-    /// because what holds for a correct core may not hold for a broken one.
+    /// Activates a core mutant. Disables reply pruning and symmetry reduction, which may be unsound
+    /// for a faulty core.
     #[cfg(feature = "sabotage")]
     #[must_use]
     pub fn without(self, rule: raftwerk_core::Rule) -> Scope {
@@ -152,8 +151,8 @@ impl Scope {
         }
     }
 
-    /// The same with a broken host. Nothing is forgotten: what a correct core ignores for ever may
-    /// matter to a broken one.
+    /// Injects a host fault. Disables reply pruning, because a reply that a correct node always
+    /// ignores may affect a faulty node.
     #[must_use]
     pub fn broken(self, broken: HostFault) -> Scope {
         Scope {
@@ -204,8 +203,8 @@ impl Scope {
         let mark =
             |node| u8::from(node >= self.voters) + u8::from(node >= self.voters + self.learners);
         let marks: Vec<u8> = (0..self.nodes).map(mark).collect();
-        // A leader sends to its peers in the order of their names, so with ordered messages a
-        // renamed world would have them in another order. And targets name nodes.
+        // Symmetry does not hold with ordered delivery, because a leader sends in node ID order, or
+        // with membership targets, because they name nodes.
         if self.symmetric && self.order == Order::Any && self.targets.is_empty() {
             Group::within(&marks)
         } else {

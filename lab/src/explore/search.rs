@@ -1,7 +1,7 @@
 //! Breadth-first search over every world of a scope, nearest first.
 //!
-//! If the reference machine reads every path (`reading`), a world is expanded once for each state
-//! in which the paths to it leave the machine. Otherwise the first path stands for all.
+//! If the reference machine validates every path (`reading`), a world is expanded once for each
+//! state in which the paths to it leave the machine. Otherwise the first path stands for all.
 //!
 //! Of each path seen, only its fingerprint, the number of its predecessor, and the action are
 //! stored; the worlds of one layer are kept until the next layer is complete. So a violation comes
@@ -26,7 +26,7 @@ use super::world::World;
 pub struct Report {
     /// The scope.
     pub scope: &'static str,
-    /// Number of different worlds; worlds that are equal up to the names of nodes count once.
+    /// The number of distinct states, after symmetry reduction.
     pub states: u64,
     /// Number of steps between them, on every path.
     pub steps: u64,
@@ -36,15 +36,15 @@ pub struct Report {
     pub complete: bool,
     /// How many messages may be out of order in this scope; `None` if the order is free.
     pub delays: Option<u8>,
-    /// What happened somewhere: if nothing did, the search proves nothing.
+    /// Coverage maxima, which show that the search was not vacuous.
     pub reached: Maxima,
     /// Numbers of different node states, messages and node steps.
     pub parts: [usize; 3],
     /// How many renamings of the nodes count as the same world.
     pub symmetries: usize,
-    /// What the reference machine was to read.
+    /// The trace validation mode.
     pub judging: Judging,
-    /// What it read.
+    /// Trace validation totals.
     pub judged: Coverage,
     /// The nearest violation.
     pub violation: Option<Counterexample>,
@@ -58,7 +58,7 @@ impl Report {
     }
 }
 
-/// The most that happened in any single world.
+/// The highest counts reached in any single state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Maxima {
     /// Terms with a leader.
@@ -76,7 +76,7 @@ pub struct Progress {
     pub states: u64,
     /// The layer being searched.
     pub depth: u32,
-    /// Worlds of it that are left.
+    /// States remaining in the current layer.
     pub waiting: u64,
 }
 
@@ -102,7 +102,7 @@ struct Layer {
     words: Vec<u32>,
     ends: Vec<usize>,
     machines: Vec<u32>,
-    /// Number of the first of them.
+    /// The number of the layer's first path.
     first: u32,
 }
 
@@ -242,7 +242,7 @@ impl Search {
         }
     }
 
-    /// The reference machine, if it is used, reads the trace of the last action.
+    /// Validates the last action's trace, if validation is enabled.
     fn read(&mut self, machine: u32) -> Result<u32, Finding> {
         match self.moves.taken {
             Some(step) if self.moves.scope.judging != Judging::Nothing => {
@@ -332,8 +332,8 @@ impl Search {
     }
 }
 
-/// One number for a world and all its renamings: the smallest of their fingerprints. A second one
-/// also covers further state (`known`), renamed in the same way.
+/// The canonical fingerprint of a world: the minimum over all node permutations. The second value
+/// also covers extra state (`known`) under the same permutation.
 fn fingerprints(moves: &Moves, world: &World, known: impl Fn(usize) -> u128) -> [u128; 2] {
     if moves.scope.order == Order::InTurn {
         let names = Fingerprint::of(&world.words());
@@ -349,8 +349,7 @@ fn fingerprints(moves: &Moves, world: &World, known: impl Fn(usize) -> u128) -> 
     smallest.map(|names| names ^ nameless)
 }
 
-/// The parts that depend on names, as they read under a permutation. The order of terms does not
-/// count.
+/// An order-independent sum of the parts that depend on node IDs, under a permutation.
 fn renamed_sum(moves: &Moves, world: &World, perm: usize) -> u128 {
     let (table, group) = (&moves.table, moves.group());
     let states = world.states().iter();

@@ -1,12 +1,12 @@
-//! Snapshots at a host of the explorer (paper 7).
+//! Snapshots in the model checker (paper 7).
 //!
 //! The state machine is the list of applied entries, so a snapshot is a list of entries and the
 //! checks can look inside it: to them a log always reaches back to its first position.
 //!
 //! The host takes a snapshot as soon as the core asks for one. All bytes travel in one message that
-//! no core sends: an append of round [`BYTES`] with all entries from the start. It is lost, late or
-//! doubled like any other; when it has arrived, the snapshot is staged on disk. The sender's host
-//! reports at once that everything was delivered. A restart drops staged snapshots.
+//! no core sends: an append of round [`BYTES`] with all entries from the start. It is lost, delayed
+//! or duplicated like any other; when it has arrived, the snapshot is staged on disk. The sender's
+//! host reports at once that everything was delivered. A restart drops staged snapshots.
 
 use super::host::{Finding, Host};
 use raftwerk_core::{
@@ -21,11 +21,11 @@ pub(crate) const BYTES: Round = Round(u64::MAX);
 /// The snapshots of a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Shots {
-    /// Content of the snapshot in force on disk.
+    /// The contents of the active snapshot.
     pub past: Vec<Entry>,
     /// Received and staged on disk.
     pub staged: Vec<(SnapshotMeta, Vec<Entry>)>,
-    /// Whether the core has asked for one; false between two steps.
+    /// Whether the core has requested a snapshot; false between steps.
     pub asked: bool,
     /// Sent, but not reported to the core yet; `None` between two steps.
     pub sent: Option<(NodeId, Lane)>,
@@ -37,7 +37,7 @@ pub(crate) fn is_snapshot(message: &Message) -> bool {
 }
 
 impl Host {
-    /// The log in memory, and everything that was dropped from it.
+    /// The in-memory log, including its compacted prefix.
     pub fn log(&self) -> Vec<Entry> {
         let view = self.raft.view();
         let (base, kept) = (view.base().index.0 as usize, view.tail(usize::MAX));
@@ -52,7 +52,7 @@ impl Host {
         [dropped, &kept].concat()
     }
 
-    /// The log on disk, after the content of the snapshot in force.
+    /// The on-disk log, preceded by the active snapshot's entries.
     pub fn disk_log(&self) -> Cow<'_, [Entry]> {
         let (past, kept) = (&self.shots.past, &self.disk.entries);
         if past.is_empty() {
@@ -133,7 +133,7 @@ impl Host {
         self.raft.staged(self.now, *lane, meta);
     }
 
-    /// The state machine must load the snapshot in force.
+    /// Loads a snapshot into the state machine. It must be the active snapshot.
     pub fn load(&mut self, meta: &SnapshotMeta) -> Result<(), Finding> {
         let in_force = self.disk.snapshot.as_ref() == Some(meta);
         if !in_force || meta.last.index <= self.applied {
@@ -149,7 +149,7 @@ impl Host {
         Ok(())
     }
 
-    /// Puts the content of a staged snapshot in force. It is missing only if the host is broken.
+    /// Activates a staged snapshot. Returns false if it is missing, which implies a faulty host.
     pub fn take_staged(&mut self, meta: &SnapshotMeta) -> bool {
         let staged = &mut self.shots.staged;
         let place = staged.iter().position(|(other, _)| other == meta);

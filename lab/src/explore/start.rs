@@ -1,7 +1,7 @@
-//! How a scope's starting point is reached: a few steps that are not part of the search.
+//! A scope's prelude: the fixed steps that lead to its initial state.
 //!
-//! The real nodes perform them like all others, and they are printed before a counterexample. Here
-//! nodes have the numbers of their names: 1 is S1.
+//! Real cores execute these steps, and counterexamples list them first. Nodes are numbered by ID
+//! here: 1 is S1.
 
 use super::action::Action;
 use super::group::number;
@@ -26,20 +26,20 @@ pub enum Before {
     /// All messages between these nodes arrive, and everything that follows from them; their writes
     /// complete.
     Between(&'static [u8]),
-    /// The same, but only votes arrive.
+    /// Like `Between`, for votes and pre-votes only.
     VotesBetween(&'static [u8]),
-    /// The same, but only entries and the answers to them arrive: no commit notices.
+    /// Like `Between`, for non-empty appends and their responses only, so no commit notices.
     EntriesBetween(&'static [u8]),
-    /// All messages on the way are lost.
+    /// All in-flight messages are lost.
     Lose,
-    /// All messages on the way to these nodes are lost.
+    /// All in-flight messages to these nodes are lost.
     LoseTo(&'static [u8]),
 }
 
 /// Nodes have just started for the first time.
 pub const FRESH: &[Before] = &[];
 
-/// The first node leads term 1, and all nodes know that its opening entry is committed.
+/// The first node leads term 1, and all nodes know that its no-op entry is committed.
 pub const LED: &[Before] = &[
     Before::Timeout(1),
     Before::Between(ALL),
@@ -50,7 +50,7 @@ pub const LED: &[Before] = &[
 /// Every possible node.
 pub const ALL: &[u8] = &[1, 2, 3, 4, 5, 6];
 
-/// A world on its way to the start.
+/// A world that is executing its prelude.
 struct Preparing<'a> {
     moves: &'a mut Moves,
     world: World,

@@ -21,9 +21,9 @@ pub(crate) enum Input<'a> {
     Timeout,
     /// The heartbeat timer fires.
     Heartbeat,
-    /// A leader notices that no majority answered for an election timeout.
+    /// A leader's check-quorum timer expires without responses from a majority.
     Silence,
-    /// A leader's transfer exceeds its limit.
+    /// A leadership transfer times out.
     Wait,
     /// The clock advances by one step.
     Tick,
@@ -35,12 +35,12 @@ pub(crate) enum Input<'a> {
     Propose(Ticket),
     /// A client reads.
     Read(Ticket, ReadPath),
-    /// The power fails and comes back; this many of the oldest writes had reached the disk.
+    /// Crash and restart; this many pending writes survive.
     Reboot(usize),
-    /// The same, but no waiting write had reached the disk, and only this many entries of the log
-    /// can be read.
+    /// Crash and restart with a corrupt log: no pending write survives, and only this many entries
+    /// are readable.
     Rot(usize),
-    /// The disk fails for good; this many of the oldest writes had reached it.
+    /// The disk fails permanently; this many pending writes survive.
     Fail(usize),
     /// The host reports that a connection broke, or is back.
     Link(NodeId, bool),
@@ -51,11 +51,11 @@ pub(crate) enum Input<'a> {
 pub(crate) struct StepResult {
     pub host: Host,
     pub sends: Vec<Message>,
-    /// Answers and notices.
+    /// Request outcomes and notifications.
     pub outputs: Vec<Output>,
     /// The trace events, if requested.
     pub events: Vec<Event>,
-    /// The node refused the input: nothing happened.
+    /// Whether the node rejected the input.
     pub refused: bool,
     /// The violation, if there is one.
     pub finding: Option<Finding>,
@@ -164,7 +164,7 @@ impl StepResult {
         host.raft.link(host.now, NOBODY, true);
     }
 
-    /// A client proposes; during a transfer the proposal must be refused (thesis 3.10).
+    /// A client proposes; during a transfer the proposal must be rejected (thesis 3.10).
     fn propose(&mut self, ticket: Ticket) -> Result<(), Finding> {
         let host = &mut self.host;
         let command = Payload::from([ticket.0 as u8].as_slice());
@@ -183,8 +183,8 @@ impl StepResult {
         self.host.open.extend(taken.then_some(ticket));
     }
 
-    /// Takes every output until there are no more. It always names the same last cause, which only
-    /// affects the wording of the trace and must not make states differ.
+    /// Drains all outputs. Always ends with the same no-op input, because the core's last input
+    /// affects only trace wording and must not distinguish states.
     fn drain(&mut self, setting: &Setting) -> Result<(), Finding> {
         let mut named = false;
         loop {

@@ -1,9 +1,8 @@
-//! Stores every node state, every message, and every node step once.
+//! Interns node states and messages, and memoizes node steps.
 //!
-//! A world of three nodes with a dozen messages on the way differs from its neighbours in one node,
-//! so there are few node states for many worlds. Each is stored once under a number, with its twins
-//! (`group`). The real core computes what a node does with an input once; after that it is looked
-//! up. So a world is a handful of numbers.
+//! Adjacent worlds differ in one node, so many worlds share few node states. Each state is stored
+//! once with its symmetric twins (`group`), and the real core runs once per state and input. A
+//! world is then just a few numbers.
 
 use super::action::{Action, path};
 use super::facts::Facts;
@@ -22,7 +21,7 @@ pub(crate) struct NodeRecord {
     pub facts: Facts,
     /// The state under every permutation.
     pub twins: Box<[u32]>,
-    /// What it contributes to the fingerprint of its world, under every permutation.
+    /// This state's contribution to a world's fingerprint, by permutation.
     pub parts: Box<[u128]>,
 }
 
@@ -32,11 +31,11 @@ pub(crate) struct Mail {
     pub message: Message,
     /// The message under every permutation.
     pub twins: Box<[u32]>,
-    /// What it contributes to the fingerprint of its world, under every permutation.
+    /// This message's contribution to a world's fingerprint, by permutation.
     pub parts: Box<[u128]>,
 }
 
-/// What a node does with an input.
+/// A memoized node transition.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     /// The state before the step, and the action.
@@ -52,7 +51,7 @@ pub(crate) struct Step {
     pub finding: Option<Box<Finding>>,
 }
 
-/// Everything known so far.
+/// All interned node states, messages and steps.
 pub(crate) struct Table {
     pub setting: Setting,
     pub group: Group,
@@ -84,7 +83,7 @@ impl Table {
         &self.nodes[state as usize]
     }
 
-    /// What others see of a node state.
+    /// A node state's summary.
     pub fn facts(&self, state: u32) -> &Facts {
         &self.nodes[state as usize].facts
     }
@@ -262,7 +261,7 @@ impl Table {
         }
     }
 
-    /// The action with all names changed. Its state determines which node acts.
+    /// The action with all node IDs permuted. The node state determines which node acts.
     fn rename(&self, perm: usize, action: Action) -> Action {
         let other = |node: u8| self.group.number(perm, node);
         match action {
@@ -298,7 +297,7 @@ impl Table {
         state
     }
 
-    /// Number of a message.
+    /// Interns a message and returns its number.
     pub fn learn_message(&mut self, message: Message) -> u32 {
         if let Some(known) = self.message_index.find(Fingerprint::of(&message)) {
             return known;

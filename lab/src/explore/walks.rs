@@ -1,12 +1,11 @@
-//! Random walks through a scope, read by the reference machine ([`refine`](crate::refine)).
+//! Random walks through a scope, validated by the reference machine ([`refine`](crate::refine)).
 //!
-//! Each walk begins where the search does and takes random steps, drawn from its number, until none
-//! is possible or its length is reached. It goes far beyond the depth of an incomplete search. A
-//! complete search has already read all that a walk can meet, but with nodes and machines that were
-//! stored once for many equal ones (`table`, `reading`). Here each walk has its own, so the result
-//! also confirms that merging them was sound.
+//! Each walk starts in the initial state and takes random steps, seeded by its number, until none
+//! is enabled or it reaches the length limit. Walks go far deeper than an incomplete search. A
+//! complete search already covers them, but with interned nodes and machines (`table`, `reading`).
+//! Each walk uses fresh instances, so it also checks that merging states was sound.
 //!
-//! The checks after each step of a search apply here too.
+//! The search's per-step checks apply to walks too.
 
 use super::action::Action;
 use super::host::Finding;
@@ -21,7 +20,7 @@ use raftwerk_sim::{Purpose, Stream};
 /// Most steps of a walk.
 const STEPS: usize = 200;
 
-/// What the reference machine has read.
+/// Trace validation totals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// Paths of the search: worlds, also distinguished by the state of the machine.
@@ -30,16 +29,16 @@ pub struct Coverage {
     pub machines: usize,
     /// Walks, and the path to a violation.
     pub walks: u64,
-    /// Node steps that it read, on paths and walks.
+    /// Node steps validated, on paths and walks.
     pub steps: u64,
-    /// Events that it allowed.
+    /// Events accepted.
     pub events: u64,
 }
 
 /// A path and the violation at its end.
 pub(crate) type FailingPath = (Vec<Action>, Finding);
 
-/// Reads one walk.
+/// Validates one walk.
 struct Reader {
     replay: Replay,
     machine: Machine,
@@ -120,7 +119,7 @@ fn one(
     Ok(())
 }
 
-/// What the machine objects to on the path to a violation, if anything.
+/// Why the reference machine rejects a counterexample's path, if it does.
 pub(crate) fn read(
     moves: &Moves,
     prelude: &[Action],

@@ -19,23 +19,23 @@ pub struct Budgets {
     pub timeouts: u8,
     /// Heartbeat timers that fire.
     pub heartbeats: u8,
-    /// Leaders that notice silence.
+    /// Check-quorum timeouts.
     pub silences: u8,
-    /// Leaders whose transfer takes too long.
+    /// Leadership transfer timeouts.
     pub waits: u8,
     /// Proposals; at most eight.
     pub proposals: u8,
-    /// Changes of members; at most four.
+    /// Membership changes; at most four.
     pub changes: u8,
-    /// Transfers of leadership; at most four.
+    /// Leadership transfers; at most four.
     pub transfers: u8,
     /// Reads; at most four.
     pub reads: u8,
     /// Crashes, each followed by a start.
     pub reboots: u8,
-    /// Logs that rot, each while its node is down; the node then starts.
+    /// Restarts with a corrupt log.
     pub rots: u8,
-    /// Disks that fail for good.
+    /// Permanent disk failures.
     pub failures: u8,
     /// Messages that arrive twice.
     pub duplicates: u8,
@@ -77,7 +77,7 @@ pub(crate) const FIRST_TRANSFER: u8 = 12;
 pub(crate) const FIRST_READ: u8 = 16;
 /// Marks a word that stands for a waiting write of a node.
 pub(crate) const WRITE: u32 = 1 << 31;
-/// Marks a late item: it has lost its turn and may come at any time, or never.
+/// Marks a delayed item, which may arrive at any time or never.
 pub(crate) const LATE: u32 = 1 << 30;
 
 /// A world that is being built or read.
@@ -118,7 +118,7 @@ impl World {
         &self.words
     }
 
-    /// The parts that do not depend on names: reads, ended tickets, budgets.
+    /// The parts that do not depend on node IDs: reads, ended tickets, budgets.
     pub fn nameless(&self) -> &[u32] {
         &self.words[self.nodes + READING..self.nodes + FIXED]
     }
@@ -149,7 +149,7 @@ impl World {
         self.words[self.nodes + LEADERS] |= (u32::from(node) + 1) << leader_shift(term);
     }
 
-    /// The leaders of all terms with names changed, packed.
+    /// The leaders of all terms with node IDs permuted, packed.
     pub fn renamed_leaders(&self, rename: impl Fn(u8) -> u8) -> u32 {
         let mut renamed = 0;
         for term in 1..=TERMS {
@@ -256,7 +256,7 @@ impl World {
         (self.nodes + BUDGETS + place / 8, 4 * (place % 8) as u32)
     }
 
-    /// The messages and writes on their way.
+    /// The in-flight messages and pending writes.
     pub fn pending(&self) -> &[u32] {
         &self.words[self.nodes + FIXED..]
     }
@@ -292,7 +292,7 @@ impl World {
         self.words[first..].sort_unstable();
     }
 
-    /// The item whose turn is next.
+    /// The next item in delivery order.
     pub fn first_in_turn(&self) -> Option<u32> {
         self.pending()
             .first()
@@ -327,7 +327,7 @@ impl World {
         self.words[first..].sort_by_key(|item| if in_turn(*item) { 0 } else { *item });
     }
 
-    /// Removes a message or a write, preferably one that still has its turn.
+    /// Removes a message or write, preferring a copy that is not delayed.
     pub fn remove_any(&mut self, item: u32) {
         if self.pending().contains(&item) {
             self.remove(item)

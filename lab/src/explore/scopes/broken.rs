@@ -28,7 +28,7 @@ fn promises_early() -> Scope {
     scope.broken(HostFault::ReportsEarly)
 }
 
-/// The same without that check, so that a term gets two leaders.
+/// Like `promises_early` without the durability check, so that a term gets two leaders.
 fn votes_twice() -> Scope {
     let scope = Scope {
         promises: false,
@@ -65,7 +65,7 @@ fn keeps_later_writes() -> Scope {
     scope.broken(HostFault::KeepsLaterWrites)
 }
 
-/// The answer to a read of an earlier life is mistaken for one of this life.
+/// A read response for an earlier incarnation is mistaken for a current one.
 fn same_seed() -> Scope {
     let scope = Scope {
         start: LED,

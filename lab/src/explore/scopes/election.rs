@@ -19,8 +19,8 @@ pub(super) fn scopes() -> Vec<Scope> {
     ]
 }
 
-/// Leaders with their opening entries: which log is as new as which. There are too many paths for
-/// every build, so each step is judged once.
+/// Elections with each leader's no-op entry, which exercises the log comparison. Validating every
+/// path is too slow for routine runs, so each step is validated once.
 fn election() -> Scope {
     Scope {
         judging: Judging::Steps,
@@ -107,7 +107,7 @@ fn five_votes() -> Scope {
     }
 }
 
-/// Nodes that ask before they campaign (thesis 9.6).
+/// Elections with pre-vote (thesis 9.6).
 fn pre_vote() -> Scope {
     Scope {
         terms: 3,
@@ -124,7 +124,7 @@ fn pre_vote() -> Scope {
     }
 }
 
-/// Voters that keep a leader they hear (thesis 4.2.3).
+/// Leader stickiness (thesis 4.2.3).
 fn sticky() -> Scope {
     Scope {
         terms: 2,

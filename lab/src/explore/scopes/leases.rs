@@ -1,11 +1,11 @@
-//! Reads from a lease (thesis 6.4.1; traps L6 to L9): however clocks drift within their bound, only
-//! one node at a time may serve them.
+//! Reads from a lease (thesis 6.4.1; pitfalls L6 to L9): however clocks drift within their bound,
+//! only one node at a time may serve them.
 //!
 //! An election timeout is five steps of a clock, and two clocks may drift apart by two steps
 //! meanwhile. So a lease is valid for less than three steps.
 //!
-//! By default, nodes ask before they campaign and keep a leader that they hear. That takes more
-//! messages, so the two widest scopes turn it off; each has a narrower twin that does not.
+//! Pre-vote and leader stickiness are on by default but add messages, so the two largest scopes
+//! disable them. Each has a smaller variant that keeps them.
 
 use super::appends;
 use crate::explore::scope::{Clocks, Judging, Order, Scope};
@@ -20,7 +20,7 @@ const CLOCKS: Clocks = Clocks {
     most: 11,
 };
 
-/// All nodes have waited out the silence after their start; then S1 leads.
+/// All nodes wait out their startup quiet period, then S1 is elected.
 const RESTED_AND_LED: &[Before] = &[
     Before::Rest(5),
     Before::Timeout(1),
@@ -36,7 +36,7 @@ const LONG_STEPS: Clocks = Clocks {
     most: 7,
 };
 
-/// The same in longer steps.
+/// Like `RESTED_AND_LED`, for `LONG_STEPS`.
 const RESTED_FOR_LESS_AND_LED: &[Before] = &[
     Before::Rest(3),
     Before::Timeout(1),
@@ -84,8 +84,8 @@ pub(super) fn scopes() -> Vec<Scope> {
     ]
 }
 
-/// A lease ends before another node can be elected, whatever the clocks do. There are too many
-/// paths for every build, so each step is judged once.
+/// A lease expires before another node can be elected, under any allowed drift. Validating every
+/// path is too slow for routine runs, so each step is validated once.
 fn lease() -> Scope {
     Scope {
         judging: Judging::Steps,
@@ -103,8 +103,7 @@ fn lease() -> Scope {
     }
 }
 
-/// A lease counts from when the heartbeat left, not from when an answer arrived. Judged like
-/// `lease`.
+/// A lease starts when the heartbeat is sent, not when a response arrives. Validated like `lease`.
 fn lease_late() -> Scope {
     Scope {
         judging: Judging::Steps,
@@ -121,7 +120,7 @@ fn lease_late() -> Scope {
     }
 }
 
-/// The twin of `lease`.
+/// A smaller `lease`, with pre-vote and stickiness.
 fn lease_shipped() -> Scope {
     Scope {
         budgets: Budgets {
@@ -139,7 +138,7 @@ fn lease_shipped() -> Scope {
     }
 }
 
-/// The twin of `lease-late`.
+/// A smaller `lease-late`, with pre-vote and stickiness.
 fn lease_late_shipped() -> Scope {
     Scope {
         budgets: Budgets {
@@ -178,7 +177,7 @@ fn lease_transfer() -> Scope {
     }
 }
 
-/// A restarted node keeps a promise that it no longer remembers (trap L8).
+/// A restarted node must honor a quiet period that it no longer remembers (pitfall L8).
 fn lease_restart() -> Scope {
     Scope {
         budgets: Budgets {
@@ -201,7 +200,7 @@ const ELECTED: &[Before] = &[
     Before::Lose,
 ];
 
-/// A node that voted is silent, as if it had heard the leader (trap L9).
+/// Voting starts a quiet period, just as hearing from the leader does (pitfall L9).
 fn lease_votes() -> Scope {
     Scope {
         start: ELECTED,
@@ -218,8 +217,7 @@ fn lease_votes() -> Scope {
     }
 }
 
-/// A node that votes gives up its own campaign, including one that it has only asked about (trap
-/// L9).
+/// A node that votes abandons its own campaign, even in the pre-vote phase (pitfall L9).
 fn lease_pre_vote() -> Scope {
     Scope {
         start: &[Before::Rest(5)],
@@ -249,7 +247,7 @@ fn drifting(name: &'static str, about: &'static str) -> Scope {
     }
 }
 
-/// The same by two steps of three, each longer.
+/// Like `drifting`, with a drift of two long steps in three.
 fn drifting_far(name: &'static str, about: &'static str) -> Scope {
     Scope {
         start: RESTED_FOR_LESS_AND_LED,
@@ -259,7 +257,7 @@ fn drifting_far(name: &'static str, about: &'static str) -> Scope {
     }
 }
 
-/// Clocks that stand still after the initial silence, and nodes with default settings.
+/// Clocks that stand still after the initial quiet period, and nodes with default settings.
 fn still(name: &'static str, about: &'static str) -> Scope {
     Scope {
         clocks: Some(Clocks { most: 5, ..CLOCKS }),

@@ -1,4 +1,4 @@
-//! Changes of members (paper 6; thesis 4; traps M1 to M13).
+//! Membership changes (paper 6; thesis 4; pitfalls M1 to M13).
 
 use super::{A_FIFTH_VOTER, empty_appends};
 use crate::explore::scope::{Order, Scope, Target};
@@ -231,7 +231,7 @@ const LEFT_BEHIND: &[Before] = &[
     Before::LoseTo(&[2, 3]),
 ];
 
-/// During a joint membership, a read from a majority needs one of both halves (trap M4).
+/// Under joint consensus, a quorum read needs a majority of both voter sets (pitfall M4).
 fn joint_marks() -> Scope {
     Scope {
         start: LEFT_BEHIND,

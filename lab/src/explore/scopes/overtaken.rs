@@ -1,5 +1,5 @@
-//! Overtaken writes: their entries are cut from memory and replaced while the writes are still on
-//! their way to the disk (trap R18; `durability` in the core).
+//! Entries that are truncated and replaced in memory while their writes are still pending (pitfall
+//! R18; `durability` in the core).
 
 use super::empty_appends;
 use crate::explore::scope::{Order, Scope};

@@ -32,7 +32,7 @@ fn read_index() -> Scope {
     }
 }
 
-/// The answer to an earlier read must not be mistaken for one to a later read.
+/// The response to an earlier read must not satisfy a later read.
 fn two_reads() -> Scope {
     Scope {
         start: LED,
@@ -87,7 +87,7 @@ fn quorum_read() -> Scope {
     }
 }
 
-/// Answers to an earlier round of marks do not count (trap L13).
+/// Responses to an earlier quorum read round do not count (pitfall L13).
 fn two_quorum_reads() -> Scope {
     Scope {
         start: LED,

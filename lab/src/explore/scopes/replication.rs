@@ -33,7 +33,7 @@ fn replication() -> Scope {
     }
 }
 
-/// An append or an answer that arrives twice counts once.
+/// A duplicated append or response counts once.
 fn duplicates() -> Scope {
     Scope {
         terms: 2,
@@ -107,7 +107,7 @@ fn three_leaders() -> Scope {
     }
 }
 
-/// In a pipeline every message after a lost one is refused, and only one refusal counts (trap R10).
+/// In a pipeline, every append after a lost one is rejected. Only one rejection counts (R10).
 fn refusals() -> Scope {
     Scope {
         nodes: 2,

@@ -1,4 +1,4 @@
-//! A log that rots (traps D3, E16, L13; FAST 2018).
+//! Log corruption (pitfalls D3, E16, L13; FAST 2018).
 //!
 //! S1 leads term 1 and has committed an entry with S2. S3 does not have it. So if S2 loses the
 //! entry, S2 and S3 together must do nothing that would require S1's knowledge.

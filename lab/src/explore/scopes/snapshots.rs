@@ -22,7 +22,7 @@ const BEHIND: &[Before] = &[
     Before::Lose,
 ];
 
-/// The same, but S2 does not know what is committed and has dropped nothing.
+/// Like `BEHIND`, but S2 has not learned the commit index and has not compacted its log.
 const UNTOLD: &[Before] = &[
     Before::Timeout(3),
     Before::VotesBetween(ALL),

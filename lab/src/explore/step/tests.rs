@@ -1,4 +1,4 @@
-//! A faulty step is detected by itself, even where a search would fail another check first.
+//! Tests per-step checks in isolation, since a search might fail another check first.
 
 use super::*;
 use crate::explore::scopes;
@@ -28,7 +28,7 @@ fn check(found: Option<Finding>) -> &'static str {
 fn a_node_that_writes_on_after_its_disk_failed_is_seen() {
     let setting = setting();
     let mut host = ran(&setting).host;
-    // The core does not know; one that knows is silent.
+    // Do not tell the core, or it would fence itself.
     host.failed = true;
     let campaigns = host.run(Input::Timeout, &setting, false);
     assert_eq!(check(campaigns.finding), "SilentAfterFailure");
