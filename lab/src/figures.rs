@@ -3,10 +3,10 @@
 //!
 //! There are five servers, and a broadcast takes about 15 ms. Before each crash the logs are made
 //! as different as possible, so that two of the four remaining servers can never win. The leader
-//! dies at a random moment between two of its heartbeats, which reach all servers at about the same
-//! time and so reset all election timers together. The result is the time from the crash to the
-//! next leader. Every trial is a separate world derived from its number, so the same numbers give
-//! the same figure.
+//! crashes at a random time between two of its heartbeats, which reach all servers at about the
+//! same time and so reset all election timers together. The result is the time from the crash to
+//! the next leader. Every trial is a separate world seeded by its number, so the results are
+//! reproducible.
 
 mod reasons;
 
@@ -17,14 +17,14 @@ use raftwerk_sim::{
 };
 pub use reasons::{REASONS, Reason};
 
-/// One line of the figure: how election timeouts are drawn, in milliseconds.
+/// One series of the plot: an election timeout range, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Shortest.
+    /// The minimum timeout.
     pub min: u64,
-    /// Longest.
+    /// The maximum timeout.
     pub max: u64,
-    /// Leader crashes.
+    /// The number of leader crashes to simulate.
     pub trials: u64,
 }
 
@@ -60,27 +60,27 @@ pub enum Rules {
     /// As in the paper's figure 2: no pre-vote, and a vote is refused only because of the log or
     /// another vote.
     Paper,
-    /// The same, with broadcasts of about 10 ms instead of 15.
+    /// Like `Paper`, with broadcasts of about 10 ms instead of 15.
     Quick,
     /// Raftwerk's defaults: pre-vote (thesis 9.6), and no votes while a leader is heard (thesis
     /// 4.2.3).
     Shipped,
 }
 
-/// What the paper does not specify, and how the servers vote. Times are in microseconds, each drawn
-/// anew and uniformly between two limits.
+/// Parameters that the paper leaves open, and the voting rules. Times are in microseconds and are
+/// drawn uniformly from (minimum, maximum).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assumptions {
-    /// How long a message travels.
+    /// Message latency.
     pub message: (u64, u64),
-    /// How long a write to disk takes.
+    /// Disk write latency.
     pub write: (u64, u64),
     /// Longest delay before a server reacts to any event.
     pub late: u64,
     /// All logs are equal, so each of the four remaining servers can win.
     pub equal_logs: bool,
     /// A candidate asks for votes before its own vote is on disk. That breaks a rule of the core
-    /// (trap E1), so it needs a build with the feature `sabotage`.
+    /// (pitfall E1), so it needs a build with the feature `sabotage`.
     pub asks_first: bool,
     /// Heartbeats arrive the moment they are sent, so that all timers are reset together; otherwise
     /// each travels for its own time.
@@ -90,8 +90,8 @@ pub struct Assumptions {
 }
 
 impl Rules {
-    /// What these lines assume: together, a candidate's write, its requests, the slowest voter's
-    /// write and the answers take about 15 ms, or 10.
+    /// The default assumptions: the candidate's write, its requests, the slowest voter's write and
+    /// the responses total about 15 ms, or 10 ms for `Quick`.
     #[must_use]
     pub const fn assumed(self) -> Assumptions {
         let quick = matches!(self, Rules::Quick);
@@ -194,7 +194,7 @@ fn setup(line: Line, assumed: Assumptions, number: u64) -> Setup {
     }
 }
 
-/// S1 leads and stays leader, and every client has its session.
+/// Elects S1 and opens every client's session.
 fn lead(world: &mut World) {
     let (mut tries, mut since) = (0, None);
     while since.is_none_or(|since| world.now() < since + 100_000) {
@@ -217,9 +217,9 @@ fn lead(world: &mut World) {
     rest(world);
 }
 
-/// The answers of one server after the other are lost, so that each gets one entry more than the
-/// one before and then no others. S2 has the shortest log, S5 has everything the leader has; S2 and
-/// S3 cannot get three votes.
+/// Drops the responses of one server after another, so that each gets one entry more than the one
+/// before and then no others. S2 has the shortest log, S5 has everything the leader has; S2 and S3
+/// cannot get three votes.
 fn make_logs_differ(world: &mut World) {
     for silent in 2..=4 {
         let cut = Intervention::Cut {
@@ -262,7 +262,7 @@ fn settle(world: &mut World, client: u64) {
     assert!(world.is_idle(client), "the client has its answer");
 }
 
-/// Until all messages on the way have arrived and are answered.
+/// Runs long enough for in-flight messages and their responses to arrive.
 fn rest(world: &mut World) {
     run_until(world, world.now() + 40_000);
 }
@@ -271,7 +271,7 @@ fn run_until(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) && world.step() {}
 }
 
-/// Until then, with leader messages that arrive immediately.
+/// Runs up to `until`, delivering the leader's messages immediately.
 fn beat_together(world: &mut World, until: u64) {
     while world.next_time().is_some_and(|next| next <= until) && world.step() {
         for flight in world.peer_flights() {

@@ -1,31 +1,28 @@
-//! Linearizability of what clients saw, checked key by key.
+//! A per-key linearizability checker for client histories.
 //!
-//! A history is linearizable if every operation can be assigned one moment between its call and its
-//! answer so that, in the order of these moments, a single store would have given the same answers
-//! (Herlihy and Wing 1990; thesis 6.3 promises it). The crate `porcupine-rs` searches for such an
-//! order, one key at a time: a history is linearizable if and only if the history of each key is.
+//! A history is linearizable if each operation can be assigned an instant between its call and its
+//! response such that a single store, executing in that order, would give the same responses
+//! (Herlihy and Wing 1990; thesis 6.3). `porcupine-rs` searches for such an order one key at a
+//! time: a history is linearizable if and only if each key's history is.
 //!
-//! **What is checked of an answer.** The value, whether a comparison succeeded, and every part of
-//! the key's record that the answer contains: version, create revision, mod revision. The revision
-//! of the store is also checked, as far as one key allows: every change of a key has a higher
-//! revision than any that an answer has reported for the key before. Unknown revisions are kept as
-//! ranges, so nothing is guessed. Two things are not checked: that the revisions of *different*
-//! keys fit together, and that a failed comparison with a revision was right to fail if neither the
-//! key nor its revision is known. So *impossible* is always true, and *linearizable* is true of
-//! each key.
+//! **What is checked.** The value, the result of a comparison, and any version, create revision and
+//! mod revision in the response. Every change of a key must also have a higher store revision than
+//! any reported for that key before. Unknown revisions are tracked as ranges, so nothing is
+//! guessed. Two things are not checked: consistency of revisions across keys, and a failed revision
+//! comparison when neither the key nor its revision is known. So a reported violation is always
+//! real, while *linearizable* holds per key.
 //!
-//! **Outcomes.** An operation that certainly failed never happened. One with an unknown outcome may
-//! have happened at any time after its call, may still happen, or never; a read with an unknown
-//! outcome says nothing. Times are exact: an operation called in the same microsecond in which
-//! another is answered is concurrent with it.
+//! **Outcomes.** A failed operation never took effect. A write with an unknown outcome may take
+//! effect at any time after its call, or never. A read with an unknown outcome is ignored. An
+//! operation called in the microsecond in which another returns is concurrent with it.
 //!
-//! **Bounds.** No clock is involved, so the same history gives the same verdict everywhere. A search
-//! that would exceed its [`Limit`] ends with [`Verdict::GaveUp`], which says nothing about the history.
+//! **Bounds.** The search uses no clock, so a history gets the same verdict everywhere. A search
+//! that would exceed its [`Limit`] returns the inconclusive [`Verdict::GaveUp`].
 //!
 //! | file        | content                                                       |
 //! |-------------|---------------------------------------------------------------|
-//! | `record`    | records the operations of a world's clients and their answers |
-//! | `answers`   | converts the simulator's operations and the store's answers   |
+//! | `record`    | records client operations and their responses                 |
+//! | `answers`   | converts the simulator's operations and the store's responses |
 //! | `model`     | what is known about a key, and how an operation changes it    |
 //! | `pending`   | writes with an unknown outcome                                |
 //! | `translate` | hands one key's operations to `porcupine-rs`, within a limit  |
@@ -45,16 +42,16 @@ pub(crate) use record::UNRECORDED;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a client asked of one key.
+/// A client's operation on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
-    /// Set it.
+    /// Set the key.
     Put(Payload),
-    /// Read it, with a guarantee of freshness.
+    /// Read the key linearizably.
     Get,
-    /// Remove it.
+    /// Delete the key.
     Delete,
-    /// Change it if it has the expected content.
+    /// Change the key if it has the expected content.
     CompareAndSet {
         /// The expected content.
         expect: Expect,
@@ -63,12 +60,12 @@ pub enum Action {
     },
 }
 
-/// What an answer contains of a record. Missing parts are not checked.
+/// The fields of a key's record that a response contains. Missing fields are not checked.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Record {
     /// The value.
     pub value: Payload,
-    /// Writes since it was created.
+    /// The number of writes since the key was created.
     pub version: Option<u64>,
     /// Revision that created it.
     pub create_revision: Option<u64>,
@@ -76,19 +73,19 @@ pub struct Record {
     pub mod_revision: Option<u64>,
 }
 
-/// What an answer says about the key.
+/// The key's state according to a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Observation {
-    /// Nothing.
+    /// The response does not show the key.
     #[default]
     Unknown,
-    /// That it does not exist.
+    /// The key does not exist.
     Absent,
-    /// Its content.
+    /// The key has this record.
     Present(Record),
 }
 
-/// The content of an answer.
+/// A response, as the checker sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Response {
     /// For a comparison: whether the key had the expected content. Otherwise true.
@@ -103,16 +100,16 @@ pub struct Response {
 /// How an operation ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// With an answer.
+    /// The client received a response.
     Answered {
-        /// The time.
+        /// The response time, in microseconds.
         at: u64,
-        /// The answer.
+        /// The response.
         response: Response,
     },
-    /// It is not known whether it happened, or will.
+    /// The operation may have taken effect, or may still do so.
     Unknown,
-    /// It certainly never happened and never will.
+    /// The operation did not take effect and never will.
     Failed,
 }
 
@@ -132,7 +129,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// The time and the content of its answer, if it has one.
+    /// The response and its time, if any.
     fn answer(&self) -> Option<(u64, &Response)> {
         match &self.outcome {
             Outcome::Answered { at, response } => Some((*at, response)),
@@ -144,7 +141,7 @@ impl Operation {
 /// The resources that the search may use for one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// States of the key in which an answer is tried.
+    /// The maximum number of states to try.
     pub states: u64,
     /// Approximate bytes of memory. A key with n operations needs at least n * n / 8.
     pub bytes: u64,
@@ -164,14 +161,14 @@ impl Default for Limit {
     }
 }
 
-/// Why there is no order.
+/// A linearizability violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Impossible {
     /// The key. If there are several, the first one by its bytes.
     pub key: Payload,
-    /// Index of the operation whose answer ends the longest order that was found.
+    /// The index of the operation that cannot extend the longest partial linearization.
     pub operation: usize,
-    /// That answer and the state of the key at the end of that order, in words.
+    /// Describes that operation's response and the key's state at that point.
     pub report: String,
 }
 
@@ -184,24 +181,23 @@ impl fmt::Display for Impossible {
 /// The result of [`check`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order for every key.
+    /// Every key's history is linearizable.
     Linearizable,
-    /// There is none.
+    /// At least one key's history is not linearizable.
     Impossible(Impossible),
-    /// The limit was reached before an order was found or excluded; no key is known to be
-    /// impossible.
+    /// The search reached its limit for a key, and found no violation for any other key.
     GaveUp {
-        /// The first key that was too hard.
+        /// The first key that exceeded the limit.
         key: Payload,
         /// States tried by then.
         states: u64,
     },
 }
 
-/// Looks for an order of a history.
+/// Checks a history for linearizability.
 ///
 /// # Panics
-/// If an operation is answered before it is called, which is an error in the history.
+/// If an operation returns before it is called.
 #[must_use]
 pub fn check(history: &[Operation], limit: Limit) -> Verdict {
     let mut keys: BTreeMap<&[u8], Vec<usize>> = BTreeMap::new();

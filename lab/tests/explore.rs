@@ -1,4 +1,4 @@
-//! The explorer: what it exhausts, that it can find violations, and what its binary prints.
+//! Model checker tests: exhaustiveness, fault detection and command-line output.
 
 use raftwerk_core::Body;
 use raftwerk_lab::explore::{Budgets, Judging, Report, Scope, broken_scopes, explore, scopes};
@@ -23,7 +23,7 @@ fn the_first_worlds_of_every_scope_are_sound() {
         let message = report.violation.map(|violation| violation.to_string());
         assert_eq!(message, None, "{}", scope.name);
         assert!(report.reached.leaders > 0, "{}", scope.name);
-        // The reference machine has read it, unless its hosts are broken on purpose.
+        // The reference machine validates every scope that has no injected host fault.
         let (judged, broken) = (report.judged, scope.broken.is_some());
         assert_eq!(judged.walks, scope.walks, "{}", scope.name);
         assert_eq!(scope.walks > 0, !broken, "{}", scope.name);
@@ -47,7 +47,7 @@ fn what_the_machine_of_the_paper_rejects_is_a_violation_of_the_search() {
             let violation = search(&scope, 200_000).violation.expect(scope.name);
             let steps = violation.path.len();
             let check = violation.finding.check;
-            // Independent nodes say the same on that path.
+            // Replaying the path on fresh nodes gives the same rejection.
             let detail = (check == "Refinement").then_some(violation.finding.detail);
             assert!(
                 detail.is_none() || detail == violation.rejected,
@@ -85,8 +85,7 @@ fn two_candidates() -> Scope {
     }
 }
 
-/// Paths are counted in addition to worlds, not instead of them. When nodes swap names, a path
-/// stays the same path.
+/// Tracking paths does not change the state count, and symmetry reduction also merges paths.
 #[test]
 fn reading_every_way_changes_no_world() {
     let small = two_candidates();
@@ -115,8 +114,8 @@ fn reading_every_way_changes_no_world() {
     );
 }
 
-/// The reference machine reads the path to every violation. It detects what a node must not do, not
-/// what the node's host hid from it.
+/// The reference machine validates the path to every violation. It detects what a node must not do,
+/// not what the node's host hid from it.
 #[test]
 fn the_way_to_a_violation_is_read_too() {
     let rejected: Vec<(&str, Option<&str>)> = broken_scopes()
@@ -167,7 +166,7 @@ fn a_limit_is_kept_and_reported() {
     assert!((1_000..1_100).contains(&report.states));
 }
 
-/// What follows from a promise that the disk does not hold, found on a shortest path.
+/// Each injected host or network fault is found on a shortest path.
 #[test]
 fn broken_hosts_and_networks_are_found_out() {
     let expected = [
@@ -188,7 +187,7 @@ fn broken_hosts_and_networks_are_found_out() {
     assert_eq!(found, expected);
 }
 
-/// The same scopes with sound hosts: it was the fault that was found.
+/// Control: the same scopes pass without the injected fault.
 #[test]
 fn sound_hosts_are_not_found_out() {
     for scope in broken_scopes() {

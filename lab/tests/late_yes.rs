@@ -1,7 +1,6 @@
-//! Three nodes with leases. One of them sends pre-vote requests, then votes for another node, then
-//! gets a positive answer. It must not campaign against the node to which it has just promised its
-//! silence (trap L9, thesis 6.4.1 and 9.6). This run was found by hand, when two leaders had a
-//! lease at once.
+//! Regression test for overlapping leader leases. A node sends pre-vote requests, votes for another
+//! node, and then receives a granted pre-vote. It must not campaign during the quiet period that
+//! its vote started (pitfall L9, thesis 6.4.1 and 9.6).
 //!
 //! ```text
 //! at     S1                             S2                               S3

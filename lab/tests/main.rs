@@ -1,5 +1,5 @@
-//! The tests of the laboratory, in one program, so that they are compiled once and run in parallel.
-//! `cargo test -p raftwerk-lab scenarios::` runs those of one file.
+//! The lab's integration tests, in one binary so that they compile once and run in parallel.
+//! `cargo test -p raftwerk-lab scenarios::` runs one file's tests.
 
 mod cli;
 mod clocks;

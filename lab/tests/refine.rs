@@ -1,4 +1,4 @@
-//! Traces of the core are what Figure 2 of the paper and the thesis allow.
+//! Trace validation: the core's traces conform to Figure 2 of the paper and to the thesis.
 
 mod broken;
 mod kinds;

@@ -96,7 +96,7 @@ fn no_trace_is_without_a_scenario() {
     }
 }
 
-/// Every intervention has a text that reads back as the same.
+/// Every action round-trips through its script command.
 #[test]
 fn every_intervention_has_a_command() {
     let op = |text: &str| Op::parse(text).unwrap();

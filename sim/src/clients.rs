@@ -3,7 +3,7 @@
 //! A client has one operation at a time. Before its first write it opens a session; each write then
 //! carries the next sequence number, and every retry carries the same one, so that it is executed
 //! at most once. When the client gives up, the outcome is *unknown* if any attempt may have been
-//! executed, and *failed* only if certainly none was (trap C3).
+//! executed, and *failed* only if certainly none was (pitfall C3).
 
 use crate::checks::{Checks, ReadAnswer, WriteAnswer, is_turned_away};
 use crate::intervention::Op;

@@ -1,5 +1,4 @@
-//! The autopilot in a world: spares replace voters that die for good. And the storm's check of that
-//! can fail.
+//! Tests that the autopilot replaces permanently failed voters, and that healing checks this.
 
 use crate::storm;
 use raftwerk_core::NodeId;
@@ -72,8 +71,7 @@ fn spares_stay_spares_while_nobody_dies_and_nothing_happens_without_a_policy() {
     assert_eq!(voters(&world), [1, 2, 3, 4, 5]);
 }
 
-/// Healing notices when a dead node stays a voter: here the policy's patience is longer than any
-/// run.
+/// Healing reports a dead node that stays a voter. Here the policy's timeout exceeds the run.
 #[test]
 fn healing_notices_that_the_dead_still_vote() {
     let mut setup = spares();

@@ -5,7 +5,7 @@ use raftwerk_sim::scenario::{File, Lesson, Pace, Standing, Verdict};
 use raftwerk_sim::{History, Intervention};
 use std::sync::Arc;
 
-/// Those with a hidden bug need the `sabotage` feature.
+/// Challenges with a hidden bug need the `sabotage` feature.
 fn challenges() -> Vec<Arc<File>> {
     let ids = ids_in("challenges");
     assert_eq!(ids.len(), 8);

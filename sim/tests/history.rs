@@ -1,11 +1,11 @@
-//! Time travel: seeking to a position gives the same result as playing to it, on every branch.
+//! Rewinding: seeking to a position gives the same result as playing to it, on every branch.
 
 use proptest::prelude::*;
 use raftwerk_sim::{History, Intervention, Line, Messages, Op, Recording, Sent, Setup};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 
-/// A world with everything in it: faults, a workload, losses.
+/// A setup with faults, a workload and message loss.
 fn lively(seed: u64) -> Setup {
     let mut setup = Setup::storm(seed);
     (setup.nodes, setup.learners, setup.autopilot) = (3, 0, None);
@@ -188,7 +188,7 @@ proptest! {
         prop_assert_eq!(history.world().violation(), None);
     }
 
-    /// A link is a run: whatever was done, its word gives the same branches, events and moment.
+    /// An encoded recording restores the same branches, events and position.
     #[test]
     fn a_recording_gives_the_same_history(
         seed in 0..1_000u64,
@@ -214,8 +214,7 @@ proptest! {
         }
     }
 
-    /// The timeline of a branch, and the way through it, are those of the same run without any other
-    /// branch.
+    /// A branch has the same timeline and landmarks as the same run without other branches.
     #[test]
     fn a_branch_shows_nothing_of_another(
         seed in 0..1_000u64,
@@ -263,7 +262,7 @@ fn landmarks(history: &mut History) -> Vec<u64> {
     all
 }
 
-/// The run that one branch of a recording is the end of.
+/// A history that contains only the path to one branch's end.
 fn alone(recording: &Recording, mut branch: usize) -> History {
     let (end, mut last, mut deeds) = (recording.branches[branch].end, u64::MAX, Vec::new());
     loop {
@@ -428,7 +427,7 @@ fn the_timeline_covers_the_run_and_is_bounded() {
     assert!(timeline.marks.is_sorted_by_key(|mark| mark.time));
 }
 
-/// Each life of a node begins with one event that reports what its disk held.
+/// Each incarnation of a node begins with one event that reports what its disk held.
 #[test]
 fn a_start_is_reported_once_per_life() {
     let booted = |events: &[raftwerk_wire::view::EventView], node: u64| {

@@ -1,5 +1,4 @@
-//! Anyone can write a link with a setup. If it passes validation, it must be playable: each number
-//! is set to extreme values, one after the other, and the world runs.
+//! Run links are untrusted, so every valid setup must run. Tries extreme values for each number.
 
 use raftwerk_sim::{Setup, World};
 use serde_json::Value;

@@ -1,5 +1,4 @@
-//! Scenarios as lessons: played on a history that a reader steps through, they end as they do
-//! without a screen, and every text is true of the picture beside it.
+//! Lessons end in the same state as their headless scenarios, and each text matches its view.
 
 use raftwerk_sim::scenario::{
     Directive, Expression, Facts, File, Lesson, Pace, Player, Standing, Step, Trace,
@@ -45,7 +44,7 @@ fn ids() -> Vec<String> {
     ids
 }
 
-/// Plays up to the next stop, or to the end; false if there is nothing left to tell.
+/// Plays to the next stop. Returns false at the end of the lesson.
 pub fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     // The reader does what the lesson asks for.
     lesson.do_deed();
@@ -64,7 +63,7 @@ fn to_the_end(lesson: &mut Lesson, history: &mut History) {
     assert_eq!(lesson.view(history, "en").standing, Standing::Over);
 }
 
-/// The hash at the end of the story, played without a screen.
+/// The final hash of a headless run.
 fn headless(file: Arc<File>) -> u64 {
     let mut world = World::traced(&file.setup().expect("checked when read"));
     let mut player = Player::new(file);
@@ -111,7 +110,7 @@ fn all_steps(steps: &[Step]) -> Vec<&Step> {
     steps.iter().chain(inside).collect()
 }
 
-/// What the text at this place claims, and does not hold in the picture beside it.
+/// The current text's claims that do not hold in the current view.
 fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Observations) -> Vec<String> {
     seen.read(history);
     let view = history.view(history.now());
@@ -151,7 +150,7 @@ fn every_text_is_true_of_the_picture_beside_it() {
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
-/// How much simulated time a frame shows at the first speed of the page: 1/60 s at 1:40.
+/// Simulated time per frame at the web UI's initial speed: 1/60 s at 1:40.
 const FRAME: u64 = 1_000_000 / 60 / 40;
 
 #[test]
@@ -221,7 +220,7 @@ fn what_is_shown_belongs_to_the_place_at_which_it_was_said() {
     assert!(why.starts_with("With two votes each"), "{why}");
     to_the_end(&mut lesson, &mut history);
     assert_eq!(lesson.view(&history, "en").question, None);
-    // Back at the start it is as unanswered as it was, and the way on stops at the same texts.
+    // After rewinding, the solution is hidden again and the lesson stops at the same texts.
     history.seek(0);
     let again = lesson.view(&history, "en");
     assert_eq!(

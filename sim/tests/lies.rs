@@ -1,5 +1,5 @@
-//! Disks that lie about syncs lose writes that clients consider done, and the checks report it.
-//! Honest disks in the same run lose nothing.
+//! Disks that acknowledge fsyncs early lose acknowledged writes, and the checks report it. Correct
+//! disks lose nothing in the same run.
 
 use raftwerk_sim::{Intervention, Op, Setup, World};
 
@@ -70,7 +70,7 @@ fn lying_disks_lose_an_acknowledged_write_and_it_is_seen() {
 
 #[test]
 fn a_lie_about_more_syncs_loses_more() {
-    // Votes and terms are lost too, so another rule may be broken first, but one is.
+    // The hard state is lost too, so a different check may fail first.
     let world = power_cut(5, 64);
     assert!(!survives(&world));
     assert!(world.violation().is_some());

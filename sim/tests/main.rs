@@ -1,5 +1,5 @@
-//! The tests of the simulator's public interface, in one program, so that they are compiled once
-//! and run in parallel. `cargo test -p raftwerk-sim history::` runs those of one file.
+//! The tests of the simulator's public interface, in one binary, so that they are compiled once and
+//! run in parallel. `cargo test -p raftwerk-sim history::` runs one file's tests.
 
 mod autopilot;
 mod challenges;

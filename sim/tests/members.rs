@@ -1,4 +1,4 @@
-//! Leaders are asked to transfer leadership and to change the members, by people and at random.
+//! Manual and random leadership transfers and membership changes.
 
 use raftwerk_core::NodeId;
 use raftwerk_sim::{Churn, Intervention, Op, Setup, World, heal};

@@ -1,5 +1,5 @@
-//! The runs of *Break a rule*: each is short, comes to harm that a check finds, comes to none with the
-//! rule, and shows lines that really stand in the source.
+//! The *Break a rule* runs: each is short, ends in a safety violation, passes with the rule
+//! enabled, and quotes the real source.
 
 #![cfg(feature = "sabotage")]
 
@@ -42,7 +42,7 @@ fn a_missing_rule_does_harm_in_a_run_that_is_short_enough_to_follow() {
             texts <= 5 && terms <= 4 && events <= 150,
             "{id}: {texts} texts, {terms} terms, {events} events"
         );
-        // Whoever plays on must not meet a panic, which would end the page.
+        // Continuing the run must not panic, which would crash the web UI.
         history.run_until(history.now() + 200_000_000, 2_000);
     }
 }

@@ -1,5 +1,4 @@
-//! What a screen shows about clients and their messages, and that a stage gets the same data, only
-//! less of it.
+//! Views of clients and their messages. The stage view must be a subset of the full view.
 
 use raftwerk_sim::{Intervention, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;

@@ -42,7 +42,7 @@ fn node(view: &ClusterView, id: u64) -> &NodeView {
         .expect("it is there")
 }
 
-/// The leader has written so much that the others, which are cut off, need its snapshot.
+/// The leader has compacted its log, so an isolated follower needs a snapshot.
 fn behind(seed: u64) -> (World, u64, u64) {
     let mut world = World::new(&setup(seed));
     run(&mut world, 2_000_000);
@@ -53,7 +53,7 @@ fn behind(seed: u64) -> (World, u64, u64) {
     (world, leader, other)
 }
 
-/// Numbers of the chunks that are on their way.
+/// The IDs of in-flight chunks.
 fn chunks(world: &World) -> Vec<u64> {
     let flights = world.view(world.now()).flights;
     let chunks = flights
@@ -103,7 +103,7 @@ fn who_is_behind_the_log_is_sent_the_snapshot_and_goes_on_from_there() {
     assert_eq!(world.violation(), None);
 }
 
-/// Trap S7: received chunks are not sent again.
+/// Pitfall S7: received chunks are not sent again.
 #[test]
 fn lost_chunks_are_sent_again_and_only_they() {
     let sent = |lose: bool| {
@@ -169,7 +169,7 @@ fn a_stream_that_breaks_is_gone_on_with() {
     assert_eq!(first(&world), 0);
 }
 
-/// Most storms take snapshots, many nodes load one, and no check fails.
+/// Most random runs take snapshots, many nodes load one, and no check fails.
 #[test]
 fn storms_take_send_and_install_snapshots() {
     let counts: Vec<Counts> = (0..30).map(|seed| storm(seed, 6_000).counts()).collect();

@@ -1,5 +1,5 @@
-//! The world keeps its promises: the same seed gives the same run, faults have their described
-//! effects, clients get answers, and a healed cluster works.
+//! Basic simulator tests: the same seed gives the same run, faults have their described effects,
+//! clients get responses, and a healed cluster works.
 
 use crate::storm;
 use raftwerk_sim::{Intervention, Op, Setup, World, hash_trail, hash_trail_digest, heal};
@@ -68,7 +68,7 @@ fn the_same_seed_gives_the_same_run() {
     assert_eq!(hash_trail_digest(1, 500), hash_trail_digest(1, 500));
 }
 
-/// Links and saved runs hold hashes of the world, and are only the same run if these still match.
+/// Run links and saved runs store state hashes, so these hashes must not change.
 #[test]
 fn storms_have_the_hashes_that_they_had_in_e3c4c09() {
     let all = (0..20).fold(0, |all, seed| all ^ hash_trail_digest(seed, 5_000));

@@ -47,18 +47,18 @@ impl Finding {
 /// A host or network that breaks its contract, to prove that the search can find violations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostFault {
-    /// Reports a write as durable as soon as it is submitted; a crash loses it (trap D1).
+    /// Reports a write as durable as soon as it is submitted; a crash loses it (pitfall D1).
     ReportsEarly,
-    /// Keeps its term but loses its vote in a crash (trap E1).
+    /// Keeps its term but loses its vote in a crash (pitfall E1).
     ForgetsVote,
     /// Restarts under its old ID with an empty disk, which no host may allow (pitfall D9). Pitfall
     /// M10 limits what such a node can do.
     LosesDisk,
-    /// A crash may keep a write and lose the one before it (trap R19).
+    /// A crash may keep a write and lose the one before it (pitfall R19).
     KeepsLaterWrites,
     /// Uses the same seed in every incarnation (pitfall L3).
     SameSeed,
-    /// The network delivers a granted vote as that of another voter (trap E3).
+    /// The network delivers a granted vote as that of another voter (pitfall E3).
     ForgesVotes,
 }
 

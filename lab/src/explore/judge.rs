@@ -218,7 +218,7 @@ pub(crate) fn hands_over(
     Ok(())
 }
 
-/// A request reported as certainly lost is never committed (trap C3).
+/// A request reported as certainly lost is never committed (pitfall C3).
 fn lost_stays_lost(world: &World, chains: &Chains) -> Result<(), Finding> {
     let links = chains.links(world.chain()).iter();
     let mut commands = links.filter_map(|link| link.row.command);

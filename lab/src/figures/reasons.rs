@@ -1,8 +1,7 @@
-//! Why some lines differ from the paper's: each explanation in FIGURES.md, tested.
+//! Tests the explanations in FIGURES.md for why some results differ from the paper's.
 //!
-//! An explanation names something that the paper does not specify and that is assumed here. If it
-//! is the right one, the line moves towards the published one when this assumption changes, and
-//! stays where it is when another one does.
+//! Each explanation names a parameter that the paper leaves open. If it is correct, changing that
+//! parameter moves the result towards the published one, and changing others does not.
 
 use super::{Assumptions, Line, Rules, line};
 

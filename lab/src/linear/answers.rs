@@ -1,4 +1,4 @@
-//! Converts the operations of the simulator's clients, and the store's answers, for the checker.
+//! Converts simulator operations and store responses to the checker's types.
 
 use super::{Action, Expect, Observation, Payload, Record, Response};
 use raftwerk_kv::{Answer, Command, KeyValue, Request};
@@ -27,7 +27,7 @@ impl Action {
         })
     }
 
-    /// The value that it may write.
+    /// The value that the action writes, if any.
     pub(super) fn value_mut(&mut self) -> Option<&mut Payload> {
         match self {
             Action::Put(value) => Some(value),
@@ -66,7 +66,7 @@ impl Response {
         }
     }
 
-    /// The response to a write; `None` if the answer does not fit the operation.
+    /// Converts a write's response; `None` if its type does not match the action.
     #[must_use]
     pub fn written(action: &Action, answer: &Answer) -> Option<Response> {
         let (succeeded, item, revision) = match (action, answer) {

@@ -1,12 +1,13 @@
 //! How an operation changes one key: the rules of `raftwerk_kv`, as far as a client can know them.
 //!
 //! A client sees one key of a store with many, so it does not know every revision: a write without
-//! an answer has some revision above all earlier ones. A [`State`] therefore keeps revisions as
-//! ranges, and stands for every store that fits. An answer that names a revision narrows its range.
+//! a response has some revision above all earlier ones. A [`State`] therefore keeps revisions as
+//! ranges, and stands for every store that fits. A response that names a revision narrows its
+//! range.
 
 use super::{Action, Expect, Observation, Payload, Response};
 
-/// Where a revision lies; both ends belong to it.
+/// An inclusive range of possible revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Range {
     pub low: u64,
@@ -67,8 +68,7 @@ impl State {
         floor: 1,
     };
 
-    /// The state after an operation with this answer; `None` if no store in this state would have
-    /// answered like this.
+    /// The state after an operation with this response, or `None` if the response is impossible.
     pub fn answered(self, action: &Action, response: &Response) -> Option<State> {
         let (shown, revision) = (&response.shown, response.revision);
         match action {
@@ -87,7 +87,7 @@ impl State {
         }
     }
 
-    /// The state after a write without an answer; `None` if its comparison fails.
+    /// The state after a write without a response; `None` if its comparison fails.
     pub fn unanswered(self, action: &Action) -> Option<State> {
         match action {
             Action::Get => Some(self),
@@ -129,7 +129,7 @@ impl State {
         State { key, floor: at.low }.narrowed()
     }
 
-    /// Nothing changed, and the answer may have named the revision of the store.
+    /// Applies an operation that changed nothing but may have reported the store revision.
     fn unchanged(mut self, revision: Option<u64>) -> Option<State> {
         let Some(revision) = revision else {
             return Some(self);
@@ -144,7 +144,7 @@ impl State {
         self.narrowed()
     }
 
-    /// An answer showed the key like this.
+    /// Constrains the state by an observation of the key.
     fn showing(mut self, shown: &Observation) -> Option<State> {
         match (shown, &mut self.key) {
             (Observation::Unknown, _) | (Observation::Absent, None) => {}

@@ -1,15 +1,15 @@
 //! Writes with an unknown outcome, which may happen at any time after their call, or never.
 //!
-//! The usual translation gives such a write an answer at the end of time. The search then tries
-//! every subset of these writes before every other operation, and a storm has dozens of them. So
-//! they are part of the state instead: from its call on a write is *pending*, and pending writes
-//! happen only when an answer needs them. Several choices may explain an answer, so the state of
-//! the search is a list of [`Candidate`]s, as in Porcupine's nondeterministic models.
+//! The usual translation gives such a write a response at the end of time. The search then tries
+//! every subset of these writes before every other operation, and a simulation run has dozens of
+//! them. So they are part of the state instead: from its call on a write is *pending*, and pending
+//! writes happen only when a response needs them. Several choices may explain a response, so the
+//! state of the search is a list of [`Candidate`]s, as in Porcupine's nondeterministic models.
 
 use super::model::State;
 use super::{Action, Observation, Response};
 
-/// One way to explain the answers so far.
+/// One way to explain the responses so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Candidate {
     pub state: State,
@@ -32,7 +32,7 @@ impl Candidate {
         next
     }
 
-    /// Whether this one can explain every future that the other can.
+    /// Whether this candidate can explain every future that the other can.
     fn covers(&self, other: &Candidate) -> bool {
         let mut counts = self.pending.iter().zip(&other.pending);
         self.state.covers(&other.state) && counts.all(|(mine, theirs)| mine >= theirs)
@@ -51,8 +51,9 @@ impl Candidate {
     }
 }
 
-/// The candidates after an answered operation, before which any of the pending `writes` may have
-/// happened. `proceed` is asked before each candidate is tried; if it refuses, the result is empty.
+/// The candidates after a completed operation, before which any of the pending `writes` may have
+/// happened. `proceed` is called before each candidate is tried; if it returns false, the result is
+/// empty.
 pub(super) fn after(
     candidates: &[Candidate],
     writes: &[Action],
@@ -91,7 +92,7 @@ fn add(candidates: &mut Vec<Candidate>, new: Candidate) {
     }
 }
 
-/// Whether an answer leaves nothing open about the key.
+/// Whether an observation fully determines the key's state.
 fn is_complete(shown: &Observation) -> bool {
     match shown {
         Observation::Unknown => false,
@@ -103,7 +104,7 @@ fn is_complete(shown: &Observation) -> bool {
     }
 }
 
-/// The highest revision that a change of the key before this answer can have.
+/// The highest revision that a change of the key before this response can have.
 fn latest_change(response: &Response) -> u64 {
     let shown = match &response.shown {
         Observation::Present(record) => record.mod_revision,

@@ -1,8 +1,8 @@
 //! Translates the operations on one key for `porcupine-rs`, and its result into a verdict.
 //!
-//! The crate can end a search only by the clock, and a seed must have the same verdict on every
-//! machine. So the model counts its own work. At the limit it refuses every operation, which ends
-//! the search at once, and the result counts as undecided.
+//! The crate can end a search only with a wall-clock timeout, and a seed must have the same verdict
+//! on every host. So the model counts its own work. At the limit it rejects every operation, which
+//! ends the search at once, and the result counts as undecided.
 
 use super::model::State;
 use super::pending::{self, Candidate};
@@ -55,10 +55,10 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
     })
 }
 
-/// What the search puts into an order.
+/// An event to linearize.
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// The answered operation with this index in the history.
+    /// The completed operation with this index in the history.
     Answered(usize),
     /// The unanswered write with this number is called, and is pending from then on.
     Pending(usize),
@@ -100,7 +100,7 @@ fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, 
     (events, writes)
 }
 
-/// The value that an operation expects, and the one that its answer shows.
+/// The value that an operation expects, and the value that its response shows.
 fn mentioned_values(operation: &Operation) -> impl Iterator<Item = &Payload> {
     let expected = match &operation.action {
         Action::CompareAndSet {
@@ -116,7 +116,7 @@ fn mentioned_values(operation: &Operation) -> impl Iterator<Item = &Payload> {
     expected.into_iter().chain(shown)
 }
 
-/// What all steps of one search share. A model of the crate has no `self`, so each event carries it.
+/// State shared by a search. Porcupine's model has no `self`, so each event carries a reference.
 #[derive(Debug)]
 struct Search<'a> {
     history: &'a [Operation],
@@ -130,7 +130,7 @@ struct Search<'a> {
 struct Progress {
     left: Limit,
     gave_up: bool,
-    /// The one that the search met furthest into the history.
+    /// The deepest dead end so far.
     dead_end: Option<DeadEnd>,
 }
 
@@ -146,11 +146,11 @@ impl Progress {
     }
 }
 
-/// An answer that did not fit the state in which it was tried.
+/// A response that did not fit the state in which it was tried.
 #[derive(Debug)]
 struct DeadEnd {
-    /// The length of the order before it. Of the answers that are refused after the longest order,
-    /// the earliest is the one that cannot wait any longer.
+    /// The length of the partial linearization, then the response time. Among equally deep dead
+    /// ends the earliest response ranks highest, because it cannot be postponed.
     rank: (usize, Reverse<u64>),
     operation: usize,
     state: State,

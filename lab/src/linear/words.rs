@@ -1,10 +1,10 @@
-//! Says in words which answer no order explains.
+//! Formats a linearizability violation.
 
 use super::model::{Range, State};
 use super::{Action, Observation, Operation, Record, Response};
 use raftwerk_wire::view::show_bytes;
 
-/// The operation with its answer, and the state of its key at the end of the longest order.
+/// Describes the operation, its response, and the key after the longest partial linearization.
 pub(super) fn report(operation: &Operation, state: &State) -> String {
     let (at, response) = operation.answer().expect("only an answer is impossible");
     format!(

@@ -56,7 +56,7 @@ const READ_APPLIED: Rule = Rule {
     section: "T6.4",
 };
 
-/// All of them.
+/// The commit, apply and read rules.
 pub(super) const RULES: &[Rule] = &[
     COMMIT_RISES,
     SNAPSHOT_START,
@@ -72,7 +72,7 @@ pub(super) const RULES: &[Rule] = &[
     READ_APPLIED,
 ];
 
-/// Events of committing, applying and reading.
+/// Checks commit, apply and read events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match kind {
         Kind::Committed { from, to, reason } => committed(state, id, *from, *to, reason),
@@ -130,7 +130,7 @@ fn started_at(state: &mut State, id: NodeId, at: Index) -> Ruling {
     }
     // A host may finish a requested snapshot and stop before it has reported that.
     let reported = node.snapshots.contains(&at);
-    // The others were on their way to the disk.
+    // Only the first snapshot is known to be durable.
     let surely = node.snapshots.first().copied().unwrap_or_default();
     let may = at == Index(0) || reported || (at >= surely && at <= node.untold);
     must(may, SNAPSHOT_START, || {
@@ -190,7 +190,7 @@ fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]
 
 /// P figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry). A commit
 /// index from an earlier leader may be used if the log agrees with the present leader's, because
-/// that one has everything committed before (P5.4).
+/// that leader has everything committed before (P5.4).
 fn by_word(state: &State, id: NodeId, to: Index, leader: NodeId) -> Ruling {
     let node = state.node(id);
     let reign = state
@@ -251,7 +251,7 @@ fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> Ruling {
     Ok(())
 }
 
-/// T6.4: the read point of a leader.
+/// T6.4: the leader's read index.
 fn read_confirmed(state: &State, id: NodeId, index: Index) -> Ruling {
     let commit = state.node(id).commit;
     let opening = state.reign_of(id).and_then(|reign| reign.noop);

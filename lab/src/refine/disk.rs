@@ -12,7 +12,7 @@ use raftwerk_core::{HardState, Index, LogId, Term};
 enum Change {
     Append(Term),
     CutTo(Index),
-    /// Replaces it by a log that agrees with the previous one up to this index.
+    /// Replaces the log with a log that matches it up to this index.
     Replace(Log, Index),
 }
 
@@ -136,7 +136,7 @@ impl Disk {
         self.hard.contains(&hard)
     }
 
-    /// All terms and votes that it can hold, for messages.
+    /// All possible hard states, for error messages.
     pub fn hard_states(&self) -> &[HardState] {
         &self.hard
     }

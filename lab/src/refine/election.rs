@@ -65,7 +65,7 @@ const LEADS: Rule = Rule {
     section: "P5.2",
 };
 
-/// All of them.
+/// The election rules.
 pub(super) const RULES: &[Rule] = &[
     TERM_RISES,
     TERM_EXISTS,
@@ -83,7 +83,7 @@ pub(super) const RULES: &[Rule] = &[
     LEADS,
 ];
 
-/// Events of elections.
+/// Checks election events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match kind {
         Kind::BecameFollower { was, reason } => {
@@ -113,7 +113,7 @@ pub(super) fn term_of(state: &State, event: &Event) -> Ruling {
             ..
         } => *old == mine && *theirs == term && term > mine,
         Kind::StartedElection { .. } => term.0 == mine.0 + 1,
-        // What ends with a change of term is reported just before the change.
+        // Reads that fail because of a term change are reported just before the change.
         Kind::ReadFailed { .. } => term >= mine,
         _ => term == mine,
     };
@@ -157,8 +157,7 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
             let yields = pre_votes.any(|(_, voter, candidate)| (*voter, *candidate) == (id, to));
             role == Role::PreCandidate && (node.vote == Some(to) || yields)
         }
-        // The numbers are those of the newer half; in a joint membership the other one may be
-        // silent.
+        // The counts cover the new voter set. Under joint consensus the old set may lack a quorum.
         FollowerReason::QuorumSilent { heard, need } => {
             let joint = state.membership(id).is_some_and(|(_, m)| m.is_joint());
             role == Role::Leader && (heard < need || joint)

@@ -1,4 +1,4 @@
-//! Members and handing over (P6; T4.1 to T4.3, T3.10).
+//! Membership changes and leadership transfer (P6; T4.1 to T4.3, T3.10).
 
 use super::replication::appended;
 use super::state::{State, has};
@@ -36,7 +36,7 @@ const ONE_TRANSFER: Rule = Rule {
     section: "T3.10",
 };
 
-/// All of them.
+/// The membership and leadership transfer rules.
 pub(super) const RULES: &[Rule] = &[
     LEADER_CHANGES,
     ONE_AT_A_TIME,
@@ -47,7 +47,7 @@ pub(super) const RULES: &[Rule] = &[
     ONE_TRANSFER,
 ];
 
-/// Events of membership and transfer.
+/// Checks membership and leadership transfer events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match kind {
         Kind::MembershipInForce {
@@ -65,8 +65,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
         Kind::TransferStarted { to, .. } => transfer_started(state, id, *to),
         Kind::SentTimeoutNow { to, last } => sent_timeout_now(state, id, *to, *last),
         Kind::TransferAborted { .. } => {
-            // The node may have lost leadership by now, but the change still belongs to the reign
-            // of its term.
+            // The node may have stepped down, so look up the leader state by term.
             let term = state.node(id).term;
             let reign = state.reigns.get_mut(&term);
             if let Some(reign) = reign.filter(|reign| reign.leader == id) {
@@ -170,7 +169,7 @@ fn transfer_started(state: &mut State, id: NodeId, to: NodeId) -> Ruling {
     Ok(())
 }
 
-/// T3.10: the target has everything.
+/// T3.10: the transfer target has the full log.
 fn sent_timeout_now(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> Ruling {
     let node = state.node(id);
     let matched = node.matched.get(&to).copied().unwrap_or(Index(0));

@@ -41,7 +41,7 @@ const ACK_WAITS: Rule = Rule {
     section: "P5.3, T10.2.1",
 };
 
-/// All of them.
+/// The persistence rules.
 pub(super) const RULES: &[Rule] = &[
     RUNS,
     FIRST_START,
@@ -53,7 +53,7 @@ pub(super) const RULES: &[Rule] = &[
     ACK_WAITS,
 ];
 
-/// Events of the disk.
+/// Checks disk events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match *kind {
         Kind::HeldForDisk { what } => held(state, id, what),
@@ -72,7 +72,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
 /// The node must be running.
 pub(super) fn runs(state: &State, event: &Event) -> Ruling {
     let runs = state.nodes.get(&event.node).is_some_and(|node| node.runs);
-    // A node that stops for good still reports what it abandons.
+    // A fenced node still reports the requests that it abandons.
     let notice = matches!(
         event.kind,
         Kind::ReadFailed { .. } | Kind::MembershipCommitted { .. }
@@ -169,8 +169,8 @@ fn hard_state_kept(before: &Node, hard: HardState) -> Ruling {
 
 /// P figure 2: log entries are on stable storage before they are acknowledged.
 fn log_kept(before: &Node, last: LogId) -> Result<Log, Breach> {
-    // Rotten entries were cut off. A node that was already suspect and finds more rot reports the
-    // lowest position of all, so the current end of its log does not follow from that.
+    // Corrupt entries were truncated. A suspect node that finds more corruption reports the lowest
+    // index ever lost, which does not determine where its log now ends.
     let first = |rot: &Suspicion| before.suspect.is_none() && last.index >= rot.from;
     let rotted = before.rot.filter(|rot| !first(rot));
     let found = before.disk.log_ending_at(last);

@@ -1,18 +1,17 @@
-//! The machine under other node names.
+//! Permutes node IDs in the reference machine, for the model checker's symmetry reduction.
 //!
-//! The explorer merges worlds that differ only in names, and must do the same with the state of the
-//! machine. That no rule favours a name is verified, not assumed: `explore::reading` compares the
-//! result of this module with the machine that has read the trace of the renamed nodes.
+//! `explore::reading` verifies that no rule favors a node ID: it compares this module's result with
+//! a machine that has validated the permuted trace.
 
 use super::state::{Node, Reign, State};
 use raftwerk_core::{HardState, Members, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The new name of a node.
+/// Maps old node IDs to new IDs.
 type Names<'a> = &'a dyn Fn(NodeId) -> NodeId;
 
-/// The cluster under other names.
+/// The cluster state with node IDs permuted.
 pub(super) fn state(state: &State, names: Names<'_>) -> State {
     let voted = |votes: &BTreeSet<_>| -> BTreeSet<_> {
         let votes = votes.iter();

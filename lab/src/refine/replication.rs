@@ -55,7 +55,7 @@ const NEXT_INDEX: Rule = Rule {
     section: "P5.3",
 };
 
-/// All of them.
+/// The replication rules.
 pub(super) const RULES: &[Rule] = &[
     LEADER_APPENDS,
     APPEND_ONLY,
@@ -71,7 +71,7 @@ pub(super) const RULES: &[Rule] = &[
     NEXT_INDEX,
 ];
 
-/// Events of replication.
+/// Checks replication events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match *kind {
         Kind::AppendedNoop { id: entry } => opened(state, id, entry),
@@ -99,7 +99,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     }
 }
 
-/// P8: a leader opens its term with an entry of its own.
+/// P8: a leader starts its term with a no-op entry.
 fn opened(state: &mut State, id: NodeId, entry: LogId) -> Ruling {
     let reign = state.reign_of(id);
     let first = reign.is_some_and(|reign| reign.noop.is_none());
@@ -111,7 +111,7 @@ fn opened(state: &mut State, id: NodeId, entry: LogId) -> Ruling {
     Ok(())
 }
 
-/// P5.3: an entry of a client, or of a membership.
+/// P5.3: a command or membership entry.
 pub(super) fn appended(state: &mut State, id: NodeId, entry: LogId, command: bool) -> Ruling {
     let reign = state.reign_of(id);
     let opened = reign.is_some_and(|reign| reign.noop.is_some());
@@ -196,7 +196,7 @@ fn refused(state: &State, id: NodeId, leader: NodeId, prev: LogId, mine: Option<
     })
 }
 
-/// P figure 2, AppendEntries: an entry that conflicts goes, and all that follow it.
+/// P figure 2, AppendEntries: delete a conflicting entry and all that follow it.
 fn cut(state: &mut State, id: NodeId, at: Index, mine: Term, theirs: Term, removed: u64) -> Ruling {
     let node = state.node(id);
     must(at > node.commit, COMMITTED_STAYS, || {

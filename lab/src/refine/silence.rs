@@ -1,12 +1,11 @@
-//! The silence that leases rely on (T6.4.1). A node that heard its leader or voted has promised
-//! that leader to help no other candidate for a while. A lease relies on every such promise, so
-//! each must be kept, even if breaking it would not lead to two leases.
+//! The quiet period that leases rely on (T6.4.1). A node that heard its leader or voted has
+//! promised that leader to help no other candidate for a while. A lease relies on every such
+//! promise, so each must be kept, even if breaking it would not lead to two leases.
 //!
-//! A restarted node may have promised anything just before, and keeps silent as well. Only an
-//! election that a leader asked for overrides the promise (T3.10), because that leader has given up
-//! its lease. An event carries the time on its node's own clock, and that clock decides how long
-//! the promise lasts. Heartbeats that change nothing leave no event, so the machine does not know
-//! about them.
+//! A restarted node may have promised anything just before, and starts a quiet period too. Only a
+//! leadership transfer overrides the promise (T3.10), because that leader has given up its lease.
+//! An event carries the time on its node's own clock, and that clock decides how long the promise
+//! lasts. Heartbeats that change nothing leave no event, so the machine does not know about them.
 
 use super::state::State;
 use super::{Rule, Ruling, must};
@@ -23,7 +22,7 @@ const SO_LONG: Rule = Rule {
     section: "T6.4.1",
 };
 
-/// All of them.
+/// The quiet period rules.
 pub(super) const RULES: &[Rule] = &[SILENT, SO_LONG];
 
 /// Whether an event breaks a promise made before it.
@@ -56,7 +55,7 @@ fn breaks_nothing(state: &State, id: NodeId, at: Time) -> Ruling {
     })
 }
 
-/// The node may repeat the vote that it gave, and a candidate may have been sent by a leader.
+/// A node may repeat its vote, and may vote in a leadership transfer.
 fn gave(state: &State, id: NodeId, at: Time, to: NodeId, proposed: Term) -> Ruling {
     let again = state.node(id).vote == Some(to);
     let campaign = state.campaigns.get(&(proposed, to));
@@ -66,7 +65,7 @@ fn gave(state: &State, id: NodeId, at: Time, to: NodeId, proposed: Term) -> Ruli
     breaks_nothing(state, id, at)
 }
 
-/// What the node reports about its promise must fit what is known of it.
+/// The remaining quiet period that a node reports must be consistent with the trace.
 fn so_long(state: &State, id: NodeId, at: Time, left: Span) -> Ruling {
     let (longest, until) = (state.silence, state.node(id).quiet);
     let fits = left > Span(0) && longest.is_none_or(|span| left <= span) && at + left >= until;

@@ -30,7 +30,7 @@ const ON_DISK_FIRST: Rule = Rule {
     section: "P7, T10.2.1",
 };
 
-/// All of them.
+/// The snapshot rules.
 pub(super) const RULES: &[Rule] = &[
     HOLDS_APPLIED,
     COMMITTED_ONLY,
@@ -40,7 +40,7 @@ pub(super) const RULES: &[Rule] = &[
     ON_DISK_FIRST,
 ];
 
-/// Events of snapshots.
+/// Checks snapshot events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match *kind {
         Kind::SnapshotTaken { last, .. } => taken(state, id, last),
@@ -55,7 +55,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
         Kind::SnapshotIgnored { last, why } => {
             ignored(state, id, last, why)?;
             if matches!(why, SnapshotUseless::Older { .. }) {
-                // It is on disk all the same, and the newer one may not be yet.
+                // The ignored snapshot is on disk, and the newer snapshot may not be yet.
                 state.node_mut(id).may_be_in_force(last.index);
             }
             Ok(())
@@ -147,7 +147,7 @@ fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) 
     Ok(())
 }
 
-/// P figure 13: the state machine is reset to it.
+/// P figure 13: reset the state machine from the snapshot.
 fn installed(state: &mut State, id: NodeId, end: LogId) -> Ruling {
     let node = state.node_mut(id);
     let fits = node.installing.take() == Some(end) && node.durable >= end.index;

@@ -13,31 +13,30 @@ pub(super) type Log = Vec<Term>;
 /// A node (P figure 2, "State").
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Node {
-    /// It has started and did not stop for good.
+    /// Whether the node has started and is not fenced.
     pub runs: bool,
     pub term: Term,
     pub vote: Option<NodeId>,
     pub log: Log,
     pub role: Role,
     pub commit: Index,
-    /// Handed to the state machine.
+    /// The last index passed to the state machine.
     pub applied: Index,
-    /// Whether commit and applied come from a snapshot that it started from, which its start does
-    /// not name.
+    /// Whether commit and applied depend on a startup snapshot that the trace has not yet revealed.
     pub starting: bool,
     /// On disk, as far as the disk has reported.
     pub durable: Index,
     pub disk: Disk,
-    /// The answers to its campaign.
+    /// The vote responses in its current campaign.
     pub votes: BTreeMap<NodeId, bool>,
     /// A membership in which it is a learner, and under which its log has blocked a candidate.
     pub blocked_under: Option<LogId>,
     /// For a leader: how much each peer is known to have on disk (matchIndex).
     pub matched: BTreeMap<NodeId, Index>,
-    /// Ends of snapshots that may be in force on its disk; 0 if there may be none. It does not
-    /// start from one older than the first.
+    /// Ends of snapshots that may be active on its disk; 0 if there may be none. It does not start
+    /// from one older than the first.
     pub snapshots: BTreeSet<Index>,
-    /// Whether its host was asked for a snapshot in this life.
+    /// Whether its host was asked for a snapshot in this incarnation.
     pub asked: bool,
     /// The last possible end of a snapshot that its host had finished, but not reported, when it
     /// stopped.
@@ -46,21 +45,21 @@ pub(super) struct Node {
     pub installing: Option<LogId>,
     /// The highest term it ever had: its messages may carry it.
     pub highest: Term,
-    /// What it lost when its log rotted, until it is trusted again.
+    /// The range lost to log corruption, until the node is trusted again.
     pub suspect: Option<Suspicion>,
-    /// The same, found but not reported by a start yet.
+    /// Corruption that was detected, and takes effect at the next `Booted`.
     pub rot: Option<Suspicion>,
-    /// Until when, by its own clock, it has promised to be silent.
+    /// The end of the quiet period, in local time.
     pub quiet: Time,
 }
 
-/// A term with a leader.
+/// The leader state of one term.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Reign {
     pub leader: NodeId,
     /// Everything the leader had and appended, which its messages carry.
     pub log: Log,
-    /// Position of its opening entry, once it is there.
+    /// The index of the term's no-op entry, once appended.
     pub noop: Option<Index>,
     /// Highest commit index it had while leading: its messages may carry it.
     pub commit: Index,
@@ -78,7 +77,7 @@ pub(super) struct Campaign {
     pub last: LogId,
     /// Term and own vote are on disk, so the others are asked.
     pub asks: bool,
-    /// A leader asked it to campaign.
+    /// Whether the campaign is a leadership transfer.
     pub handed: bool,
 }
 
@@ -87,7 +86,7 @@ pub(super) struct Campaign {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct State {
     pub first: Arc<Members>,
-    /// How long a promise to be silent lasts, if promises are judged.
+    /// The length of the quiet period, if it is checked.
     pub silence: Option<Span>,
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
     pub reigns: BTreeMap<Term, Arc<Reign>>,
@@ -96,15 +95,15 @@ pub(super) struct State {
     pub pre_campaigns: Arc<BTreeMap<(Term, NodeId), BTreeSet<LogId>>>,
     /// Votes that left their voter: term, voter, candidate.
     pub votes: Arc<BTreeSet<(Term, NodeId, NodeId)>>,
-    /// The same for pre-votes.
+    /// Granted pre-votes: proposed term, voter, candidate.
     pub pre_votes: Arc<BTreeSet<(Term, NodeId, NodeId)>>,
     /// How far a node's disk ever agreed with the leader of a term, as of the end of that term.
     pub claims: Arc<BTreeMap<(Term, NodeId), Index>>,
-    /// What is committed.
+    /// The committed log.
     pub committed: Arc<Log>,
     /// The memberships named by entries.
     pub memberships: Arc<BTreeMap<LogId, Members>>,
-    /// Nodes whose log ever rotted.
+    /// Nodes whose log was ever corrupt.
     pub rotted: Arc<BTreeSet<NodeId>>,
 }
 
@@ -136,7 +135,7 @@ impl State {
         Arc::make_mut(node)
     }
 
-    /// The reign of this node, if it leads.
+    /// This node's leader state, if it leads.
     pub fn reign_of(&self, id: NodeId) -> Option<&Reign> {
         let node = self.node(id);
         let reign = self.reigns.get(&node.term)?;
@@ -149,7 +148,7 @@ impl State {
         self.reigns.get_mut(&term).map(Arc::make_mut)
     }
 
-    /// The membership in force at a node: the newest that its log names (T4.1).
+    /// A node's active membership: the latest in its log (T4.1).
     pub fn membership(&self, id: NodeId) -> Option<(LogId, &Members)> {
         let log = &self.node(id).log;
         let named = self.memberships.iter().rev();
@@ -157,7 +156,7 @@ impl State {
         here.next().map(|(entry, members)| (*entry, members))
     }
 
-    /// The membership before the one in force.
+    /// The membership before the active one.
     pub fn membership_before(&self, id: NodeId) -> Option<&Members> {
         let log = &self.node(id).log;
         let named = self.memberships.iter().rev();
@@ -203,7 +202,7 @@ impl Node {
         }
     }
 
-    /// A snapshot may be in force on its disk, but need not be yet.
+    /// Records a snapshot that may or may not be active on disk yet.
     pub fn may_be_in_force(&mut self, end: Index) {
         if self.snapshots.is_empty() {
             self.snapshots.insert(Index(0));
@@ -232,7 +231,7 @@ pub(super) fn last(log: &Log) -> LogId {
     }
 }
 
-/// Term at a position; that of the origin is 0.
+/// The term at an index; 0 at index 0.
 pub(super) fn term_at(log: &Log, index: Index) -> Option<Term> {
     match index.0.checked_sub(1) {
         None => Some(Term(0)),
@@ -254,7 +253,7 @@ pub(super) fn agreement(one: &Log, other: &Log) -> Index {
     Index(index as u64)
 }
 
-/// Whether these are a majority of every half (P5.2, P6).
+/// Whether the nodes selected by `yes` are a majority of each voter set (P5.2, P6).
 pub(super) fn is_majority(members: &Members, yes: impl Fn(NodeId) -> bool) -> bool {
     let halves = [&members.voters, &members.outgoing];
     let mut halves = halves.into_iter().filter(|half| !half.is_empty());

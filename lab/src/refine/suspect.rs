@@ -1,4 +1,4 @@
-//! Logs that rotted (FAST 2018, protocol-aware recovery): the silence, and when it ends.
+//! Log corruption (FAST 2018, protocol-aware recovery): a suspect node abstains until repaired.
 
 use super::state::{State, agreement, term_at};
 use super::{Rule, Ruling, must};
@@ -24,10 +24,10 @@ const LOST: Rule = Rule {
     section: "FAST 2018",
 };
 
-/// All of them.
+/// The corruption recovery rules.
 pub(super) const RULES: &[Rule] = &[FOUND_AT_START, SILENT, TRUSTED, LOST];
 
-/// A node is about to start and finds that its log rotted.
+/// A starting node detects log corruption.
 pub(super) fn found(state: &mut State, id: NodeId, suspicion: Suspicion) -> Ruling {
     let node = state.nodes.get_mut(&id).filter(|node| node.rot.is_none());
     let had = node.is_some();
@@ -58,7 +58,7 @@ pub(super) fn silent(state: &State, id: NodeId, kind: &Kind) -> Ruling {
     })
 }
 
-/// Events of suspect nodes and of their leaders.
+/// Checks events of suspect nodes and their leaders.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match *kind {
         Kind::Trusted { reason, durable } => trusted(state, id, reason, durable),

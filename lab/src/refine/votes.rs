@@ -43,7 +43,7 @@ const TALLY: Rule = Rule {
     section: "P5.2",
 };
 
-/// All of them.
+/// The voting rules.
 pub(super) const RULES: &[Rule] = &[
     ONE_VOTE,
     OWN_TERM,
@@ -56,7 +56,7 @@ pub(super) const RULES: &[Rule] = &[
     TALLY,
 ];
 
-/// Events of votes.
+/// Checks voting events.
 pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     match *kind {
         Kind::GrantedVote {
@@ -172,7 +172,7 @@ fn refused(
         VoteRefusal::Leading => node.role == Role::Leader && proposed <= node.term,
         VoteRefusal::NoMembership => state.membership(id).is_none(),
         VoteRefusal::Suspect => node.suspect.is_some(),
-        // Its promise is judged in `silence`.
+        // `silence` checks the quiet period.
         VoteRefusal::Silent { .. } => true,
     };
     if let VoteRefusal::LogBehind { theirs, .. } = reason
@@ -188,7 +188,7 @@ fn refused(
     })
 }
 
-/// P5.2: answers count in the campaign that asked for them, each voter once.
+/// P5.2: responses count in the campaign that asked for them, each voter once.
 fn counted(
     state: &mut State,
     id: NodeId,

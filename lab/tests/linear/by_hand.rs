@@ -1,4 +1,4 @@
-//! Histories written by hand.
+//! Example histories for the linearizability checker.
 
 use raftwerk_lab::linear::{
     Action, Expect, Impossible, Limit, Observation, Operation, Outcome, Payload, Response, Verdict,
@@ -30,7 +30,7 @@ pub fn asked(client: u64, action: Action, called: u64, outcome: Outcome) -> Oper
     }
 }
 
-/// Answered without information about the key.
+/// A completed operation whose response does not show the key.
 pub fn done(client: u64, action: Action, called: u64, at: u64) -> Operation {
     let response = Response {
         succeeded: true,

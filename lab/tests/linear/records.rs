@@ -1,4 +1,4 @@
-//! Histories written by hand whose answers contain versions and revisions.
+//! Example histories whose responses contain versions and revisions.
 
 use super::by_hand::{asked, bytes, contradiction, has_order, put, read, unknown};
 use raftwerk_lab::linear::{Action, Expect, Observation, Operation, Outcome, Record, Response};

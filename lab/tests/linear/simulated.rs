@@ -1,5 +1,4 @@
-//! The clients' answers in simulated clusters are linearizable. They are not when all nodes lose
-//! writes that they had reported as done.
+//! Simulated client histories are linearizable, unless all nodes lose acknowledged writes.
 
 use raftwerk_lab::linear::{Limit, Outcome, Recorder, Verdict, check};
 use raftwerk_sim::{Intervention, Op, Setup, World};

@@ -1,5 +1,5 @@
-//! Traces written by hand with one error each: the machine must reject them there, by the broken
-//! rule. Every rule is broken except those that the others imply.
+//! Example traces with one error each, which the reference machine must reject under the expected
+//! rule. They cover every rule that the others do not imply.
 
 mod elections;
 mod members;
@@ -22,7 +22,7 @@ const IMPLIED: [&str; 2] = [
     "what is committed at a position is the same everywhere and for ever",
 ];
 
-/// A trace that is right so far, and the rules that were broken on the way.
+/// A valid trace prefix, and the rules tested so far.
 #[derive(Clone)]
 struct Tale {
     machine: Machine,
@@ -50,7 +50,7 @@ impl Tale {
         tale
     }
 
-    /// This event happens, and is allowed.
+    /// Appends an event that must be accepted.
     fn so(&mut self, node: u64, term: u64, kind: Kind) {
         if let Err(rejection) = self.machine.accept(&self.event(node, term, kind)) {
             panic!("{rejection}");
@@ -64,7 +64,7 @@ impl Tale {
         }
     }
 
-    /// If this event happened, this rule would be broken.
+    /// Asserts that an event would violate `rule`, without appending it.
     fn broken(&mut self, node: u64, term: u64, kind: Kind, rule: &str) {
         let event = self.event(node, term, kind);
         match self.machine.clone().accept(&event) {
@@ -88,7 +88,7 @@ impl Tale {
         self.so(node, term, counted(voter, 2));
     }
 
-    /// S1 leads term 1, and its opening entry is on the disks of S1 and S2 and committed by S1.
+    /// S1 leads term 1, and its no-op entry is on the disks of S1 and S2 and committed by S1.
     fn led() -> Tale {
         let mut tale = Tale::new();
         tale.campaign(1, 1, 2, at(0, 1), at(0, 1));

@@ -1,4 +1,4 @@
-//! Events written by hand, in few words.
+//! Shorthand constructors for trace events.
 
 use raftwerk_core::trace::{
     Cause, CommitReason, ElectionReason, Event, FollowerReason, Held, InstallReason, Kind, Role,

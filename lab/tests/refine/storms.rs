@@ -20,8 +20,8 @@ fn hear(world: &World, trace: &mut Vec<Event>) {
     trace.extend(world.fresh_events().iter().map(|fresh| fresh.event.clone()));
 }
 
-/// A trace uses the world's time, but a promise lasts by the node's own clock. If these differ,
-/// only the judge inside a run can judge promises.
+/// Traces use simulation time, but quiet periods use local time. With clock faults, only the
+/// checker inside a run can check them.
 pub fn machine(setup: &Setup) -> Machine {
     let silence = setup.silence().filter(|_| !setup.faults.clocks.is_on());
     Machine::new(&setup.first_members()).with_silence(silence)

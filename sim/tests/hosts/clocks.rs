@@ -1,5 +1,4 @@
-//! Each node has its own clock. What happens if a clock jumps or drifts; that views and traces
-//! still show the world's time (trap L10).
+//! Clock jumps and drift. Views and traces must still use simulation time (pitfall L10).
 
 use super::{act, node, run};
 use raftwerk_sim::{Intervention, Setup, World};
@@ -43,7 +42,7 @@ fn a_clock_that_jumps_ahead_makes_a_node_campaign_at_once_and_only_once() {
     assert!((timing.election_min.0..timing.election_max.0).contains(&waits));
 }
 
-/// By its own clock it waits as long as ever; by the world's, twice as long.
+/// The timeout is unchanged in local time, and twice as long in simulation time.
 #[test]
 fn a_slow_clock_makes_a_node_wait() {
     let (mut world, follower) = settled();

@@ -1,5 +1,5 @@
-//! Each class of faults strikes, and the effects of the rarer ones: a disk low on space (trap D7),
-//! storms of restarts and of transfers.
+//! Tests that every fault class is injected, and the effects of low disk space (pitfall D7) and of
+//! restart and leadership transfer bursts.
 
 use super::{act, node, run};
 use crate::storm;
@@ -68,8 +68,8 @@ fn d7_a_leader_low_on_space_refuses_writes_and_serves_reads() {
     assert_eq!(world.answered_by(1), Some(leader));
 }
 
-/// The reserve is for writes that a follower cannot refuse. When it is used up too, a write fails
-/// and the node stops for good (trap D2), until somebody makes room and restarts it.
+/// The reserve is for writes that a follower cannot reject. When it is used up too, a write fails
+/// and the node fences itself (pitfall D2), until an operator frees space and restarts it.
 #[test]
 fn d7_a_follower_without_space_stops_and_loses_nothing() {
     let (mut world, leader) = settled();

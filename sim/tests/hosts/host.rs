@@ -1,6 +1,6 @@
-//! The host around a core: a busy one processes many inputs at once, a slow state machine delays
-//! answers, a hanging disk costs the leadership (trap D8), a failing one stops the node (D2), and
-//! messages of other clusters are ignored (E20). None of it shifts other random draws.
+//! The host around a core: a busy host processes many inputs at once, a slow state machine delays
+//! responses, a hanging disk costs the leadership (pitfall D8), a failing disk stops the node (D2),
+//! and messages of other clusters are ignored (E20). None of it shifts other random draws.
 
 use super::{act, node, run};
 use raftwerk_core::trace::{Kind, Role, TransferReason};
@@ -216,8 +216,8 @@ fn storms_draw_busy_hosts_slow_state_machines_and_rough_disks() {
     assert!(!FaultPlan::default().stalls());
 }
 
-/// A disk that fails a write stops its node for good (trap D2). The node is restarted later, and
-/// nothing that was promised is lost.
+/// A disk that fails a write fences its node (pitfall D2). The node is restarted later, and nothing
+/// that was promised is lost.
 #[test]
 fn disks_that_fail_end_their_nodes() {
     let mut ended = 0;
@@ -246,7 +246,7 @@ fn disks_that_fail_end_their_nodes() {
     assert!(ended > 30, "{ended}");
 }
 
-/// Messages of another cluster arrive and are ignored (trap E20).
+/// Messages of another cluster arrive and are ignored (pitfall E20).
 #[test]
 fn strangers_are_not_heard() {
     let mut setup = Setup::playground(3, 5);

@@ -1,6 +1,6 @@
-//! Rotten terms, votes and snapshots (traps D3, D9). A node that cannot know what it promised does
-//! not return under its name. One that cannot read its snapshot neither loads nor sends it, and
-//! recovers everything from others.
+//! Corrupt hard state and snapshots (pitfalls D3, D9). A node that has lost its vote does not
+//! return under its ID. A node with a corrupt snapshot neither loads nor sends it, and recovers
+//! from its peers.
 
 use super::{act, node, run};
 use raftwerk_core::NodeId;
@@ -60,7 +60,7 @@ fn d9_a_node_without_term_and_vote_comes_back_as_a_new_one() {
     assert!(members.is_voter(NodeId(4)) && !members.contains(NodeId(other)));
 }
 
-/// Term and vote that are written again are good again.
+/// Rewriting a corrupt hard state repairs it.
 #[test]
 fn a_new_term_is_written_over_a_rotten_one() {
     let (mut world, leader, other) = settled(&setup(4, 1), 1);
@@ -75,7 +75,7 @@ fn a_new_term_is_written_over_a_rotten_one() {
     assert_eq!(world.violation(), None);
 }
 
-/// An operator replaces the members on such machines.
+/// The operator replaces members whose hard state is corrupt.
 #[test]
 fn d9_machines_whose_votes_rot_are_exchanged() {
     let mut setup = setup(5, 2);
@@ -151,8 +151,8 @@ fn d3_a_leader_sends_no_rotten_snapshot_and_takes_another_one() {
     assert_eq!(world.violation(), None);
 }
 
-/// A snapshot rots while it is being sent: the receiver drops it, and the sender verifies its copy
-/// again.
+/// A snapshot is corrupted while it is being sent: the receiver drops it, and the sender verifies
+/// its copy again.
 #[test]
 fn d3_a_snapshot_that_rots_while_it_is_sent_is_not_loaded() {
     let mut setup = setup(3, 0);

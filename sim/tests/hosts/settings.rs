@@ -1,4 +1,4 @@
-//! What a person sets while a run goes on: links, timeouts, and new nodes that become members.
+//! Changing settings during a run: link quality, timeouts and new nodes.
 
 use super::{act, node, run};
 use raftwerk_core::NodeId;
@@ -33,7 +33,7 @@ fn timeouts(election_min: u64, election_max: u64, heartbeat: u64) -> Interventio
     }))
 }
 
-/// How long the messages between two nodes are on the way, those sent from now on.
+/// The delays of messages sent between two nodes from now on.
 fn travels(world: &mut World, one: u64, other: u64) -> Vec<u64> {
     let since = world.now();
     let mut found = Vec::new();
@@ -100,7 +100,7 @@ fn a_link_can_lose_everything_and_nonsense_is_refused() {
     assert!(world.leaders().next().is_some());
 }
 
-/// Paper 5.6: what is sent and answered must take much less time than an election timeout.
+/// Paper 5.6: the broadcast time must be much shorter than the election timeout.
 #[test]
 fn timeouts_too_short_for_the_delay_elect_nobody() {
     let (mut world, ..) = settled(5);
@@ -152,7 +152,7 @@ fn a_new_node_learns_votes_and_replaces_another() {
     run(&mut world, 500_000);
     assert_eq!(node(&world, 4).learners, [4]);
     assert_eq!(node(&world, 4).log.last, node(&world, leader).log.last);
-    // One goes and one comes: two majorities.
+    // Replacing a voter requires joint consensus.
     let voters: Vec<u64> = (1..=4).filter(|id| *id != other).collect();
     act(&mut world, change(voters.clone(), vec![]));
     let mut seen = Vec::new();
@@ -176,7 +176,7 @@ fn a_new_node_learns_votes_and_replaces_another() {
     run(&mut world, 500_000);
 }
 
-/// A partition stays one, whoever comes.
+/// A new node does not bridge a partition.
 #[test]
 fn a_new_node_stands_beside_the_leader() {
     let (mut world, leader, other) = settled(5);
@@ -191,7 +191,7 @@ fn a_new_node_stands_beside_the_leader() {
     assert_eq!(with(6), with(leader));
 }
 
-/// Played, recorded, and opened from its link: the same states, also on a branch in the past.
+/// Settings survive seeking, branching and a round trip through a run link.
 #[test]
 fn settings_are_a_part_of_the_run() {
     let mut history = History::new(Setup::playground(3, 7));

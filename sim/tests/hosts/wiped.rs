@@ -1,5 +1,6 @@
-//! A wiped disk (trap D9). The machine returns as a new node, and the cluster adds it. Wipes that
-//! the cluster could not survive are refused. Under its old id the node would break its promises.
+//! A wiped disk (pitfall D9). The machine returns as a new node, and the cluster adds it. Wipes
+//! that the cluster could not survive are rejected. Under its old id the node would break its
+//! promises.
 
 use super::run;
 use raftwerk_core::NodeId;
@@ -74,7 +75,7 @@ fn x5_what_no_cluster_could_survive_is_not_done() {
     assert_eq!(world.violation(), None);
 }
 
-/// A vote given twice: the rule exists to prevent it.
+/// Reusing a wiped node's ID allows it to vote twice.
 #[cfg(feature = "sabotage")]
 #[test]
 fn d9_under_its_old_id_a_wiped_node_breaks_what_it_promised() {

@@ -72,7 +72,7 @@ fn votes_kept() -> Scope {
     }
 }
 
-/// A node that lost its disk does not know what it promised, and must be silent (trap M10).
+/// A node that lost its disk does not know what it promised, and must be silent (pitfall M10).
 fn lost_disk() -> Scope {
     let scope = Scope {
         budgets: Budgets {

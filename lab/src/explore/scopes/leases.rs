@@ -159,7 +159,7 @@ fn lease_late_shipped() -> Scope {
 }
 
 /// A leader that transfers leadership gives up its lease before it asks the target to campaign
-/// (trap L7).
+/// (pitfall L7).
 fn lease_transfer() -> Scope {
     Scope {
         budgets: Budgets {

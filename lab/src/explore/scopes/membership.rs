@@ -70,7 +70,7 @@ const AN_OPEN_CHANGE: &[Before] = &[
 ];
 
 /// The bug of single-server changes found in 2015: a leader may change members only after an entry
-/// of its own term is committed (trap M1).
+/// of its own term is committed (pitfall M1).
 fn schedule_of_2015() -> Scope {
     Scope {
         nodes: 6,
@@ -169,7 +169,7 @@ const TWO_OTHERS: &[Target] = &[Target {
     learners: &[],
 }];
 
-/// Elections and entries need a majority of both halves (paper 6, trap M4).
+/// Elections and entries need a majority of both halves (paper 6, pitfall M4).
 fn joint_change() -> Scope {
     Scope {
         budgets: Budgets {

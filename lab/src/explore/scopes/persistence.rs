@@ -1,4 +1,4 @@
-//! What the disk must hold before a message leaves (thesis 3.8 and 10.2.1; traps E1, D1, R15).
+//! What the disk must hold before a message leaves (thesis 3.8 and 10.2.1; pitfalls E1, D1, R15).
 //!
 //! Two writes may be under way; a crash keeps none, one or both of them.
 

@@ -128,7 +128,7 @@ const TWO_FIFTH_VOTERS: &[Before] = &[
     Before::LoseTo(&[2, 4, 5, 6]),
 ];
 
-/// The newest membership in a log must not be used for a read until it is committed (trap L13).
+/// The newest membership in a log must not be used for a read until it is committed (pitfall L13).
 fn quorum_read_change() -> Scope {
     Scope {
         nodes: 6,

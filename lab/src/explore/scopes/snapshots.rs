@@ -1,4 +1,4 @@
-//! Snapshots (paper 7 and figure 13; thesis 5; traps S1, S2, S3).
+//! Snapshots (paper 7 and figure 13; thesis 5; pitfalls S1, S2, S3).
 //!
 //! S3 led term 1 alone and has entries that no other node has. S1 leads term 2, has committed as
 //! many with S2, and has dropped them after a snapshot, which S3 needs.

@@ -1,4 +1,4 @@
-//! Leadership transfer (thesis 3.10; traps E12, E13).
+//! Leadership transfer (thesis 3.10; pitfalls E12, E13).
 
 use super::empty_appends;
 use crate::explore::scope::{Order, Scope};

@@ -1,4 +1,4 @@
-//! Members and hand-overs that the thesis does not allow (3.10, 4).
+//! Membership changes and leadership transfers that the thesis does not allow (3.10, 4).
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Snapshots, rot and silence that the paper and the thesis do not allow (paper 7; thesis 6.4.1).
+//! Invalid snapshot, corruption recovery and quiet period traces (paper 7; thesis 6.4.1).
 
 use super::*;
 
@@ -47,7 +47,7 @@ pub fn snapshots() -> BTreeSet<&'static str> {
     tale.broken
 }
 
-/// S2 loses the opening entry, which is committed because it is on the disks of S1 and S2.
+/// S2 loses the no-op entry, which is committed because it is on the disks of S1 and S2.
 pub fn rot() -> BTreeSet<&'static str> {
     let mut tale = Tale::led();
     let suspicion = |to: u64| Suspicion {
@@ -97,7 +97,7 @@ pub fn rot() -> BTreeSet<&'static str> {
     tale.broken
 }
 
-/// Leases are on: promises of silence last 100.
+/// Leases are enabled, with a quiet period of 100 microseconds.
 pub fn silence() -> BTreeSet<&'static str> {
     let promises = "a node that heard its leader, voted or started is silent";
     let (last, proposed) = (at(0, 1), Term(1));

@@ -142,8 +142,7 @@ pub fn replication() -> BTreeSet<&'static str> {
     );
     tale.so(1, 1, applying(1, 2));
     tale.so(1, 1, Kind::ReadServed { ticket, index });
-    // S3 accepts in term 1 entries that are not on its disk yet, and then supposedly starts in term
-    // 0.
+    // S3 accepts unsynced entries in term 1, then claims to restart with them in term 0.
     tale.so(3, 1, higher(Role::Follower, 1, 0, 1));
     tale.so(3, 1, accepted(1, at(0, 1), 2, 1));
     tale.broken(
