@@ -259,7 +259,7 @@ fn put(world: &mut World, client: u64) {
 fn settle(world: &mut World, client: u64) {
     let until = world.now() + 10_000_000;
     while !world.is_idle(client) && world.now() < until && world.step() {}
-    assert!(world.is_idle(client), "the client has its answer");
+    assert!(world.is_idle(client), "the client got a response");
 }
 
 /// Runs long enough for in-flight messages and their responses to arrive.

@@ -235,7 +235,7 @@ impl Checks {
         if rank < *reached {
             self.fail(
                 Check::DrainOrder,
-                format!("S{node} hands out {output:?} too late"),
+                format!("S{node} emits {output:?} out of order"),
             );
         }
         *reached = rank;

@@ -218,12 +218,12 @@ fn line(searched: &SearchRun) -> String {
         (false, _) => "not exhausted: the search is incomplete".to_string(),
     };
     let read = match report.judging {
-        Judging::Ways => format!("{} ways", report.judged.ways),
+        Judging::Ways => format!("{} paths", report.judged.ways),
         Judging::Steps => "each step once".to_string(),
         Judging::Nothing => "no step".to_string(),
     };
     format!(
-        "{scope}: {} states, {} steps, depth {}, {seconds:.1} s, {bound}; judged: {read}, {} \
+        "{scope}: {} states, {} steps, depth {}, {seconds:.1} s, {bound}; checked: {read}, {} \
          walks, {} events",
         report.states, report.steps, report.depth, report.judged.walks, report.judged.events
     )
@@ -264,7 +264,7 @@ fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
     } else {
         let scopes = all.len();
         println!(
-            "{scopes} scopes, {states} states, {judged} events judged, {violations} violations in \
+            "{scopes} scopes, {states} states, {judged} events checked, {violations} violations in \
              {seconds:.1} s"
         );
     }

@@ -177,10 +177,7 @@ impl Host {
         } else if self.serve_snapshots() {
             return true;
         } else if setting.broken == Some(HostFault::ReportsEarly) && writing > 0 {
-            let last = self
-                .writes
-                .back()
-                .expect("what is reported was handed over");
+            let last = self.writes.back().expect("a reported write was submitted");
             self.raft.persisted(now, last.0.seq);
         } else if !setting.slow_disk && !self.writes.is_empty() {
             let seq = self.writes[0].0.seq;

@@ -189,7 +189,7 @@ fn read_covers(
     }
     let began = began.unwrap_or_default();
     let detail = format!(
-        "{} answers read {ticket} at {index} having applied {applied}; {began} entries were \
+        "{} serves read {ticket} at {index} having applied {applied}; {began} entries were \
          committed when it began",
         name(node)
     );

@@ -138,7 +138,7 @@ fn words(table: &Table, action: Action) -> String {
         }
         Action::Transfer { node, to, ticket } => {
             let (node, to) = (name(node), name(to));
-            format!("{node} is asked to hand over to {to} (request #{ticket})")
+            format!("{node} is asked to transfer leadership to {to} (request #{ticket})")
         }
         Action::Propose { node, ticket } => {
             format!("a client proposes at {} (request #{ticket})", name(node))
@@ -171,7 +171,7 @@ fn words(table: &Table, action: Action) -> String {
         }
         Action::Fail { node, kept } => {
             format!(
-                "the disk of {} fails for good with {kept} waiting writes on it",
+                "the disk of {} fails permanently with {kept} pending writes on it",
                 name(node)
             )
         }
@@ -222,7 +222,7 @@ fn describe(message: &Message) -> String {
             ..
         } => {
             let entry = |entry: &Entry| match &entry.body {
-                EntryBody::Noop => format!("{} (opening)", entry.id),
+                EntryBody::Noop => format!("{} (no-op)", entry.id),
                 EntryBody::Command(_) => entry.id.to_string(),
                 EntryBody::Membership(new) => format!("{} ({})", entry.id, members(new)),
             };
@@ -239,12 +239,12 @@ fn describe(message: &Message) -> String {
                 AppendResult::Accepted { durable, received } => {
                     format!("received {received}, on disk {durable}")
                 }
-                AppendResult::Refused { probe, hint } => format!("refuses {probe}, try {hint}"),
+                AppendResult::Refused { probe, hint } => format!("rejects {probe}, try {hint}"),
                 AppendResult::Regaining { durable, received } => {
-                    format!("its log rotted: received {received}, on disk {durable}")
+                    format!("corrupt log: received {received}, on disk {durable}")
                 }
                 AppendResult::Lacking { probe, hint } => {
-                    format!("its log rotted: refuses {probe}, try {hint}")
+                    format!("corrupt log: rejects {probe}, try {hint}")
                 }
                 AppendResult::Outdated => "outdated".to_string(),
             };

@@ -138,7 +138,7 @@ impl Host {
         let in_force = self.disk.snapshot.as_ref() == Some(meta);
         if !in_force || meta.last.index <= self.applied {
             let detail = format!(
-                "{} is to load a snapshot up to {} having applied {}; in force: {in_force}",
+                "{} is to load a snapshot up to {} having applied {}; active: {in_force}",
                 self.raft.view().id(),
                 meta.last,
                 self.applied

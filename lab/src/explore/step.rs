@@ -171,7 +171,7 @@ impl StepResult {
         let handing_over = host.raft.view().transfer().is_some();
         let taken = host.raft.propose(host.now, ticket, command).is_ok();
         if taken && handing_over {
-            let detail = format!("request {ticket} is taken while leadership is handed over");
+            let detail = format!("request {ticket} was accepted during a leadership transfer");
             return Err(Finding::new("NothingNewWhileHandingOver", detail));
         }
         self.note_request(ticket, taken);
@@ -249,7 +249,7 @@ impl StepResult {
             Output::Trusted => host.disk.condition = Condition::Clean,
             Output::Fenced(Fence::Storage) if host.failed => {}
             Output::Fenced(why) => {
-                let detail = format!("{} stops for good: {why:?}", host.raft.view().id());
+                let detail = format!("{} fenced itself: {why:?}", host.raft.view().id());
                 return Err(Finding::new("NobodyFenced", detail));
             }
             output => {

@@ -47,7 +47,7 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
         let states = limit.states - progress.left.states;
         return Verdict::GaveUp { key, states };
     }
-    let dead_end = progress.dead_end.as_ref().expect("an answer was refused");
+    let dead_end = progress.dead_end.as_ref().expect("a response was rejected");
     Verdict::Impossible(Impossible {
         key,
         operation: dead_end.operation,

@@ -6,7 +6,7 @@ use raftwerk_wire::view::show_bytes;
 
 /// Describes the operation, its response, and the key after the longest partial linearization.
 pub(super) fn report(operation: &Operation, state: &State) -> String {
-    let (at, response) = operation.answer().expect("only an answer is impossible");
+    let (at, response) = operation.answer().expect("a violation has a response");
     format!(
         "C{}'s {} ({} to {}) {}. But the longest order that explains the other answers leaves {} {}.",
         operation.client,

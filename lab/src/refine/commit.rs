@@ -44,7 +44,7 @@ const IN_ORDER: Rule = Rule {
     section: "P5.3, P figure 2",
 };
 const READ_POINT: Rule = Rule {
-    says: "a read point covers the opening entry of the term and nothing that is not committed",
+    says: "a read index covers the no-op entry of the term and nothing that is not committed",
     section: "T6.4",
 };
 const MARK: Rule = Rule {

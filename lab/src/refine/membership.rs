@@ -8,7 +8,7 @@ use raftwerk_core::{Index, LogId, Members, NodeId};
 use std::sync::Arc;
 
 const LEADER_CHANGES: Rule = Rule {
-    says: "only a leader changes the members, or hands over",
+    says: "only a leader changes the members or transfers leadership",
     section: "P6, T3.10, T4.1",
 };
 const ONE_AT_A_TIME: Rule = Rule {
@@ -16,7 +16,7 @@ const ONE_AT_A_TIME: Rule = Rule {
     section: "P6, T4.1",
 };
 const IN_THE_LOG: Rule = Rule {
-    says: "the newest membership in the log is in force, committed or not",
+    says: "the newest membership in the log is in effect, committed or not",
     section: "P6, T4.1",
 };
 const OVERLAP: Rule = Rule {
@@ -32,7 +32,7 @@ const CAUGHT_UP: Rule = Rule {
     section: "T3.10",
 };
 const ONE_TRANSFER: Rule = Rule {
-    says: "a leader hands over to one voter at a time",
+    says: "leadership transfers to one voter at a time",
     section: "T3.10",
 };
 

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const RUNS: Rule = Rule {
-    says: "only a running node does anything, and one that stopped for good never does",
+    says: "only a running node does anything, and a fenced node never does",
     section: "T3.8",
 };
 const FIRST_START: Rule = Rule {
-    says: "a new node knows no term and no entry but the one that names the first members",
+    says: "a new node knows no term and no entry but the one that names the initial members",
     section: "P figure 2",
 };
 const HARD_STATE_KEPT: Rule = Rule {

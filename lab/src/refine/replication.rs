@@ -15,11 +15,11 @@ const APPEND_ONLY: Rule = Rule {
     section: "P5.3, P5.4",
 };
 const OPENING: Rule = Rule {
-    says: "the first entry of a reign is the opening one",
+    says: "the first entry of a term is a no-op",
     section: "P8, T6.4",
 };
 const NOTHING_NEW: Rule = Rule {
-    says: "a leader that hands over takes no more commands",
+    says: "a leader in a transfer accepts no more commands",
     section: "T3.10",
 };
 const FOLLOWER_ACCEPTS: Rule = Rule {
@@ -35,7 +35,7 @@ const AS_THE_LEADER: Rule = Rule {
     section: "P5.3",
 };
 const TRUE_REFUSAL: Rule = Rule {
-    says: "entries are refused only if the one before them is missing or another one",
+    says: "entries are rejected only if the one before them is missing or conflicts",
     section: "P5.3",
 };
 const COMMITTED_STAYS: Rule = Rule {
@@ -190,7 +190,7 @@ fn refused(state: &State, id: NodeId, leader: NodeId, prev: LogId, mine: Option<
     let is_true = mine.is_none() || term_at(&node.log, prev.index) == mine;
     must(!has(&node.log, prev) && is_true, TRUE_REFUSAL, || {
         format!(
-            "{prev} is refused, {:?} is there",
+            "{prev} is rejected, {:?} is there",
             term_at(&node.log, prev.index)
         )
     })

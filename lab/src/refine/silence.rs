@@ -14,7 +14,7 @@ use raftwerk_core::{NodeId, Span, Term, Time};
 
 const SILENT: Rule = Rule {
     says: "a node that heard its leader, voted or started is silent for an election timeout: it \
-           neither votes for another nor campaigns, unless a leader hands over",
+           neither votes for another nor campaigns, except in a leadership transfer",
     section: "T6.4.1, T3.10",
 };
 const SO_LONG: Rule = Rule {

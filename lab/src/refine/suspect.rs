@@ -7,7 +7,7 @@ use raftwerk_core::{Index, NodeId, Suspicion};
 use std::sync::Arc;
 
 const FOUND_AT_START: Rule = Rule {
-    says: "rot is found by a node that had a disk, as it starts",
+    says: "corruption is found by a node with a disk, as it starts",
     section: "FAST 2018",
 };
 const SILENT: Rule = Rule {
@@ -15,12 +15,12 @@ const SILENT: Rule = Rule {
     section: "FAST 2018",
 };
 const TRUSTED: Rule = Rule {
-    says: "a suspect node is trusted when its disk has everything that a leader since the rot had, \
+    says: "a suspect node is trusted when its disk has all that a leader had since the corruption, \
            as far as the node ever promised, or an entry of a later term",
     section: "FAST 2018",
 };
 const LOST: Rule = Rule {
-    says: "a leader restarts replication only with a peer whose log rotted",
+    says: "a leader restarts replication only with a peer whose log was corrupt",
     section: "FAST 2018",
 };
 

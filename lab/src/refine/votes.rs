@@ -27,7 +27,7 @@ const WAS_ASKED: Rule = Rule {
     section: "P5.2, T9.6",
 };
 const TRUE_REFUSAL: Rule = Rule {
-    says: "a vote is refused for a reason that is true",
+    says: "a vote is rejected for a reason that is true",
     section: "P5.2, P5.4.1, T4.2.3",
 };
 const ASKED_FOR: Rule = Rule {

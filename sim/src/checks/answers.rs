@@ -62,7 +62,7 @@ impl Checks {
     fn execute(&mut self, node: u64, index: u64, entry: &[u8], answer: &Answer) {
         let Ok(request) = Request::decode(entry) else {
             if *answer != Answer::Malformed {
-                let detail = format!("S{node} answers {answer:?} to the nonsense at index {index}");
+                let detail = format!("S{node} returns {answer:?} for malformed entry {index}");
                 self.fail(Check::Linearizable, detail);
             }
             return;
@@ -114,7 +114,7 @@ impl Checks {
         let reported = self.floor;
         if id.index.0 <= reported {
             let detail = format!(
-                "S{node} commits {id}, but answers up to index {reported} were already sent"
+                "S{node} commits {id}, but responses up to index {reported} were already sent"
             );
             self.fail(Check::Acknowledged, detail);
         }
@@ -128,7 +128,7 @@ impl Checks {
         };
         if opened != Some(index) || index <= write.floor {
             let detail = format!(
-                "a client opened a session as {}, after index {}, and got the answer {:?}",
+                "a client opened a session as {}, after index {}, and got the response {:?}",
                 write.id, write.floor, write.answer
             );
             self.fail(Check::Linearizable, detail);
@@ -204,7 +204,7 @@ impl Checks {
         if given < index {
             self.fail(
                 Check::FreshReads,
-                format!("S{node} serves a read of index {index}, handed out so far: {given}"),
+                format!("S{node} serves a read of index {index}, emitted so far: {given}"),
             );
         }
     }

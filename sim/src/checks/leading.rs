@@ -167,7 +167,7 @@ impl Checks {
         let describe = |what: &str| {
             let (own, peer) = (view.id(), was.id);
             format!(
-                "{own} continues at {next} with {peer}, which refused {probe} for {hint}: {what}"
+                "{own} continues at {next} with {peer}, which rejected {probe} for {hint}: {what}"
             )
         };
         if was.pace == Pace::Probe && probe.index != was.next.prev() {

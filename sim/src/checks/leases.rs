@@ -34,7 +34,7 @@ impl Checks {
     pub fn on_served(&mut self, node: u64, now: Time, lease: Option<Time>) {
         if let Some(end) = lease.filter(|end| now >= *end) {
             let (now, end) = (now.0, end.0);
-            let detail = format!("S{node} answers at {now} from a lease that ended at {end}");
+            let detail = format!("S{node} reads at {now} from a lease that expired at {end}");
             self.fail(Check::OneLease, detail);
         }
     }

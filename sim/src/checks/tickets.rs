@@ -114,7 +114,7 @@ impl Checks {
                 format!("committed; committed there: {committed:?}")
             }
             Outcome::Committed(_) if given < id.index.0 => {
-                format!("committed before it is handed out; handed out up to {given}")
+                format!("committed before it was emitted for applying; emitted up to {given}")
             }
             Outcome::Lost if committed == Some(id.term.0) => "lost; it is committed".to_string(),
             Outcome::Lost => {
@@ -134,7 +134,7 @@ impl Checks {
 
     fn on_handed_over(&mut self, node: u64, to: NodeId) {
         if !self.leaders.iter().any(|(_, leader)| *leader == to.0) {
-            let detail = format!("S{node} says that it handed over to {to}, which never led");
+            let detail = format!("S{node} reports a leadership transfer to {to}, which never led");
             self.fail(Check::Tickets, detail);
         }
     }
@@ -176,7 +176,7 @@ impl Checks {
             let (role, term, applying) = (view.role(), view.term(), view.applying());
             let detail = format!(
                 "S{} keeps {ticket} open for {taken:?}; it is {role:?} of term {term} and has \
-                 handed out {applying}",
+                 emitted entries up to {applying}",
                 node.id
             );
             return self.fail(Check::Tickets, detail);

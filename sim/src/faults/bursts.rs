@@ -84,7 +84,7 @@ mod tests {
             now = storms.next;
         }
         assert_eq!(drawn.len(), 400);
-        assert!((80..=200).contains(&long), "{long} storms of two to five");
+        assert!((80..=200).contains(&long), "{long} bursts of two to five");
         let restarts = drawn.iter().filter(|(fault, lasts)| {
             matches!(fault, Fault::Restart(1..=3)) && (1..=10).contains(lasts)
         });

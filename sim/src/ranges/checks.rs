@@ -97,7 +97,7 @@ impl Cluster {
                 && it.has_retired_all()
         };
         self.wait(
-            "a write is lost, or placement or a hand-over does not end",
+            "a write is lost, or placement or a key migration does not end",
             &is_calm,
         )?;
         for range in self.map().ranges.clone() {

@@ -59,7 +59,7 @@ impl Setup {
         );
         wrong.need(
             faults.gone <= self.nodes,
-            "the node that dies for good must exist",
+            "the node that fails permanently must exist",
         );
         wrong.need(
             faults.wiped <= self.nodes,
@@ -82,7 +82,7 @@ impl Setup {
             ("taking a snapshot", snapshots.take_min, snapshots.take_max),
             ("sending a chunk again", 1, snapshots.resend),
             ("client pause", workload.pause_min, workload.pause_max),
-            ("client patience", patience.attempt, patience.operation),
+            ("client timeout", patience.attempt, patience.operation),
         ]
     }
 
@@ -113,11 +113,11 @@ impl Setup {
             ("clock jump", 0, clocks.jump_max),
             ("pause between disk damage", rots.pause_min, rots.pause_max),
             (
-                "pause between storms of one kind",
+                "pause between fault bursts",
                 bursts.pause_min,
                 bursts.pause_max,
             ),
-            ("gap in a storm of one kind", 0, bursts.gap_max),
+            ("gap within a fault burst", 0, bursts.gap_max),
             (
                 "pause between clogged links",
                 faults.clogs.pause_min,
@@ -183,7 +183,7 @@ impl Setup {
         );
         wrong.need(
             (1..=MAX_TIME).contains(&self.patience.backoff),
-            "the pause of clients after a refusal must be above zero and at most one hour",
+            "the client backoff must be above zero and at most one hour",
         );
         wrong.need(
             !self.workload.is_on() || self.workload.keys > 0,

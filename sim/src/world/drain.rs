@@ -122,7 +122,7 @@ impl World {
     fn take(&mut self, at: usize, output: Output) {
         let group = &mut *self.group;
         let node = group.nodes[at].on(&self.machines);
-        let raft = node.raft().expect("it has just handed out this output");
+        let raft = node.raft().expect("the core just emitted this output");
         match output {
             Output::Write(write) => group.nodes[at].disk.submit(write, 0),
             Output::Send(message) => {
@@ -144,7 +144,7 @@ impl World {
             Output::Fenced(Fence::Forgot) if node.has_lost_disk => {}
             Output::Fenced(why) => {
                 // Only a disk fault may fence a node.
-                let detail = format!("S{} stopped for good: {why:?}", node.id);
+                let detail = format!("S{} fenced itself: {why:?}", node.id);
                 group.checks.fail(Check::Node, detail);
             }
             Output::Stream { to, meta, lane } => self.open_stream(at, to, lane, &meta),
@@ -152,7 +152,8 @@ impl World {
                 let node = &mut group.nodes[at];
                 if !node.hand_out_snapshot(&meta) && !node.spoiled {
                     let (id, last) = (node.id, meta.last);
-                    let detail = format!("S{id} is to load a snapshot up to {last} not in force");
+                    let detail =
+                        format!("S{id} is asked to load an inactive snapshot up to {last}");
                     group.checks.fail(Check::DurableFirst, detail);
                 }
             }

@@ -75,10 +75,7 @@ fn same_seed() -> Scope {
             reboots: 1,
             ..Budgets::default()
         },
-        ..Scope::new(
-            "same-seed",
-            "every life of a node numbers its read requests alike",
-        )
+        ..Scope::new("same-seed", "a restarted node reuses its read request IDs")
     };
     scope.broken(HostFault::SameSeed)
 }

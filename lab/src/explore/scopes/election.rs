@@ -32,7 +32,7 @@ fn election() -> Scope {
         lost: empty_appends,
         ..Scope::new(
             "election",
-            "three terms with their opening entries, heartbeats lost",
+            "three terms with their no-op entries, heartbeats lost",
         )
     }
 }

@@ -115,7 +115,7 @@ fn lease_late() -> Scope {
         },
         ..drifting_far(
             "lease-late",
-            "the same in longer steps: answers to a heartbeat come late",
+            "a lease with longer clock steps and delayed heartbeat responses",
         )
     }
 }
@@ -133,7 +133,7 @@ fn lease_shipped() -> Scope {
         configure: leases_as_shipped,
         ..drifting(
             "lease-shipped",
-            "as lease, but nodes ask before they campaign",
+            "as lease, with pre-vote and leader stickiness",
         )
     }
 }
@@ -153,7 +153,7 @@ fn lease_late_shipped() -> Scope {
         },
         ..drifting_far(
             "lease-late-shipped",
-            "as lease-late, but nodes ask before they campaign",
+            "as lease-late, with pre-vote and leader stickiness",
         )
     }
 }
@@ -172,7 +172,7 @@ fn lease_transfer() -> Scope {
         },
         ..still(
             "lease-transfer",
-            "leadership is handed over by a leader with a lease",
+            "a leader with a lease transfers leadership",
         )
     }
 }
@@ -188,7 +188,7 @@ fn lease_restart() -> Scope {
             delays: 2,
             ..Budgets::default()
         },
-        ..still("lease-restart", "voters that promised silence start again")
+        ..still("lease-restart", "voters restart during their quiet period")
     }
 }
 
@@ -229,7 +229,7 @@ fn lease_pre_vote() -> Scope {
         },
         ..still(
             "lease-pre-vote",
-            "three campaigns, each asked about before; leases of votes, appends lost",
+            "three campaigns with pre-vote; leases from votes, appends lost",
         )
     }
 }

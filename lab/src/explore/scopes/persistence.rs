@@ -40,7 +40,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         Scope {
             name: "disk-failure",
-            about: "one term, two proposals, slow disks, one of them fails for good",
+            about: "one term, two proposals, slow disks, one fails permanently",
             terms: 1,
             budgets: Budgets {
                 timeouts: 0,

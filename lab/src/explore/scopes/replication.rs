@@ -64,7 +64,7 @@ fn links() -> Scope {
         },
         ..Scope::new(
             "links",
-            "two terms, three entries, the host reports one broken or mended connection",
+            "two terms, three entries, the host reports one broken or restored connection",
         )
     }
 }
@@ -121,7 +121,7 @@ fn refusals() -> Scope {
         lost: empty_appends,
         ..Scope::new(
             "refusals",
-            "two nodes, four proposals in a window: messages before the refused are lost",
+            "two nodes, four proposals in a pipeline: appends after a lost one are rejected",
         )
     }
 }

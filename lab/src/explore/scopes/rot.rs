@@ -30,13 +30,13 @@ pub(super) fn scopes() -> Vec<Scope> {
             ..Budgets::default()
         },
         lost: empty_appends,
-        ..Scope::new("rot", "a log rots, then an election")
+        ..Scope::new("rot", "log corruption, then an election")
     };
     vec![
         rot.clone(),
         Scope {
             name: "rot-regained",
-            about: "a log rots, the leader restores it, then an election",
+            about: "log corruption, repair by the leader, then an election",
             terms: 2,
             order: Order::InTurn,
             budgets: Budgets {
@@ -51,7 +51,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         Scope {
             name: "rot-read",
-            about: "a log rots, then a read from a majority",
+            about: "log corruption, then a read from a majority",
             terms: 1,
             paths: &[ReadPath::Quorum],
             budgets: Budgets {
@@ -65,7 +65,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         },
         Scope {
             name: "rot-far",
-            about: "two logs rot, slow disks, a new leader, no messages left out",
+            about: "two corrupt logs, slow disks, a new leader, no messages left out",
             terms: 2,
             slow_disk: true,
             order: Order::InTurn,

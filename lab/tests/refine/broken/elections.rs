@@ -104,7 +104,7 @@ pub fn elections() -> BTreeSet<&'static str> {
         2,
         1,
         voted(2),
-        "a vote is refused for a reason that is true",
+        "a vote is rejected for a reason that is true",
     );
     tale.so(2, 1, voted(1));
     let leader = NodeId(1);

@@ -11,19 +11,19 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
         "a node that is asked to campaign",
     );
     tale.broken(2, 1, handing_over(3), "only a leader changes the members");
-    tale.broken(1, 1, handing_over(1), "a leader hands over to one voter");
+    tale.broken(1, 1, handing_over(1), "leadership transfers to one voter");
     tale.broken(
         1,
         1,
         sent_timeout_now(2, at(1, 2)),
-        "a leader hands over to one voter",
+        "leadership transfers to one voter",
     );
     tale.so(1, 1, handing_over(2));
     tale.broken(
         1,
         1,
         command(at(1, 3)),
-        "a leader that hands over takes no more",
+        "a leader in a transfer accepts no more",
     );
     tale.so(1, 1, sent_timeout_now(2, at(1, 2)));
     let mut tale = Tale {

@@ -63,7 +63,7 @@ pub fn rot() -> BTreeSet<&'static str> {
         peer: NodeId(peer),
         promised: Index(2),
     };
-    tale.broken(9, 1, found(2), "rot is found by a node that had a disk");
+    tale.broken(9, 1, found(2), "corruption is found by a node with a disk");
     tale.so(2, 1, found(2));
     tale.so(2, 1, booted(1, Some(1), at(0, 1)));
     tale.broken(1, 1, lost(3), "a leader restarts replication");

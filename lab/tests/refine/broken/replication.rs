@@ -10,7 +10,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         2,
         1,
         Kind::AppendedNoop { id: at(1, 2) },
-        "the first entry of a reign",
+        "the first entry of a term",
     );
     tale.broken(
         2,
@@ -18,7 +18,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         command(at(1, 2)),
         "only the leader of the term makes entries",
     );
-    tale.broken(1, 1, command(at(1, 2)), "the first entry of a reign");
+    tale.broken(1, 1, command(at(1, 2)), "the first entry of a term");
     tale.broken(
         1,
         1,
@@ -60,7 +60,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         mine: None,
         hint: at(0, 1),
     };
-    tale.broken(2, 1, refused(at(0, 1)), "entries are refused only if");
+    tale.broken(2, 1, refused(at(0, 1)), "entries are rejected only if");
     tale.so(2, 1, refused(at(1, 2)));
     tale.so(2, 1, accepted(1, at(0, 1), 2, 1));
     tale.broken(2, 1, ack(2), "an acknowledgement covers no more");
@@ -115,7 +115,7 @@ pub fn replication() -> BTreeSet<&'static str> {
         index: Index(index),
         reads,
     };
-    tale.broken(1, 1, confirmed(1), "a read point covers the opening entry");
+    tale.broken(1, 1, confirmed(1), "a read index covers the no-op entry");
     let marked = |marks: &[(u64, u64)], index| Kind::ReadConfirmed {
         proof: ReadProof::Marks {
             membership: at(0, 1),
