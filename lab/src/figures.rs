@@ -57,7 +57,7 @@ const fn line(min: u64, max: u64, trials: u64) -> Line {
 /// The rules by which the servers vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rules {
-    /// As in the paper's figure 2: no pre-vote, and a vote is refused only because of the log or
+    /// As in the paper's figure 2: no pre-vote, and a vote is rejected only because of the log or
     /// another vote.
     Paper,
     /// Like `Paper`, with broadcasts of about 10 ms instead of 15.

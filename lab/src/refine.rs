@@ -1,45 +1,43 @@
-//! A second, small state machine written from Figure 2 of the extended Raft paper ("P") and from
-//! the thesis ("T"). It reads a trace of the core and decides for every event whether it may happen
-//! in the state reached so far.
+//! Trace validation against a reference state machine, written from Figure 2 of the extended Raft
+//! paper ("P") and from the thesis ("T"). For each event in a core's trace, the machine decides
+//! whether the current state allows it.
 //!
-//! The machine is not a second Raft: it never decides what to do, it only judges. A rule is a
-//! condition with a section of the paper or thesis; the first broken rule ends the trace with a
-//! [`Rejection`]. The machine shares no code with the core except the types of its events. Its
-//! nodes keep whole logs, so it still knows what a real node has trimmed. Messages are not part of
-//! a trace; which ones can exist follows from the events of their senders.
+//! The machine only checks; it never chooses an action. Each rule cites the paper or thesis, and
+//! the first violated rule ends the trace with a [`Rejection`]. The machine shares only the event
+//! types with the core. It keeps full logs, including entries that a real node has compacted.
+//! Traces contain no messages, so it infers the possible messages from their senders' events.
 //!
-//! **What events carry too little to decide.**
-//! - Time: whether an election came too early, a leader was heard recently, or a lease or a round
-//!   expired. Elections need timing, but safety does not (P5.6). The exception is the silence that
-//!   leases rely on: the machine judges it if it knows how long it lasts.
-//! - `Persisted` does not name the term and vote on disk. So a vote that left too early is detected
-//!   only when a crash forgets it: what `Released` reports as durable must be there at the next
-//!   `Booted`.
-//! - `Booted` does not name the snapshot that the node starts from. Until an event reveals it, the
-//!   commit index is that of any snapshot that may be on its disk.
-//! - `FoundRot` names only the lowest position that a node has ever lost. So the machine accepts
-//!   any end of the log when a node that is already suspect restarts.
-//! - The content of entries. Entries are identified by their ids; log matching (P5.3) follows from
-//!   the rules on which node creates an id and when it is copied.
-//! - Empty appends leave no event. So an acknowledgement is accepted if the sender's disk agrees
-//!   with the leader's log up to there, whichever message proved it.
-//! - Rounds of reads and sessions of replication.
-//! - Refused votes and pre-votes are accepted if their reason is true; a missing refusal does no
-//!   harm.
+//! **What a trace cannot show.**
+//! - Timing: whether an election came too early, a leader was heard recently, or a lease or round
+//!   expired. Safety does not depend on timing (P5.6). The exception is the quiet period that
+//!   leases rely on, which is checked if its length is configured.
+//! - `Persisted` omits the hard state. A vote sent too early is therefore detected only when a
+//!   crash loses it: state that `Released` reports as durable must be there at the next `Booted`.
+//! - `Booted` omits the snapshot. Until an event reveals it, the commit index may be the end of any
+//!   snapshot that could be on disk.
+//! - `FoundRot` reports only the lowest index that a node has ever lost. So any log length is
+//!   accepted when a suspect node restarts.
+//! - Entry contents. Entries are identified by ID, and log matching (P5.3) follows from the rules
+//!   on who creates an ID and when it is copied.
+//! - Empty appends emit no event. So an acknowledgement is accepted if the sender's disk matches
+//!   the leader's log up to that index, whichever message proved it.
+//! - Read rounds and replication sessions.
+//! - Missing vote and pre-vote rejections, which are harmless. A reported rejection is accepted if
+//!   its reason is true.
 //!
 //! | file          | rules                                                        |
 //! |---------------|--------------------------------------------------------------|
-//! | `state`       | the state of the machine: nodes, reigns, the committed log   |
+//! | `state`       | the machine's state: nodes, leaders, the committed log       |
 //! | `disk`        | what a node can find on its disk after a crash               |
 //! | `persistent`  | persistent state: starts, promises, the disk                 |
 //! | `election`    | terms, campaigns, leaders; `votes`: giving and counting them |
-//! | `silence`     | the promises that leases rely on                             |
-//! | `replication` | appending, accepting, refusing, cutting, matching            |
+//! | `silence`     | the quiet period that leases rely on                         |
+//! | `replication` | appending, accepting, rejecting, truncating, matching        |
 //! | `commit`      | committing, applying, reading                                |
 //! | `membership`  | members and transfers                                        |
 //! | `snapshot`    | snapshots                                                    |
-//! | `suspect`     | logs that rotted                                             |
-//! | `renamed`     | the machine with other node names                            |
+//! | `suspect`     | recovery from log corruption                                 |
+//! | `renamed`     | the machine with permuted node IDs                           |
 
 mod commit;
 mod disk;
@@ -86,7 +84,7 @@ pub fn rules() -> Vec<Rule> {
     files.concat()
 }
 
-/// An event that may not happen.
+/// An event that violates a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// The number of events accepted before it.
@@ -121,12 +119,11 @@ pub struct Machine {
     accepted: usize,
 }
 
-/// Everything that determines the future; the number of events read does not.
+/// Hashes the state but not the event count, which does not affect later verdicts.
 impl Hash for Machine {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.state.hash(hasher);
-        // Moments leave themselves out of hashes, but promises of silence last until a certain
-        // moment.
+        // `Time` hashes as nothing, but the end of a quiet period affects later verdicts.
         for node in self.state.nodes.values() {
             node.quiet.0.hash(hasher);
         }
@@ -143,15 +140,14 @@ impl Machine {
         }
     }
 
-    /// The same cluster with leases: its nodes promise to be silent for this long. Without it,
-    /// promises are not judged.
+    /// Sets the length of the quiet period for lease reads. With `None` it is not checked.
     #[must_use]
     pub fn with_silence(mut self, silence: Option<Span>) -> Machine {
         self.state.silence = silence;
         self
     }
 
-    /// The machine as it would be if each node had another name.
+    /// A copy of the machine with node IDs mapped by `names`.
     #[must_use]
     pub fn renamed(&self, names: &dyn Fn(NodeId) -> NodeId) -> Machine {
         Machine {
@@ -180,18 +176,17 @@ impl Machine {
         })
     }
 
-    /// The members that a node goes by.
+    /// A node's active membership.
     #[must_use]
     pub fn members(&self, node: NodeId) -> Option<&Members> {
         self.state.nodes.get(&node)?;
         self.state.membership(node).map(|(_, members)| members)
     }
 
-    /// Reads the next event of the cluster. After a rejection the machine must not be used any
-    /// more.
+    /// Validates the cluster's next event. Do not use the machine after a rejection.
     ///
     /// # Errors
-    /// The event may not happen now.
+    /// If the event violates a rule.
     pub fn accept(&mut self, event: &Event) -> Result<(), Box<Rejection>> {
         match judge(&mut self.state, event) {
             Ok(()) => {
@@ -224,7 +219,7 @@ pub struct Look {
     pub durable: Index,
     /// Its commit index.
     pub commit: Index,
-    /// How much was handed to its state machine.
+    /// The last index passed to the state machine.
     pub applied: Index,
 }
 
@@ -244,7 +239,7 @@ impl fmt::Display for Rejection {
     }
 }
 
-/// Judges one event: first by the rules for all events, then by those for its kind.
+/// Checks one event: first by the rules for all events, then by those for its kind.
 fn judge(state: &mut State, event: &Event) -> Ruling {
     let (node, kind) = (event.node, &event.kind);
     if let Kind::FoundRot { suspicion, .. } = *kind {

@@ -1,4 +1,4 @@
-//! The binary: what it prints, its exit status, and that it fails when no check notices.
+//! The mutation test binary: its output, its exit status, and that a surviving mutant fails it.
 
 #![cfg(feature = "sabotage")]
 
@@ -32,8 +32,7 @@ fn a_broken_rule_is_noticed_and_the_last_line_is_one_object() {
     assert_eq!(last["rules"][0]["caught_by"], "Elected by a majority");
 }
 
-/// The link below the seed carries the broken rule with the run, so every reader sees the same
-/// failure.
+/// The printed link includes the mutant, so it reproduces the failure.
 #[test]
 fn a_link_opens_the_run_without_the_rule() {
     let output = sabotage(&["--only", "e4-pre-vote"]);
@@ -111,7 +110,7 @@ fn wrong_words_are_named() {
     }
 }
 
-/// The run that was found by hand fails in each way it did then.
+/// With the mutant, the `late_yes` run violates both the quiet period and lease exclusivity.
 #[test]
 fn who_votes_and_campaigns_all_the_same_makes_two_leases() {
     let mut setup = late_yes::setup();
@@ -123,9 +122,8 @@ fn who_votes_and_campaigns_all_the_same_makes_two_leases() {
     }
 }
 
-/// A walk detects what the search itself does not see yet, because the reference machine reads it:
-/// a leader that commits an entry too early (paper 5.4.2). What searches find is in the table, and
-/// `--check` repeats it.
+/// Trace validation on a random walk finds a bug beyond the search limit: a leader that commits too
+/// early (paper 5.4.2). `--check` covers the mutants that the search itself finds.
 #[test]
 fn the_machine_of_the_paper_notices_on_a_walk() {
     let scope = scopes().into_iter().find(|scope| scope.name == "old-terms");

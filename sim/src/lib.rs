@@ -13,28 +13,28 @@
 //! | file           | content                                                           |
 //! |----------------|-------------------------------------------------------------------|
 //! | `setup`        | what determines a run, and presets                                |
-//! | `intervention` | what a person can do to a run                                     |
+//! | `intervention` | external actions on a run                                         |
 //! | `rng`          | one seed, with a random stream per purpose and place              |
 //! | `queue`        | future events, ordered by (time, sequence)                        |
 //! | `network`      | delay, loss, duplication, reordering, cuts                        |
 //! | `disk`         | ordered writes, group sync, loss in a crash                       |
 //! | `snapshot`     | a serialized state machine; hosts send it in chunks               |
-//! | `cache`        | writes that a lying disk has only reported                        |
-//! | `clock`        | a node's own time                                                 |
+//! | `cache`        | a volatile write cache that acknowledges fsyncs early             |
+//! | `clock`        | a node's local clock                                              |
 //! | `machine`      | a process and its connections; `group`: one Raft group            |
 //! | `node`         | a replica's host: its disk, snapshots and apply pace              |
-//! | `node_events`  | what replicas do, for the clients of a laboratory                 |
+//! | `node_events`  | replica events for the lab's workloads                            |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
-//! | `world`        | all of it behind one `step`; `watch`: observers                   |
-//! | `checks`       | what must hold after every event                                  |
+//! | `world`        | the cluster and its event loop; `watch`: observers                |
+//! | `checks`       | invariants, checked after every event                             |
 //! | `heal`         | all faults end, and the cluster must show that it works           |
 //! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |
 //! | `run`          | a run as tools make it; `replay`, `shrink`                        |
 //! | `recording`    | a run as it was played: a file, or one word in an address         |
 //! | `trail`        | the state hashes of a run                                         |
 //! | `transact`     | comparisons as transactions                                       |
-//! | `picture`      | the view of a world for a screen; `operations`: its clients       |
+//! | `picture`      | views for the web UI; `operations`: client views                  |
 //! | `scenario`     | scripts that serve as lessons and golden tests                    |
 //! | `ranges`       | a sharded cluster's operator, writers and cross-group checks      |
 

@@ -1,24 +1,23 @@
-//! Watching a world: after every event, from outside or from inside.
+//! Observers that inspect a world after every event.
 
 use crate::world::World;
 use std::any::Any;
 use std::fmt;
 
-/// Watches a world after every event.
+/// Observes a world after every event.
 pub trait Watch {
     /// Called after an event.
     fn look(&mut self, world: &mut World);
 }
 
-/// No watcher.
+/// The no-op observer.
 impl Watch for () {
     fn look(&mut self, _: &mut World) {}
 }
 
-/// Watches from inside a world, and is copied with it. For whoever lets others play the world, and
-/// so cannot look after every event.
+/// An observer that a world owns and clones with itself. Use it when other code steps the world.
 pub trait Onlooker: Watch + Any + fmt::Debug + Send + Sync {
-    /// Another one with the same state.
+    /// Clones the observer.
     fn copy(&self) -> Box<dyn Onlooker>;
 }
 

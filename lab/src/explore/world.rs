@@ -9,7 +9,7 @@
 //! | ended          | one bit for each ticket that has ended                               |
 //! | lost           | one bit for each proposal that was reported as lost                  |
 //! | budgets, twice | what the search may still do, four bits each                         |
-//! | the rest       | messages on the way, sorted; or in order, with the writes between    |
+//! | the rest       | in-flight messages, sorted; or in order, with the writes between     |
 //! |                | them and the late ones at the end                                    |
 
 /// How often each event may happen in a scope; at most fifteen times.

@@ -109,7 +109,7 @@ fn two_quorum_reads() -> Scope {
 /// Shows why a quorum read must not use an uncommitted membership; this is the state before the
 /// read. S1 has put "S5 votes" into its own log and that of S5. S3 leads term 2, makes S6 a voter
 /// without S2 and commits a write. A majority of the five voters that S1 believes in knows nothing
-/// of that, and one append of S3 is still on its way to S1.
+/// of that, and one append of S3 is still in flight to S1.
 const TWO_FIFTH_VOTERS: &[Before] = &[
     Before::Timeout(1),
     Before::Between(ALL),
