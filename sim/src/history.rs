@@ -1,9 +1,9 @@
-//! A recorded run of any [`Simulation`]: play it, step back, seek, and branch.
+//! A recorded run of any [`Simulation`], with playback, seeking and branches.
 //!
-//! A position counts events; an intervention is one event. To go to a position, the history takes
-//! the nearest snapshot at or before it and plays on from there. That gives exactly the same world,
-//! including the numbers of trace events, because a world is a function of its setup and its
-//! interventions. An intervention in the past starts a branch; the earlier recording is kept.
+//! A position is an event count; an action counts as one event. Seeking restores the nearest
+//! earlier snapshot and replays from there. The result is identical, including trace event IDs,
+//! because the state depends only on the setup and the actions. An action in the past starts a new
+//! branch and keeps the original.
 //!
 //! Memory is bounded: snapshots are thinned to [`MAX_SNAPSHOT_BYTES`], trace events and marks have
 //! their own limits, a branch ends at [`MAX_POSITION`], and there are at most [`MAX_BRANCHES`].
@@ -25,50 +25,50 @@ pub use messages::{Messages, Passage, PassageEnd, Sent};
 pub use simulation::Simulation;
 use std::sync::Arc;
 
-/// Most bytes of all snapshots together, by their own estimate.
+/// Limit on the estimated total size of all snapshots.
 pub const MAX_SNAPSHOT_BYTES: u64 = 32 << 20;
-/// Most snapshots of one branch.
+/// Snapshot limit per branch.
 const MAX_SNAPSHOTS: usize = 512;
-/// Most events that are played again for the timeline of a new branch, since a click waits for that.
-/// A later branch keeps the coarser timeline of its parent.
+/// Limit on the events replayed to rebuild a new branch's timeline, which blocks the UI. A branch
+/// that forks later inherits its parent's coarser timeline.
 const MAX_REDRAWN: u64 = 50_000;
-/// Most branches. Beyond that, the oldest one without children is dropped.
+/// At this limit, a new branch evicts the oldest leaf branch.
 pub const MAX_BRANCHES: usize = 64;
-/// Most events of a run.
+/// Event limit per run.
 pub const MAX_POSITION: u64 = 4_000_000;
 
 /// One branch of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BranchInfo {
-    /// Its number.
+    /// The branch ID.
     pub id: usize,
-    /// The branch it leaves; `None` for the first.
+    /// The parent's ID, or `None` for the root.
     pub parent: Option<usize>,
-    /// The event number where it leaves.
+    /// The position of the fork.
     pub fork_position: u64,
-    /// When it leaves, microseconds.
+    /// The time of the fork, in microseconds.
     pub fork_time: u64,
-    /// Number of its last recorded event.
+    /// The last recorded position.
     pub end: u64,
 }
 
 /// A recorded run with a current position.
 #[derive(Clone, Debug)]
 pub struct History<S: Simulation = World> {
-    /// Distinguishes this run from every other: copies share it.
+    /// Identifies the run. Clones share it.
     run: Arc<()>,
     world: S,
-    /// In order of number.
+    /// Sorted by ID.
     branches: Vec<Branch<S>>,
     current: usize,
     next_branch: usize,
 }
 
 impl History {
-    /// A new run at its start.
+    /// Starts a run.
     ///
     /// # Panics
-    /// If the setup is invalid. Call [`Setup::validate`] first if it comes from outside.
+    /// If the setup is invalid. Call [`Setup::validate`] first on external input.
     #[must_use]
     pub fn new(setup: Setup) -> History {
         History::starting_at(World::traced(&setup))
@@ -115,7 +115,7 @@ impl<S: Simulation> History<S> {
         position > 0
     }
 
-    /// Goes to a position, or to the end if it lies beyond.
+    /// Seeks to a position, clamped to the end of the branch.
     pub fn seek(&mut self, position: u64) {
         let position = position.min(self.end());
         let here = self.position();
@@ -143,18 +143,19 @@ impl<S: Simulation> History<S> {
         played
     }
 
-    /// Intervenes at a time between now and the next event. In the past this starts a branch.
+    /// Performs an action at a time between now and the next event. In the past, this starts a
+    /// branch.
     ///
     /// # Errors
-    /// Why it is not possible, in one sentence; then nothing has changed.
+    /// The action is not possible. The history is unchanged.
     pub fn act(&mut self, what: S::Action, at: u64) -> Result<(), String> {
         self.intervene(what, at, self.position() < self.end())
     }
 
-    /// The same on a branch of its own, even at the end.
+    /// Like [`History::act`], but always starts a branch.
     ///
     /// # Errors
-    /// Why it is not possible, in one sentence; then nothing has changed.
+    /// The action is not possible. The history is unchanged.
     pub fn act_aside(&mut self, what: S::Action, at: u64) -> Result<(), String> {
         self.intervene(what, at, true)
     }
@@ -169,8 +170,7 @@ impl<S: Simulation> History<S> {
             self.next_time().unwrap_or(u64::MAX - 1).max(self.now()),
         );
         if aside {
-            // It is tried on a copy, because a branch is created only if the intervention is
-            // possible.
+            // Keep the previous state: the branch is created only if the action succeeds.
             let before = self.world.clone();
             self.world.act_at(&what, at)?;
             let after = std::mem::replace(&mut self.world, before);
@@ -186,14 +186,14 @@ impl<S: Simulation> History<S> {
         Ok(())
     }
 
-    /// Starts a branch here without an intervention.
+    /// Starts a branch at the current position.
     ///
     /// # Errors
-    /// There are too many branches already.
+    /// The branch limit has been reached.
     pub fn branch_here(&mut self) -> Result<(), String> {
         let room = self.room()?;
         let parent = self.owner(self.position());
-        // The parent may have given up details of the shared past to make room for its own future.
+        // The parent may have thinned the shared part of its timeline.
         let timeline = if self.position() < parent.timeline.thinned.min(MAX_REDRAWN) {
             self.redrawn_timeline()
         } else {
@@ -209,7 +209,7 @@ impl<S: Simulation> History<S> {
         Ok(())
     }
 
-    /// The timeline up to here, as it was when it was first recorded.
+    /// Rebuilds the timeline up to the current position by replaying it.
     fn redrawn_timeline(&self) -> Recorder {
         let mut world = self.owner(0).nearest(0).expect("the start is kept").clone();
         let mut timeline = Recorder::new(&world);
@@ -259,7 +259,7 @@ impl<S: Simulation> History<S> {
         }
     }
 
-    /// The branch to drop before another is made: the oldest one without children.
+    /// The branch to evict if the limit has been reached: the oldest leaf.
     fn room(&self) -> Result<Option<usize>, String> {
         if self.branches.len() < MAX_BRANCHES {
             return Ok(None);
@@ -277,7 +277,7 @@ impl<S: Simulation> History<S> {
 
     // ------------------------------------------------------------------ the tree
 
-    /// The current branch and its ancestors, each with its last position on this line.
+    /// The current branch and its ancestors, each with the last position that it contributes.
     fn line(&self) -> impl Iterator<Item = (&Branch<S>, u64)> {
         let first = (&self.branches[self.current], u64::MAX);
         std::iter::successors(Some(first), |(branch, _)| {
@@ -287,7 +287,7 @@ impl<S: Simulation> History<S> {
         })
     }
 
-    /// The branch on this line that a position belongs to: a fork is its own first position.
+    /// The branch that owns a position. A fork position belongs to the child.
     fn owner(&self, position: u64) -> &Branch<S> {
         let owner = self.line().find(|(branch, _)| position >= branch.fork);
         owner.expect("the first branch begins at 0").0
@@ -317,14 +317,14 @@ impl<S: Simulation> History<S> {
         self.branches.iter().map(info).collect()
     }
 
-    /// Number of the current branch.
+    /// The ID of the current branch.
     #[must_use]
     pub fn branch(&self) -> usize {
         self.branches[self.current].id
     }
 
-    /// Switches to another branch: to the same position if it exists there, else to its end. An
-    /// unknown number changes nothing.
+    /// Switches branches and keeps the position, clamped to the branch's end. Ignores an unknown
+    /// ID.
     pub fn switch(&mut self, id: usize) {
         let Some(place) = self.branches.iter().position(|branch| branch.id == id) else {
             return;
@@ -339,7 +339,7 @@ impl<S: Simulation> History<S> {
     }
 }
 
-/// Plays an event that is already recorded: the next of the world, or an intervention at its time.
+/// Replays one event: the given action, or else the simulation's next event.
 pub(crate) fn repeat<S: Simulation>(world: &mut S, act: Option<(u64, S::Action)>) {
     match act {
         Some((at, what)) => {

@@ -1,17 +1,15 @@
-//! A run as it was played: its setup, what was done on each branch, and the moment shown. It fits
-//! into a file and, as one word, into the address of a page.
+//! A saved run: its setup, each branch's actions and the current position. It is stored as a JSON
+//! file or as a URL-safe token in a link.
 //!
-//! The same recording gives the same history on every platform, event by event
-//! ([`History::of`](crate::History::of)). Every form has a version, and a word has a checksum. If a
-//! build does not support something, such as a broken rule in a build that keeps them all, that is
-//! an error; it is never skipped.
+//! A recording replays identically on every platform ([`History::of`](crate::History::of)). Both
+//! formats are versioned, and tokens have a checksum. Anything that the build does not support,
+//! such as a mutant in a build without mutants, is an error.
 //!
-//! | file      | content                                                      |
-//! |-----------|--------------------------------------------------------------|
-//! | `changes` | a setup as its difference from the playground's              |
-//! | `letters` | bytes as characters that are allowed in an address           |
-//! | `text`    | the text of a file, as editors save it                       |
-//! | `first`   | runs as the first version wrote them                         |
+//! | file | content |
+//! |---|---|
+//! | `changes` | a setup as a diff against the playground's default |
+//! | `text` | text encodings and Markdown fences |
+//! | `first` | the version 1 formats |
 
 mod changes;
 mod first;
@@ -30,52 +28,50 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::hash::Hasher;
 
-/// Precedes the word in an address.
+/// Precedes the token in a URL.
 pub const IN_ADDRESS: &str = "#run=";
-/// Largest file accepted, bytes.
+/// Maximum file size in bytes.
 pub const MAX_FILE: usize = 4 << 20;
-/// Longest remark, in characters.
+/// Maximum remark length in characters.
 pub const MAX_REMARK: usize = 500;
-/// Longest word accepted, and most interventions and remarks of a run.
+/// Maximum token length in characters.
 const MAX_WORD: usize = 1 << 20;
 const MAX_DEEDS: u64 = 100_000;
 pub(crate) const MAX_REMARKS: usize = 100;
-/// The version of words and files; it is the first letter of a word.
+/// The format version, which is also a token's first character.
 const VERSION: u8 = 2;
-/// Said of a picture, and of text in an older encoding.
-/// Bytes of the checksum at the end of a word.
+/// Length of a token's trailing checksum, in bytes.
 const SUM: usize = 4;
 
-/// A run as it was played. `S` is its setup, or a packed form of it, and `A` its type of action.
+/// A saved run. `S` is its setup, possibly packed, and `A` is its action type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recording<S = Setup, A = Intervention> {
-    /// What determines the run, apart from what was done.
+    /// The initial configuration.
     pub setup: S,
-    /// The run itself, then its branches, each after the one that it leaves.
+    /// The root branch first; every other branch follows its parent.
     pub branches: Vec<Line<A>>,
-    /// The moment shown.
+    /// The current position.
     pub here: Moment,
-    /// The claimed result, if a tool found one; it is about the first branch.
+    /// The violation that a tool found on the root branch.
     #[serde(default)]
     pub claim: Option<Claim>,
-    /// The lesson that plays on it, and how far.
+    /// The lesson in progress.
     #[serde(default)]
     pub lesson: Option<Progress>,
 }
 
-/// One branch, from where it leaves another.
+/// One branch, starting at its fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line<A = Intervention> {
-    /// The branch that it leaves, by its place in the list, and the last event that both share;
-    /// `None` for the first.
+    /// The parent's index and the last shared event, or `None` for the root.
     pub from: Option<(usize, u64)>,
-    /// What was done, in order.
+    /// The actions, in order.
     #[serde(default = "Vec::new")]
     pub deeds: Vec<Deed<A>>,
-    /// Remarks for the person who opens it, in order.
+    /// The user's notes, in order.
     #[serde(default)]
     pub remarks: Vec<Remark>,
-    /// Number of the last event that was played.
+    /// The last recorded position.
     #[serde(default)]
     pub end: u64,
 }
@@ -91,62 +87,60 @@ impl Default for Line {
     }
 }
 
-/// An intervention, and when.
+/// An action with its position and time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deed<A = Intervention> {
-    /// Its own number among the events of the run; 0: it follows all events up to its time.
+    /// The action's event number. If 0, the action follows all events up to its time.
     #[serde(default)]
     pub event: u64,
-    /// Microseconds.
+    /// The time in microseconds.
     pub at: u64,
-    /// The intervention.
+    /// The action.
     pub what: A,
 }
 
-/// A moment of a run.
+/// A position in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    /// The branch, by its place in the list.
+    /// The branch index.
     #[serde(default)]
     pub branch: usize,
-    /// The last event before; `None`: all events up to this time.
+    /// The last event played. `None` means all events up to `at`.
     #[serde(default)]
     pub event: Option<u64>,
-    /// Microseconds.
+    /// The time in microseconds.
     pub at: u64,
-    /// The lower half of the state hash; 0 if it is unknown. A build in which the run goes another
-    /// way has another one.
+    /// The low 32 bits of the state hash, or 0 if unknown. Detects a replay that diverges.
     #[serde(default)]
     pub hash: u32,
 }
 
-/// A remark, shown when the run gets to its place.
+/// A note that is shown when playback reaches its position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remark {
     /// The event after which it is shown.
     pub event: u64,
-    /// What it says.
+    /// The note's text.
     pub text: String,
 }
 
-/// How far a lesson was played. The lesson itself is not part of a recording.
+/// Progress through a lesson. The lesson itself is not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// Its name.
+    /// The lesson ID.
     pub lesson: String,
-    /// The other ways of its story that were taken, each with its branch, by place. The story itself
-    /// is the first branch.
+    /// The forks taken, as (branch index, name). The main path is the root branch.
     pub ways: Vec<(usize, String)>,
-    /// How many things it has said on the last of them.
+    /// The number of notes shown on the last branch.
     pub notes: usize,
-    /// Whether it is at its end.
+    /// Whether the lesson is finished.
     pub over: bool,
-    /// The reader's answers: number of the note, and of the choice.
+    /// The reader's answers, as (note index, choice index).
     pub answers: Vec<(usize, usize)>,
 }
 
 impl<S> Recording<S> {
-    /// The same with its setup in another form.
+    /// Replaces the setup with another representation.
     fn with<T>(self, setup: T) -> Recording<T> {
         Recording {
             setup,
@@ -232,7 +226,7 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
 }
 
 impl Recording {
-    /// A run at its start.
+    /// Creates a recording with no events.
     #[must_use]
     pub fn new(setup: Setup) -> Recording {
         Recording {
@@ -244,18 +238,18 @@ impl Recording {
         }
     }
 
-    /// The recording as one word of characters that are allowed in an address.
+    /// Encodes the recording as a URL-safe token.
     #[must_use]
     pub fn to_word(&self) -> String {
         let packed = self.clone().with(changes::pack(&self.setup));
         format!("{VERSION}{}", packed.encode())
     }
 
-    /// Reads a recording from its word, or from an address that contains it. Line breaks in the word
-    /// and signs after it, as mail programs add them, do no harm.
+    /// Parses a token, or a URL that contains one. Ignores the line breaks and trailing punctuation
+    /// that mail clients add.
     ///
     /// # Errors
-    /// What is wrong with it, in a sentence or two.
+    /// The token is damaged or unsupported, or exceeds a limit.
     pub fn from_word(text: &str) -> Result<Recording, String> {
         let word = text.split_once(IN_ADDRESS).map_or(text, |(_, word)| word);
         let letters = word.chars().filter(|letter| !letter.is_whitespace());
@@ -279,7 +273,7 @@ impl Recording {
         Ok(packed.with(setup))
     }
 
-    /// The text of a file.
+    /// Encodes the recording as a JSON file.
     #[must_use]
     pub fn to_file(&self) -> String {
         let file = self.clone().with(changes::to_json(&self.setup));
@@ -288,10 +282,10 @@ impl Recording {
         format!("{file:#}\n")
     }
 
-    /// Reads a file: JSON, or a word, in any encoding in which editors save text.
+    /// Parses a UTF-8 or UTF-16 file that contains JSON or a token.
     ///
     /// # Errors
-    /// What is wrong with it, in a sentence or two.
+    /// The file is malformed or unsupported, or exceeds a limit.
     pub fn from_file(bytes: &[u8]) -> Result<Recording, String> {
         if bytes.len() > MAX_FILE {
             return Err(too_large(bytes.len()));
@@ -301,7 +295,7 @@ impl Recording {
         if text.is_empty() {
             return Err(t!("run.empty").to_string());
         }
-        // A remark may contain an address.
+        // A remark may contain a URL.
         let is_json = text.contains('{') && !text.contains(IN_ADDRESS);
         if !is_json && !text.starts_with('{') {
             return Recording::from_word(text);
@@ -330,7 +324,7 @@ impl Recording {
         })
     }
 
-    /// The run from its start to the moment shown, for tools that know no branches.
+    /// Flattens the branches that lead to the current position into a linear run.
     #[must_use]
     pub fn run(&self) -> Run {
         let mut branch = self.here.branch;
@@ -346,7 +340,7 @@ impl Recording {
             let Some((parent, event)) = line.from else {
                 break;
             };
-            // A branch may leave where its parent was not yet one.
+            // A branch may fork before its parent's own fork.
             (branch, last) = (parent, last.min(event));
         }
         acts.reverse();
@@ -360,7 +354,7 @@ impl Recording {
 }
 
 impl From<Run> for Recording {
-    /// Its moment is the end of the run.
+    /// The recording is positioned at the end of the run.
     fn from(run: Run) -> Recording {
         let deed = |act: Act| Deed {
             event: 0,
@@ -388,24 +382,24 @@ fn newer() -> String {
     t!("run.newer").to_string()
 }
 
-/// Says that a file of this size is not accepted.
+/// The error message for an oversized file.
 #[must_use]
 pub fn too_large(bytes: usize) -> String {
     let (has, most) = (bytes.div_ceil(1 << 20), MAX_FILE >> 20);
     format!("This file is too large for a run: it has {has} MiB, and {most} are accepted.")
 }
 
-/// Bytes and their checksum, in characters that are allowed in an address.
+/// Appends a checksum and encodes the result as URL-safe base64.
 #[must_use]
 pub fn seal(mut bytes: Vec<u8>) -> String {
     bytes.extend(sum(&bytes));
     BASE64_URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// The bytes that [`seal`] was given.
+/// Reverses [`seal`].
 ///
 /// # Errors
-/// The word is damaged.
+/// The token is damaged.
 pub fn unseal(word: &str) -> Result<Vec<u8>, &'static str> {
     let damaged = t!("run.damaged");
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();

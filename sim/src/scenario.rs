@@ -1,22 +1,22 @@
-//! Scenarios: scripts stored as data, which serve as lessons of the playground and as golden tests.
+//! Scenarios: scripts stored as data, used as playground lessons and golden tests.
 //!
-//! [`File::read`] checks a file, [`Player`] plays it on a world that the caller drives, and
-//! [`Lesson`] on a history that a reader steps through. docs/learn/writing-lessons.md describes the format; the
-//! files are in `static/scenarios`, each with its trace.
+//! [`File::read`] validates a file, [`Player`] runs it on a world that the caller drives, and
+//! [`Lesson`] runs it on a history that a reader steps through. docs/learn/writing-lessons.md
+//! describes the format. The files and their traces are in `static/scenarios`.
 //!
-//! | file         | content                                            |
-//! |--------------|----------------------------------------------------|
-//! | `file`       | the content of a scenario file, and its validation |
-//! | `broken`     | a scenario in which every node breaks a rule       |
-//! | `challenge`  | goals for the reader, and their verification       |
-//! | `show`       | what the web UI draws                              |
-//! | `command`    | interventions as text                              |
-//! | `expression` | conditions about a run, in one line                |
-//! | `trace`      | trace events as lines                              |
-//! | `words`      | texts with values of the run, in several languages |
-//! | `player`     | plays it step by step                              |
-//! | `lesson`     | plays it on a history that a reader steps through  |
-//! | `tempo`      | how fast time runs between two texts of a lesson   |
+//! | file | content |
+//! |---|---|
+//! | `file` | the file format and its validation |
+//! | `broken` | scenarios in which every node runs a mutant |
+//! | `challenge` | goals for the reader, and their verification |
+//! | `show` | display options for the web UI |
+//! | `command` | the text syntax of actions |
+//! | `expression` | one-line conditions on a run |
+//! | `trace` | trace events as text |
+//! | `words` | localized text with interpolated values |
+//! | `player` | step-by-step execution |
+//! | `lesson` | interactive playback on a history |
+//! | `tempo` | playback speed between captions |
 
 mod broken;
 mod challenge;

@@ -1,6 +1,6 @@
-//! One branch of a run: its interventions, the times of its events, and snapshots.
+//! One branch of a run: its actions, event times and snapshots.
 //!
-//! A branch stores only what comes after its fork; everything before belongs to its parent.
+//! A branch stores only the events after its fork. Earlier events belong to its parent.
 
 use super::Simulation;
 use super::events::EventLog;
@@ -8,7 +8,7 @@ use crate::timeline::Recorder;
 use crate::world::World;
 use std::collections::BTreeMap;
 
-/// This many event times share one base.
+/// The number of event times that share a base timestamp.
 const GROUP: usize = 1_024;
 
 /// One branch.
@@ -21,9 +21,9 @@ pub(super) struct Branch<S: Simulation = World> {
     pub fork_time: u64,
     /// Last trace event shared with the parent.
     pub fork_event: u64,
-    /// Number of the last recorded event.
+    /// The last recorded position.
     pub end: u64,
-    /// Interventions by position, each with its time.
+    /// Actions and their times, by position.
     pub acts: BTreeMap<u64, (u64, S::Action)>,
     /// Remarks by position.
     pub remarks: BTreeMap<u64, String>,
@@ -90,7 +90,7 @@ impl<S: Simulation> Branch<S> {
             .map(|(_, world)| world)
     }
 
-    /// Approximate bytes held.
+    /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
         let acts = 96 * self.acts.len() as u64;
         self.snapshot_bytes
@@ -119,7 +119,7 @@ impl Times {
             .push(u32::try_from(time - base).unwrap_or(u32::MAX));
     }
 
-    /// When the event at a place was, counted from 0.
+    /// The time of the event at a zero-based index.
     pub fn at(&self, place: usize) -> u64 {
         self.bases[place / GROUP] + u64::from(self.since[place])
     }
@@ -138,7 +138,7 @@ impl Times {
         low as u64
     }
 
-    /// Bytes held.
+    /// Memory use in bytes.
     pub fn memory(&self) -> u64 {
         (8 * self.bases.len() + 4 * self.since.len()) as u64
     }

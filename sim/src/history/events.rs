@@ -12,12 +12,12 @@ use std::collections::VecDeque;
 
 /// Events per chunk.
 const CHUNK: usize = 512;
-/// Most bytes of one log; beyond that the oldest chunk is dropped.
+/// Size limit of a log. The oldest chunk is dropped when it is exceeded.
 pub(super) const MAX_BYTES: u64 = 24 << 20;
 
 #[derive(Clone, Debug)]
 struct Head {
-    /// End of its bytes.
+    /// The end offset of the encoded event.
     end: u32,
     /// Steps since the first event of the chunk, doubled, plus one for a landmark.
     mark: u32,
@@ -138,7 +138,7 @@ impl EventLog {
         (at < chunk.heads.len()).then(|| chunk.view(at)).flatten()
     }
 
-    /// Landmark steps above `from` and not above `to`, one for each event.
+    /// The step of each landmark event in `(from, to]`.
     pub fn landmarks(&self, from: u64, to: u64) -> impl Iterator<Item = u64> {
         let skip = self
             .chunks
@@ -152,7 +152,7 @@ impl EventLog {
             .map(|(step, _)| step)
     }
 
-    /// First landmark step above `from` and not above `to`.
+    /// The first landmark step in `(from, to]`.
     pub fn landmark_after(&self, from: u64, to: u64) -> Option<u64> {
         self.landmarks(from, to).next()
     }
@@ -178,7 +178,7 @@ impl EventLog {
         None
     }
 
-    /// Bytes held.
+    /// Memory use in bytes.
     pub fn memory(&self) -> u64 {
         self.bytes + (self.chunks.len() * size_of::<Chunk>()) as u64
     }

@@ -1,4 +1,4 @@
-//! Reading a recorded run: events and their causes, landmarks, view, timeline.
+//! Queries on a recorded run: events and their causes, landmarks, views and the timeline.
 
 use super::branch::Branch;
 use super::{History, Simulation};
@@ -11,8 +11,8 @@ use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 const LOOK_AHEAD: (u64, u64) = (20_000, 10_000_000);
 
 impl History {
-    /// Goes to the next step with an interesting event. At the end it plays on, for at most 10
-    /// simulated seconds; false if there was no such event.
+    /// Seeks to the next landmark, extending the run by up to 10 simulated seconds. Returns false
+    /// if there is none.
     pub fn next_landmark(&mut self) -> bool {
         let position = self.position();
         if let Some(found) = self.landmark_after(position) {
@@ -44,8 +44,7 @@ impl History {
         oldest_first.find_map(|(branch, last)| branch.events.landmark_after(position, last))
     }
 
-    /// Position and time of everything interesting after a position of this branch, in order: events,
-    /// and what was done to the run.
+    /// The positions and times of the landmarks and actions after a position, in order.
     #[must_use]
     pub fn landmarks(&self, after: u64) -> Vec<(u64, u64)> {
         let line: Vec<(&Branch, u64)> = self.line().collect();
@@ -73,8 +72,8 @@ impl History {
         branch.events.last_id().unwrap_or(branch.fork_event)
     }
 
-    /// What an entry in the log of a node says, such as `put x=1`, if the node still has it here or at
-    /// the end of the branch.
+    /// Describes a log entry, such as `put x=1`, if the node has it now or at the end of the
+    /// branch.
     #[must_use]
     pub fn entry_text(&self, node: u64, index: u64) -> Option<String> {
         let read = |world: &World| {
@@ -94,7 +93,7 @@ impl History {
         self.world.first.as_ref()
     }
 
-    /// The view for a screen; `playhead` is a time between now and the next event.
+    /// The full view for the UI. `playhead` is a time between now and the next event.
     #[must_use]
     pub fn view(&self, playhead: u64) -> ClusterView {
         let mut view = self.world.view(playhead);
@@ -106,8 +105,7 @@ impl History {
         view
     }
 
-    /// The part of the view that a stage shows, with the fields of one message: cheap enough for
-    /// every frame.
+    /// A reduced view that is cheap enough for every frame. Only `message` includes its fields.
     #[must_use]
     pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
         self.world.stage(playhead, message)
@@ -115,7 +113,7 @@ impl History {
 }
 
 impl<S: Simulation> History<S> {
-    /// Goes to the previous step with an interesting event; false if there is none.
+    /// Seeks to the previous landmark. Returns false if there is none.
     pub fn previous_landmark(&mut self) -> bool {
         let position = self.position();
         let found = self.line().find_map(|(branch, last)| {
@@ -165,7 +163,7 @@ impl<S: Simulation> History<S> {
         &self.world
     }
 
-    /// Events played up to here.
+    /// The number of events played so far.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.world.events()
@@ -195,7 +193,7 @@ impl<S: Simulation> History<S> {
         self.world.next_time()
     }
 
-    /// State hash of the world here.
+    /// The state hash at the current position.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.world.hash()
@@ -212,7 +210,7 @@ impl<S: Simulation> History<S> {
         hash
     }
 
-    /// The whole branch in summary.
+    /// A summary of the current branch.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
         self.branches[self.current].timeline.picture()

@@ -1,7 +1,7 @@
-//! The messages of a recorded run, from their sending to their end.
+//! The messages of a recorded run, from sending to delivery or loss.
 //!
-//! They are not stored while a run is played: that would take more memory than all else. Whoever shows
-//! them holds [`Messages`], in which a copy of the world plays the events in question again.
+//! Storing them during the run would dominate memory use. Instead, [`Messages`] reconstructs them
+//! on demand by replaying a copy of the world.
 
 use super::{History, repeat};
 use crate::world::World;
@@ -9,10 +9,10 @@ use raftwerk_wire::view::{ClientFlight, EventView, Flight, NodeCondition};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// With more messages than this, reading begins anew.
+/// The cache is cleared when it exceeds this many messages.
 const MOST: usize = 24_000;
 
-/// A message as a screen knows it.
+/// A message as the UI displays it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Sent {
     /// From node to node.
@@ -21,43 +21,43 @@ pub enum Sent {
     Client(ClientFlight),
 }
 
-/// How the way of a message ended.
+/// The delivery or loss of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PassageEnd {
-    /// At which event.
+    /// The event number.
     pub event: u64,
-    /// When, microseconds.
+    /// The time in microseconds.
     pub time: u64,
-    /// It arrived at a running node; otherwise it was lost.
+    /// Whether the message reached a running node.
     pub heard: bool,
 }
 
-/// A message and what became of it.
+/// A message and its outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Passage {
-    /// The message. Lost or dropped, it still says when it was due.
+    /// The message. It keeps its scheduled arrival time even if it is lost.
     pub sent: Sent,
-    /// The event that sent it; `None`: reading began later.
+    /// The event that sent the message, or `None` if the replay started later.
     pub left: Option<u64>,
-    /// `None`: it is on the way.
+    /// `None` while the message is in flight.
     pub end: Option<PassageEnd>,
     /// A heartbeat, or the reply to one.
     pub routine: bool,
 }
 
-/// What has been read of the messages of one branch.
+/// A cache of one branch's reconstructed messages.
 #[derive(Clone, Debug)]
 pub struct Messages {
     run: Arc<()>,
     branch: usize,
     copy: World,
-    /// Stretches of events, each after the first number and up to the second; in order, and apart.
+    /// The replayed event intervals `(from, to]`, sorted and disjoint.
     read: Vec<(u64, u64)>,
     passages: BTreeMap<u64, Passage>,
     events: BTreeMap<u64, EventView>,
-    /// Numbers of the messages that are on the way in the copy.
+    /// IDs of the messages in flight in the replayed world.
     under_way: Vec<u64>,
-    /// The newest message that the copy has seen.
+    /// The highest message ID seen during the replay.
     newest: u64,
 }
 
@@ -76,7 +76,7 @@ impl Sent {
         }
     }
 
-    /// Takes over what may change on the way.
+    /// Updates the fields that can change in flight.
     fn renew(&mut self, now_due: Option<u64>, now_lost: bool) {
         let (due, held, lost) = match self {
             Sent::Peer(flight) => (&mut flight.due, &mut flight.held, &mut flight.lost),
@@ -96,7 +96,7 @@ impl Sent {
 }
 
 impl Messages {
-    /// Nothing has been read yet.
+    /// Creates an empty cache.
     #[must_use]
     pub fn new(history: &History) -> Messages {
         let mut messages = Messages {
@@ -113,29 +113,29 @@ impl Messages {
         messages
     }
 
-    /// Whether they belong to the branch that a history shows.
+    /// Whether this cache belongs to the history's current branch.
     #[must_use]
     pub fn are_of(&self, history: &History) -> bool {
         self.branch == history.branch() && Arc::ptr_eq(&self.run, &history.run)
     }
 
-    /// All messages that were read, by number.
+    /// All cached messages, in ID order.
     pub fn all(&self) -> impl DoubleEndedIterator<Item = &Passage> {
         self.passages.values()
     }
 
-    /// The message of this number.
+    /// Looks up a message by ID.
     #[must_use]
     pub fn get(&self, id: u64) -> Option<&Passage> {
         self.passages.get(&id)
     }
 
-    /// The interesting events that were read, in order.
+    /// The cached landmark events, in order.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = &EventView> {
         self.events.values()
     }
 
-    /// The copy goes on from another moment.
+    /// Restarts the replay from this state.
     fn begin(&mut self, world: &World) {
         self.copy = world.clone();
         self.under_way.clear();
@@ -143,12 +143,12 @@ impl Messages {
         self.note(true);
     }
 
-    /// Notes what the last event of the copy has changed; `first`: nothing before it was seen.
+    /// Records the effects of the last replayed event. `first` is set at the start of a replay.
     fn note(&mut self, first: bool) {
         let (copy, passages) = (&self.copy, &mut self.passages);
         let (event, time) = (copy.events(), copy.now());
         let flights = copy.network.flights(copy.index);
-        // Whoever hears a heartbeat answers at once.
+        // A heartbeat's response is sent in the event that delivers the heartbeat.
         let mut beat = first;
         self.under_way.retain(|id| {
             let Some(passage) = passages.get_mut(id) else {
@@ -192,7 +192,7 @@ impl Messages {
             .extend(fresh.map(|event| (event.id, event.clone())));
     }
 
-    /// The last event before the first one of a range that was not read.
+    /// The position just before the first uncached event in a range.
     fn missing(&self, from: u64, to: u64) -> Option<u64> {
         let known = self.read.iter();
         let mut known = known.filter(|(first, last)| *first <= from && from <= *last);
@@ -200,7 +200,7 @@ impl Messages {
         (next < to).then_some(next)
     }
 
-    /// The event after this one has been read.
+    /// Marks the event after this position as cached.
     fn cover(&mut self, event: u64) {
         let at = self.read.partition_point(|(_, last)| *last < event);
         match self.read.get_mut(at) {
@@ -216,7 +216,7 @@ impl Messages {
     }
 }
 
-/// Whether a message that arrives is not lost, and its receiver runs.
+/// Whether an arriving message reaches a running receiver.
 fn is_heard(world: &World, sent: &Sent) -> bool {
     let (lost, node) = match sent {
         Sent::Peer(flight) => (flight.lost, Some(flight.to)),
@@ -230,8 +230,8 @@ fn is_heard(world: &World, sent: &Sent) -> bool {
 }
 
 impl History {
-    /// Reads the messages of the events after one position and up to another, for at most so many
-    /// events. Returns how many it played; none: all is known.
+    /// Caches the messages of the events in `(from, to]`, replaying at most `most` events. Returns
+    /// the number replayed, which is 0 once the range is cached.
     pub fn read_messages(&self, known: &mut Messages, from: u64, to: u64, most: u64) -> u64 {
         if !known.are_of(self) || known.passages.len() > MOST {
             *known = Messages::new(self);

@@ -1,13 +1,13 @@
-//! Remarks: what a person says about a moment, for others to read there.
+//! Remarks: notes that a user attaches to positions in a run.
 
 use super::{History, Simulation};
 use crate::recording::{MAX_REMARK, MAX_REMARKS};
 
 impl<S: Simulation> History<S> {
-    /// Attaches a remark to this position; an empty text removes it.
+    /// Attaches a remark to the current position. An empty text removes it.
     ///
     /// # Errors
-    /// It is too long, or there are too many; then nothing has changed.
+    /// The text is too long, or there are too many remarks. The history is unchanged.
     pub fn remark(&mut self, text: &str) -> Result<(), String> {
         let position = self.position();
         let count: usize = self.branches.iter().map(|one| one.remarks.len()).sum();
@@ -46,7 +46,7 @@ impl<S: Simulation> History<S> {
         positions.filter(|at| *at > position).min()
     }
 
-    /// The remarks on the way to the end of this branch: branch, position, text.
+    /// The remarks visible on this branch, as (branch, position, text).
     fn remarks(&self) -> impl Iterator<Item = (usize, u64, &str)> {
         let mut shared = u64::MAX;
         self.line().flat_map(move |(branch, last)| {

@@ -1,27 +1,27 @@
-//! From a history to its recording and back, event by event.
+//! Converts between a history and its recording.
 
 use super::{History, MAX_POSITION, Simulation};
 use crate::recording::{Deed, Line, Moment, Recording, Remark};
 use crate::run::{PANIC, Run};
 use crate::world::World;
 
-/// Most events between two interventions of which only the time is known.
+/// Event limit between two actions that have a time but no event number.
 const MOST_EVENTS: u64 = 2_000_000;
 
 impl History {
-    /// What was set and done so far, and the current position.
+    /// The setup, all actions and the current position.
     #[must_use]
     pub fn recording(&self) -> Recording {
         self.recording_with(self.setup().clone())
     }
 
-    /// The history of a recording, at its moment.
+    /// Replays a recording and seeks to its saved position.
     #[must_use]
     pub fn of(recording: &Recording) -> History {
         History::replayed(World::traced(&recording.setup), recording)
     }
 
-    /// The history of a run, at the event of its claim, or at its end.
+    /// Replays a run and seeks to its claimed violation, or to its end.
     #[must_use]
     pub fn of_run(run: &Run) -> History {
         History::of(&run.clone().into())
@@ -64,8 +64,8 @@ impl<S: Simulation> History<S> {
         }
     }
 
-    /// Replays a recording from its initial state. If a core stops itself at the event of the claim,
-    /// nothing is played beyond, because that would stop the caller too.
+    /// Replays a recording from its initial state. If it claims a panic, the replay stops there so
+    /// that the caller does not panic too.
     #[must_use]
     pub fn replayed<T>(start: S, recording: &Recording<T, S::Action>) -> Self {
         let mut history = History::starting_at(start);
@@ -111,12 +111,12 @@ impl<S: Simulation> History<S> {
             if self.position() >= last {
                 return;
             }
-            // Interventions that are not possible are skipped, as everywhere.
+            // Like every replay, skip actions that are not possible.
             let _ = self.act(deed.what.clone(), deed.at);
         }
     }
 
-    /// Plays on to an event, if it is not reached yet.
+    /// Plays forward to a position, unless it has been reached.
     fn play_to(&mut self, event: u64) {
         while self.position() < event && self.forward() {}
     }

@@ -1,13 +1,13 @@
-//! A setup as its difference from [`Setup::playground`]: it is short, and stays readable when a setup
-//! gets a new field.
+//! Stores a setup as a diff against [`Setup::playground`], which is short and stays valid when
+//! fields are added.
 
 use crate::setup::Setup;
 use serde_json::{Map, Value};
 
-/// Nodes, seed, and all other changes as JSON; nothing if there are none.
+/// The node count, the seed, and any other changes as JSON (empty if there are none).
 pub type PackedSetup = (u64, u64, String);
 
-/// For a word.
+/// Encodes a setup for a token.
 pub fn pack(setup: &Setup) -> PackedSetup {
     let changes = changes(setup);
     let changes = if changes.is_empty() {
@@ -18,7 +18,7 @@ pub fn pack(setup: &Setup) -> PackedSetup {
     (setup.nodes, setup.seed, changes)
 }
 
-/// From a word.
+/// Decodes a token's setup.
 pub fn unpack((nodes, seed, changes): &PackedSetup) -> Result<Setup, String> {
     if changes.is_empty() {
         return read(*nodes, *seed, &Value::Null);
@@ -27,7 +27,7 @@ pub fn unpack((nodes, seed, changes): &PackedSetup) -> Result<Setup, String> {
     read(*nodes, *seed, &changes)
 }
 
-/// For a file.
+/// Encodes a setup for a file.
 pub fn to_json(setup: &Setup) -> Value {
     let mut changes = changes(setup);
     changes.insert("nodes".to_string(), setup.nodes.into());
@@ -35,7 +35,7 @@ pub fn to_json(setup: &Setup) -> Value {
     Value::Object(changes)
 }
 
-/// From a file, whose setup may also be complete.
+/// Decodes a file's setup, which may be a diff or complete.
 pub fn from_json(setup: &Value) -> Result<Setup, String> {
     let number = |name: &str| {
         let number = setup[name].as_u64();
@@ -65,7 +65,7 @@ fn difference(base: &Value, value: &Value) -> Option<Value> {
         return (base != value).then(|| value.clone());
     };
     let field = |(name, value): (&String, &Value)| {
-        // What is absent is the same as null.
+        // A missing field is equivalent to null.
         let changed = difference(base.get(name).unwrap_or(&Value::Null), value)?;
         Some((name.clone(), changed))
     };
@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(read(3, 1, &json!({})), Ok(Setup::playground(3, 1)));
     }
 
-    /// A build that keeps all rules refuses the run, and says what it would need.
+    /// A build without mutants rejects the run and names the missing feature.
     #[test]
     fn a_rule_that_is_switched_off_goes_with_the_run() {
         let read = read(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));

@@ -1,5 +1,4 @@
-//! Runs as the first version wrote them: one line of interventions, each with its time, and no
-//! checksum.
+//! The version 1 formats: a single list of timed actions, without a checksum.
 
 use super::{Recording, changes};
 use crate::run::{Act, Claim, Run};
@@ -8,20 +7,20 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// In a word.
+/// The token format.
 #[derive(Deserialize)]
 struct Packed {
     nodes: u64,
     seed: u64,
     /// All other changes of the setup, as JSON.
     changes: String,
-    /// Each with the time since the previous one.
+    /// Each action's time is relative to the previous action.
     acts: Vec<Act>,
     until: u64,
     claim: Option<Claim>,
 }
 
-/// In a file.
+/// The file format.
 #[derive(Deserialize)]
 struct File {
     setup: Value,
@@ -30,7 +29,7 @@ struct File {
     claim: Option<Claim>,
 }
 
-/// Reads a word without its first letter.
+/// Parses a token without its version prefix.
 pub fn from_word(word: &str) -> Result<Recording, String> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();
     let packed = bytes.and_then(|bytes| postcard::from_bytes::<Packed>(&bytes).ok());

@@ -1,9 +1,9 @@
-//! Recordings survive their word and their file; what is not a recording is explained.
+//! Round trips through tokens and files, and errors for invalid input.
 
 use super::*;
 use crate::history::History;
 
-/// A run with two branches and a remark, in its past.
+/// A run with two branches and a remark, positioned before its end.
 fn played() -> Recording {
     let mut history = History::new(Setup::playground(5, 7));
     history.run_until(400_000, 1_000);
@@ -34,7 +34,7 @@ fn a_word_and_a_file_give_the_same_history() {
     assert_eq!(history.recording(), recording);
 }
 
-/// A remark belongs to its moment: before, after and on branches that leave earlier there is none.
+/// A remark is not shown at other positions or on branches that fork earlier.
 #[test]
 fn a_remark_is_shown_at_its_event() {
     let mut history = History::of(&played());
@@ -56,7 +56,7 @@ fn a_remark_is_shown_at_its_event() {
     assert!(history.remark(&"x".repeat(MAX_REMARK + 1)).is_err());
 }
 
-/// Thirty deeds still fit into a message.
+/// The link must fit in a chat message.
 #[test]
 fn a_link_with_thirty_deeds_is_short() {
     let mut history = History::new(Setup::playground(5, 7));
@@ -89,7 +89,7 @@ fn every_damage_is_noticed() {
     for at in 1..word.len() {
         let other = if &word[at..=at] == "A" { "B" } else { "A" };
         let changed = format!("{}{other}{}", &word[..at], &word[at + 1..]);
-        // The last letter has bits that mean nothing.
+        // The last base64 character has unused bits.
         let read = Recording::from_word(&changed);
         assert!(read.is_err() || read == Ok(played()), "letter {at}");
         assert!(Recording::from_word(&word[..at]).is_err(), "{at} letters");
@@ -124,7 +124,7 @@ fn what_is_no_recording_is_explained() {
     }
 }
 
-/// Tools that know no branches get the line that leads to the moment shown.
+/// The linear run follows the branches that lead to the current position.
 #[test]
 fn a_recording_is_a_run_for_tools() {
     let recording = played();
@@ -135,7 +135,7 @@ fn a_recording_is_a_run_for_tools() {
     assert_eq!(history.hash() as u32, recording.here.hash);
 }
 
-/// A hand-written file needs little.
+/// Most fields are optional in a hand-written file.
 #[test]
 fn the_file_in_the_manual_is_read() {
     let page = include_str!("../../../docs/learn/sharing.md");
@@ -163,7 +163,7 @@ fn a_file_of_the_first_version_is_still_read() {
     assert_eq!(recording.here.at, 900_000);
 }
 
-/// Links of the first version are in use.
+/// Version 1 links were released.
 #[test]
 fn a_link_of_the_first_version_is_still_read() {
     let link = "http://127.0.0.1:7878/?mode=playground#run=1AwcCe30B4KcSAAGg9zYA";

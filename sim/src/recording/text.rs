@@ -1,6 +1,6 @@
-//! The text of a file. Some editors save UTF-16, and many begin with a byte-order mark.
+//! Decodes text files. Some editors save UTF-16, and many add a byte-order mark.
 
-/// Decodes text; `None` if it is something else.
+/// Decodes UTF-8 or UTF-16. Returns `None` for anything else.
 pub fn decode(bytes: &[u8]) -> Option<String> {
     let wide = |order: fn([u8; 2]) -> u16| {
         let pairs = bytes[2..].chunks(2);
@@ -17,14 +17,14 @@ pub fn decode(bytes: &[u8]) -> Option<String> {
     }
 }
 
-/// The text without the fence that it has in a chat or in Markdown.
+/// Strips a surrounding Markdown code fence.
 pub fn unfenced(text: &str) -> &str {
     const FENCE: &str = "```";
     let text = text.trim();
     let inside = text
         .strip_prefix(FENCE)
         .and_then(|text| text.strip_suffix(FENCE));
-    // The word after the fence names a language.
+    // Skip the language tag.
     let begins = inside.map(|inside| inside.trim_start_matches(char::is_alphabetic));
     begins.map_or(text, str::trim)
 }

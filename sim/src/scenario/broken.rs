@@ -4,34 +4,34 @@ use super::file::{File, Step};
 use crate::setup::Setup;
 use serde::Deserialize;
 
-/// Added to the id of a scenario for its run with the rule in force.
+/// Appended to a scenario ID to name the variant without the mutant.
 pub const KEPT: &str = "-kept";
 
-/// What a scenario about a broken rule has besides. The rule is the one that its id names.
+/// The `broken` object of a scenario file. The scenario's ID names the mutant.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Broken {
-    /// What changes in the source, the most telling place first.
+    /// The mutant's source changes, most relevant first.
     pub source: Vec<Source>,
-    /// The id of the last step that is the same with the rule in force.
+    /// The ID of the last step that is the same without the mutant.
     pub same_until: String,
-    /// The steps that follow it then.
+    /// The remaining steps of the variant without the mutant.
     pub kept: Vec<Step>,
 }
 
-/// A change among the lines around it.
+/// A diff hunk with context.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Source {
-    /// The file, from the root of the repository.
+    /// The path relative to the repository root.
     pub file: String,
     /// As in a diff: each line begins with ` `, `-` or `+`.
     pub lines: Vec<String>,
 }
 
 impl File {
-    /// The same scenario with its rule in force; the steps that both share are played without texts.
-    /// `None`: it breaks no rule, or does not say how far both are the same.
+    /// The variant without the mutant, in which the shared steps have no captions. Returns `None`
+    /// if the scenario has no mutant or `same_until` names no step.
     #[must_use]
     pub fn with_its_rule(&self) -> Option<File> {
         let mut file = self.clone();
@@ -49,8 +49,8 @@ impl File {
     }
 }
 
-/// Lets every node break the rule of this name. Only checks of harm count then: a node that
-/// acknowledges an entry too early has broken its rule at once, but the reader is to see the lost write.
+/// Enables a mutant on every node. Only safety checks stay on, so that the reader sees the
+/// consequence, such as a lost write, rather than the early acknowledgement that causes it.
 #[cfg(feature = "sabotage")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), String> {
     use crate::setup::{HostRule, Sabotage};
@@ -66,7 +66,7 @@ pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// This build keeps every rule.
+/// This build has no mutants.
 #[cfg(not(feature = "sabotage"))]
 pub fn break_rule(_: &mut Setup, name: &str) -> Result<(), String> {
     Err(format!("breaking {name:?} needs the feature \"sabotage\""))

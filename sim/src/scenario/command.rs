@@ -1,29 +1,36 @@
-//! Interventions as text: the commands in a scenario's `do`, or typed by a person.
+//! The text syntax of actions, used in a scenario's `do` list.
 //!
-//! Every [`Intervention`] has one text, which reads back as the same intervention. Message numbers
-//! are hard to predict, so an [`Order`] can also select messages by kind and link (`drop Append
-//! 1->2`): those on the way now or, with `always`, all that follow.
+//! Every [`Intervention`] round-trips through its text. Message IDs are hard to predict, so an
+//! [`Order`] can also select messages by kind and link. Times are in microseconds.
 //!
-//! **Commands.** `crash 1`, `restart 1`, `freeze 1`, `thaw 1`, `time-out 1`, `beat 1` (a heartbeat
-//! now), `stall 1` and `resume 1` (its disk), `clock-rate 1 900000` (its clock, in millionths of
-//! the right rate), `clock-ahead 1 250000` (microseconds), `fill-disk 1 500` (bytes left) and
-//! `free-disk 1`, `wipe 1` (its machine comes back as the next newcomer), `rot 1 0` (a record of
-//! its log, so many before the last), `misdirect 1 3` and `lose-write 1` (its next write lands so
-//! far before its place, and one more; or is never done), `rot-vote 1` (term and vote: its machine
-//! comes back as the next newcomer when it starts), `rot-snapshot 1`, `write 1` (its disk completes
-//! the write it is at), `isolate 1`, `reconnect 1`, `cut 1->2`, `restore 1->2`, `clog 1->2` (holds
-//! back all it has) and `unclog 1->2` (lets go of it at once), `partition 1 2 | 3 4 5`, `heal`,
-//! `link 1-2 100000 120000 50000 0` (shortest and longest microseconds on the way, lost and doubled
-//! of a million; `link all` sets every other link, and without numbers all is as at first),
-//! `timeouts 150000 300000 50000` (running nodes restart with these: shortest and longest election
-//! timeout, heartbeat; without numbers as at first), `join 6` (a new node with an empty disk),
-//! `transfer 1 to 2`, `members 1: 1 2 3 learners 4`, `ask 1 at 2: put x=1` (also `if =0`,
-//! `if absent`, `delete x`, `get x stale`, or another way to read). Messages: `drop`, `deliver`,
-//! `double`, `hold`, `release`, each with a number (`#7`) or with kind and link (`Append 1->2`,
-//! `any *->3`); with `next` only the oldest one, with `always` all that come, until
-//! `always nothing`. `refused members 1: 1 2` must be refused. `confirm 1` and `propose 1 WORD` repeat
-//! what a node of a cluster with ranges has asked of its own replica: a read of the map, and an entry.
-//! Every intervention of the playground has a command.
+//! | command | effect |
+//! |---|---|
+//! | `crash 1`, `restart 1`, `freeze 1`, `thaw 1` | stops or resumes a process |
+//! | `time-out 1`, `beat 1` | fires the election or heartbeat timer |
+//! | `stall 1`, `resume 1`, `write 1` | stalls or resumes a disk, or completes its current write |
+//! | `clock-rate 1 900000`, `clock-ahead 1 250000` | sets a clock's rate in ppm, or advances it |
+//! | `fill-disk 1 500`, `free-disk 1` | limits free space in bytes, or lifts the limit |
+//! | `wipe 1` | erases a disk; the machine returns with the next unused node ID |
+//! | `rot 1 0`, `rot-snapshot 1` | corrupts a log record (counted from the end) or the snapshot |
+//! | `rot-vote 1` | corrupts term and vote; the machine restarts with the next unused node ID |
+//! | `misdirect 1 3`, `lose-write 1` | the next write lands 3 + 1 records early, or is lost |
+//! | `isolate 1`, `reconnect 1`, `cut 1->2`, `restore 1->2` | cuts or restores links |
+//! | `partition 1 2 \| 3 4 5`, `heal` | partitions or heals the network |
+//! | `clog 1->2`, `unclog 1->2` | holds or releases all messages on a link |
+//! | `link 1-2 100000 120000 50000 0` | sets minimum and maximum delay, and loss and duplication in ppm |
+//! | `timeouts 150000 300000 50000` | restarts running nodes with this election timeout range and heartbeat |
+//! | `join 6` | starts a node with an empty disk |
+//! | `transfer 1 to 2`, `members 1: 1 2 3 learners 4` | transfers leadership or changes membership |
+//! | `ask 1 at 2: put x=1` | sends a client request; also `if =0`, `if absent`, `delete x`, `get x stale` |
+//! | `confirm 1`, `propose 1 WORD` | replays a sharded node's own range map read or proposal |
+//! | `refused members 1: 1 2` | asserts that the command is rejected |
+//!
+//! `link all` sets the default for all other links. Without numbers, `link` and `timeouts` restore
+//! the initial values.
+//!
+//! `drop`, `deliver`, `double`, `hold` and `release` take a message ID (`#7`) or a pattern
+//! (`Append 1->2`, `any *->3`). A pattern selects all matching messages in flight; with `next`,
+//! only the oldest; with `always`, all future ones until `always nothing`.
 
 mod op;
 mod show;
@@ -36,47 +43,47 @@ use std::fmt;
 /// Selects messages by kind and link.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Pattern {
-    /// Kind, such as `Append`; `None`: any.
+    /// The message kind, such as `Append`. `None` matches any kind.
     pub kind: Option<String>,
-    /// Sender; `None`: any node.
+    /// The sender. `None` matches any node.
     pub from: Option<u64>,
-    /// Receiver; `None`: any node.
+    /// The receiver. `None` matches any node.
     pub to: Option<u64>,
 }
 
 /// An action on a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Verb {
-    /// Lose it.
+    /// Drop the message.
     Drop,
-    /// Deliver it now.
+    /// Deliver the message now.
     Deliver,
     /// Send a second copy.
     Double,
-    /// Hold it on the way.
+    /// Hold the message in flight.
     Hold,
-    /// Release it.
+    /// Release a held message.
     Release,
 }
 
-/// One line of text.
+/// A parsed command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Order {
-    /// An intervention.
+    /// A single action.
     Act(Intervention),
-    /// An action on every matching message that is on the way now, oldest first.
+    /// Applies to every matching message in flight, oldest first.
     Each(Verb, Pattern),
-    /// An action on the oldest matching message that is on the way now.
+    /// Applies to the oldest matching message in flight.
     Next(Verb, Pattern),
     /// An action on every matching message from now on.
     Always(Verb, Pattern),
-    /// Ends all `always` orders.
+    /// Cancels all `always` commands.
     Never,
-    /// An intervention that must be refused without an effect.
+    /// An action that must be rejected and have no effect.
     Refused(Intervention),
 }
 
-/// One example of each command, for messages and pages.
+/// One example of each command, for error messages and documentation.
 pub const COMMANDS: &[&str] = &[
     "crash 1",
     "restart 1",
@@ -147,7 +154,7 @@ impl Verb {
         (Verb::Release, "release"),
     ];
 
-    /// Its name in a command.
+    /// The command keyword.
     #[must_use]
     pub fn name(self) -> &'static str {
         let found = Verb::ALL.iter().find(|(verb, _)| *verb == self);
@@ -159,7 +166,7 @@ impl Verb {
         found.map(|(verb, _)| *verb)
     }
 
-    /// The intervention on one message.
+    /// The action for the message with this ID.
     #[must_use]
     pub fn on(self, id: u64) -> Intervention {
         match self {
@@ -181,10 +188,10 @@ impl Pattern {
             && self.to.is_none_or(|wanted| wanted == to)
     }
 
-    /// Reads a kind and a link: `Append 1->2`, `any *->3`.
+    /// Parses a kind and a link, such as `Append 1->2` or `any *->3`.
     ///
     /// # Errors
-    /// The expected form.
+    /// Describes the expected syntax.
     pub fn read(text: &str) -> Result<Pattern, String> {
         let (kind, link) = text.trim().split_once(' ').ok_or("write Append 1->2")?;
         Pattern::parse(kind, link.trim())
@@ -224,10 +231,10 @@ fn numbers<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Vec<u64>, Str
 }
 
 impl Order {
-    /// Reads a line.
+    /// Parses a command.
     ///
     /// # Errors
-    /// What is wrong, and the expected form.
+    /// Describes the problem and the expected syntax.
     pub fn parse(line: &str) -> Result<Order, String> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let fail = |why: String| format!("{line:?}: {why}");
@@ -259,10 +266,10 @@ fn pattern(verb: &str, kind: &str, link: &str) -> Result<(Verb, Pattern), String
 }
 
 impl Intervention {
-    /// Reads its text ([`COMMANDS`]).
+    /// Parses an action; see [`COMMANDS`].
     ///
     /// # Errors
-    /// What is wrong, and the expected form.
+    /// Describes the problem and the expected syntax.
     pub fn parse(line: &str) -> Result<Intervention, String> {
         let (verb, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
         let rest = rest.trim();

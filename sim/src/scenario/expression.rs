@@ -1,19 +1,21 @@
-//! Expressions about a run, in one line: used in `when`, `expect` and `ask` of a scenario.
+//! One-line expressions on a run, used in a scenario's `when`, `expect` and `ask`.
 //!
-//! Examples: `S1.role = 'leader' and S2.commit >= 3`, `count(RefusedVote, 2, 'LogBehind') > 0`,
-//! `not C1.waiting or leader = 3`. All values come from the view types that every screen uses
-//! (`wire::view`) and from the trace; nothing is computed that a node did not report.
+//! Examples: `S1.role = 'leader' and not (S2.commit < 3 or C1.waiting)`,
+//! `count(RefusedVote, 2, 'LogBehind') > 0`. All values come from the UI's view types
+//! (`wire::view`) and from the trace. A missing value is `none`.
 //!
-//! **Questions.** `S1.role = 'leader' and not (S2.commit < 3 or C1.waiting)`. Of a node: `role`,
-//! `term`, `vote`, `leader`, `commit`, `applied`, `last`, `last_term`, `first`, `durable`,
-//! `disk_term`, `disk_vote`, `writing`, `up`, `condition`, `yes` (votes), `revision`, `keys`,
-//! `voters`, `learners`, `snapshot`, `fenced`, `entry(3)` (its term), `key(x)`, `peer(2).next`,
-//! `.match`, `.pace`, `.in_flight`, `hears` and `heard` (how many others it can hear, and how many
-//! can hear it). Of a client: `waiting`, `done`, `outcome`, `read` (such as `x=1`), `answer`
-//! (a description, whose wording may change). `least.commit` and
-//! `most.commit` over the nodes that run; `nodes(S.up and S.last > 3)`: of how many nodes `S` this
-//! is true; `leader`, `committed`, `violation`; `count(Kind, 1, 'text')` of events so far;
-//! `flying('Append 1->2')`. What is not there is `none`.
+//! Node fields: `role`, `term`, `vote`, `leader`, `commit`, `applied`, `last`, `last_term`,
+//! `first`, `durable`, `disk_term`, `disk_vote`, `writing`, `up`, `condition`, `yes` (votes),
+//! `revision`, `keys`, `voters`, `learners`, `snapshot`, `fenced`, `entry(3)` (the entry's term),
+//! `key(x)`, `peer(2).next`, `.match`, `.pace`, `.in_flight`, and `hears` and `heard` (the number
+//! of open inbound and outbound links).
+//!
+//! Client fields: `waiting`, `done`, `outcome`, `read` (such as `x=1`) and `answer` (a description
+//! whose wording may change).
+//!
+//! Cluster values: `leader`, `committed`, `violation`, and `least.commit` and `most.commit` over
+//! the running nodes. `nodes(S.up and S.last > 3)` counts matching nodes, `count(Kind, 1, 'text')`
+//! counts events, and `flying('Append 1->2')` counts messages in flight.
 
 mod read;
 
@@ -26,23 +28,23 @@ use std::fmt;
 /// A parsed expression, which can be evaluated repeatedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expression {
-    /// True if either is.
+    /// Logical or.
     Or(Box<Expression>, Box<Expression>),
-    /// True if both are.
+    /// Logical and.
     And(Box<Expression>, Box<Expression>),
-    /// True if the other is false.
+    /// Logical negation.
     Not(Box<Expression>),
     /// Compares two values.
     Compare(Box<Expression>, Sign, Box<Expression>),
-    /// A value.
+    /// A literal.
     Value(Value),
-    /// A value of the run: names with their arguments, left to right.
+    /// A field path such as `S1.peer(2).next`.
     Path(Vec<Part>),
-    /// How many nodes a condition holds for, with its text. In it, `S` is each of them.
+    /// Counts the nodes `S` that satisfy a condition. Also holds the source text.
     Nodes(String, Box<Expression>),
 }
 
-/// How two values are compared.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sign {
     /// `=`
@@ -64,7 +66,7 @@ pub enum Sign {
 pub enum Value {
     /// A number.
     Number(u64),
-    /// A text.
+    /// A string.
     Text(String),
     /// True or false.
     Truth(bool),
@@ -72,14 +74,14 @@ pub enum Value {
     None,
 }
 
-/// One name of a path.
+/// A path segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
     name: String,
     arguments: Vec<String>,
 }
 
-/// What an expression is evaluated on: the current view and the earlier events.
+/// The evaluation context: the current view and the trace.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
     /// The cluster now.
@@ -99,7 +101,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// Names, as listed in messages and as looked up.
+/// Valid field names, for lookup and error messages.
 const NODE: &str = "role, term, vote, leader, commit, applied, last, last_term, first, durable, \
                     disk_term, disk_vote, writing, up, condition, yes, revision, keys, voters, \
                     learners, snapshot, fenced, entry(3), key(x), peer(2), hears, heard";
@@ -109,10 +111,10 @@ const ROOTS: &str = "S1, C1, least.commit, most.commit, leader, committed, viola
                      1, 'text'), flying('Append 1->2'), nodes(S.up), none, true, false";
 
 impl Expression {
-    /// Evaluates it as a condition.
+    /// Evaluates the expression as a condition.
     ///
     /// # Errors
-    /// It is not a condition, or compares values that cannot be compared.
+    /// The result is not a boolean, or a comparison has mismatched types.
     pub fn holds(&self, facts: Facts) -> Result<bool, String> {
         match self.value(facts)? {
             Value::Truth(truth) => Ok(truth),
@@ -122,11 +124,10 @@ impl Expression {
         }
     }
 
-    /// Evaluates it.
+    /// Evaluates the expression.
     ///
     /// # Errors
-    /// It compares values that cannot be compared, or names something that this world does not
-    /// have.
+    /// A comparison has mismatched types, or a path does not exist in this world.
     pub fn value(&self, facts: Facts) -> Result<Value, String> {
         Ok(match self {
             Expression::Or(one, other) => Value::Truth(one.holds(facts)? || other.holds(facts)?),
@@ -147,7 +148,7 @@ impl Expression {
         })
     }
 
-    /// The same expression with this node for `S`.
+    /// Substitutes this node for `S`.
     fn of(&self, id: u64) -> Expression {
         let of = |one: &Expression| Box::new(one.of(id));
         match self {
@@ -218,7 +219,7 @@ fn compare(one: &Value, sign: Sign, other: &Value) -> Result<bool, String> {
             match sign {
                 Sign::Equal if comparable => Ok(one == other),
                 Sign::Unequal if comparable => Ok(one != other),
-                // A missing value is neither less nor more.
+                // A missing value is unordered.
                 _ if comparable && !same_kind => Ok(false),
                 _ => Err(format!("{one} cannot be compared with {other} like this")),
             }
@@ -226,7 +227,7 @@ fn compare(one: &Value, sign: Sign, other: &Value) -> Result<bool, String> {
     }
 }
 
-// ---------------------------------------------------------------------- looking
+// ---------------------------------------------------------------------- path lookup
 
 fn maybe(number: Option<u64>) -> Value {
     number.map_or(Value::None, Value::Number)
@@ -245,7 +246,7 @@ fn list(nodes: &[u64]) -> Value {
     Value::Text(words.join(" "))
 }
 
-/// `S` or `C` and a number.
+/// Parses a name such as `S1` or `C2`.
 fn numbered(name: &str, letter: char) -> Option<u64> {
     name.strip_prefix(letter)?.parse().ok()
 }
@@ -292,7 +293,7 @@ fn look(parts: &[Part], facts: Facts) -> Result<Value, String> {
     })
 }
 
-/// The least or the greatest value of a number over the running nodes.
+/// The minimum or maximum of a field over the running nodes.
 fn extreme(view: &ClusterView, least: bool, rest: &[Part]) -> Result<Value, String> {
     let running = view
         .nodes
@@ -373,7 +374,7 @@ fn node(cluster: &ClusterView, card: &NodeCard, rest: &[Part]) -> Result<Value, 
     })
 }
 
-/// How many of these directions between two nodes are not cut.
+/// Counts the directed links that are not cut.
 fn open_links(view: &ClusterView, way: impl Fn(u64) -> (u64, u64)) -> Value {
     let ways = view.nodes.iter().map(|card| way(card.id));
     let open = ways.filter(|way| way.0 != way.1 && !view.cuts.contains(way));

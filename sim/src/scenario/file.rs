@@ -1,7 +1,7 @@
-//! The content of a scenario file, and its validation.
+//! The scenario file format and its validation.
 //!
-//! The file is JSON and holds only data. Reading it checks everything that can be checked without
-//! running it; each error names the file, the step, and what to do.
+//! A scenario is a JSON file. Loading it performs every check that does not require running it.
+//! Each error names the file, the step and the fix.
 
 use super::broken::{Broken, break_rule};
 use super::challenge::{ALLOWED, Challenge};
@@ -17,30 +17,30 @@ use std::collections::BTreeMap;
 /// Texts by key.
 type Words = BTreeMap<String, String>;
 
-/// What a scenario is about, in the order of the list of lessons.
+/// A lesson category, in display order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Topic {
-    /// The first path: for a reader who knows nothing yet.
+    /// The introduction for beginners.
     Start,
-    /// Who leads.
+    /// Leader election.
     Elections,
-    /// Networks that lose messages.
+    /// Network partitions and message loss.
     Partitions,
-    /// How entries are copied and committed.
+    /// Log replication and commitment.
     Log,
-    /// What a crash leaves.
+    /// Persistence and crash recovery.
     Disks,
     /// Reads, leases, sessions.
     Reads,
-    /// Nodes that join and leave.
+    /// Membership changes.
     Members,
-    /// Snapshots instead of long logs.
+    /// Log compaction.
     Snapshots,
 }
 
 impl Topic {
-    /// All of them, in order.
+    /// All topics, in display order.
     pub const ALL: [Topic; 8] = [
         Topic::Start,
         Topic::Elections,
@@ -57,33 +57,33 @@ impl Topic {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct File {
-    /// Its name, the same as the file's.
+    /// The scenario ID, which matches the file name.
     pub id: String,
-    /// What it is about.
+    /// The lesson's category.
     pub topic: Topic,
-    /// Its place among the lessons of this topic.
+    /// The sort key within the topic.
     #[serde(default)]
     pub order: u8,
     /// Sections of the paper ("P5.2") and the thesis ("T3.4") that it illustrates.
     pub sections: Vec<String>,
-    /// Where every random number comes from.
+    /// The random seed.
     #[serde(default = "one")]
     pub seed: u64,
     /// Nodes S1 to Sn.
     pub nodes: u64,
-    /// How many of them are not members at first: the last ones.
+    /// The number of nodes, counted from the last, that start outside the cluster.
     #[serde(default)]
     pub newcomers: u64,
-    /// How many of the others are learners at first: the last ones. The rest are voters.
+    /// The number of initial members, counted from the last, that are learners.
     #[serde(default)]
     pub learners: u64,
-    /// The leader keeps this many voters by itself: 3, 5 or 7.
+    /// The number of voters that the autopilot maintains: 3, 5 or 7.
     #[serde(default)]
     pub autopilot: Option<u64>,
     /// Clients C1 to Cn.
     #[serde(default)]
     pub clients: u64,
-    /// How long things take.
+    /// Latencies and timeouts.
     #[serde(default)]
     pub times: Times,
     /// Optional rules that differ from the default: `pre_vote`, `check_quorum`, `stickiness`,
@@ -93,16 +93,16 @@ pub struct File {
     /// Limits of the core that differ from the default.
     #[serde(default)]
     pub limits: BTreeMap<String, u64>,
-    /// What a figure of the paper calls the nodes, in order.
+    /// The node names used in the paper's figure, in order.
     #[serde(default)]
     pub names: Vec<String>,
     /// Texts by language and key ([`super::Quote`]). English and a `title` are required; every
     /// other language has the same keys and values.
     pub words: BTreeMap<String, Words>,
-    /// What happens, in order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// Present if every node breaks the rule that the id names. The text `harm` then says what that
-    /// comes to.
+    /// Set if every node runs the mutant that the ID names. The `harm` text describes the
+    /// consequence.
     #[serde(default)]
     pub broken: Option<Broken>,
     /// Goals for the reader to reach after the steps.
@@ -119,23 +119,23 @@ fn one() -> u64 {
     1
 }
 
-/// How long things take, milliseconds: shortest and longest.
+/// Latencies and timeouts in milliseconds. Pairs are (minimum, maximum).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Times {
-    /// A message.
+    /// Message latency.
     pub delay: (u64, u64),
-    /// A write with its sync.
+    /// Write latency, including fsync.
     pub sync: (u64, u64),
     /// Election timeout.
     pub election: (u64, u64),
-    /// Heartbeat.
+    /// Heartbeat interval.
     pub heartbeat: u64,
-    /// A client asks another node after this long.
+    /// The timeout after which a client retries on another node.
     pub patience: u64,
-    /// A client gives up after this long.
+    /// A client's overall timeout.
     pub give_up: u64,
-    /// How far clocks may run fast or slow, in millionths, if it differs from the playground's.
+    /// Maximum clock drift in ppm. Defaults to the playground's.
     pub drift_ppm: Option<u64>,
 }
 
@@ -159,22 +159,22 @@ impl Default for Times {
 pub struct Step {
     /// An id that `ask` can refer to.
     pub id: Option<String>,
-    /// When it begins; see [`When`]. At once, if it is missing.
+    /// The start condition; see [`When`]. By default, the step starts immediately.
     pub when: Option<String>,
-    /// It must begin within this many milliseconds after the previous step.
+    /// The deadline for starting, in milliseconds after the previous step.
     pub within: Option<u64>,
-    /// Commands, executed when it begins (`scenario::command`).
+    /// The commands to run when the step starts; see `scenario::command`.
     #[serde(rename = "do")]
     pub orders: Vec<String>,
-    /// Key of its text, shown when the commands are carried out.
+    /// Text key of the caption shown after the commands.
     pub say: Option<String>,
-    /// Key of a text that asks the reader to carry out the only command.
+    /// Text key of a prompt that asks the reader to perform the step's only command.
     pub deed: Option<String>,
     /// A question to the reader, shown after the text.
     pub ask: Option<Ask>,
-    /// Conditions that must hold after the commands. A text needs some: they are what it claims.
+    /// Conditions that must hold after the commands. Required with a caption, to verify its claims.
     pub expect: Vec<String>,
-    /// A branch that leaves here. It is played to its end; then the story continues from here.
+    /// A branch that forks here. After it ends, the scenario continues from this step.
     pub fork: Option<Fork>,
 }
 
@@ -190,15 +190,15 @@ pub struct Ask {
     pub answer_at: String,
 }
 
-/// One answer to choose.
+/// A possible answer.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Choice {
-    /// Key of its text.
+    /// The text key.
     pub text: String,
-    /// A condition that is true of the run exactly if this is the right answer.
+    /// A condition that holds if and only if this answer is correct.
     pub right: String,
-    /// Key of the reason why it is wrong. The right answer needs none.
+    /// Text key of the explanation for a wrong answer.
     #[serde(default)]
     pub why: Option<String>,
 }
@@ -207,16 +207,16 @@ pub struct Choice {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fork {
-    /// Its name: the key of a text that offers it.
+    /// The branch name, which is also its label's text key.
     pub name: String,
-    /// What happens on it.
+    /// The branch's steps.
     pub steps: Vec<Step>,
 }
 
 /// When a step begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum When {
-    /// At once.
+    /// Immediately.
     Now,
     /// `at 500`: at this time, in milliseconds.
     At(u64),
@@ -229,10 +229,10 @@ pub enum When {
 }
 
 impl When {
-    /// Reads it.
+    /// Parses a start condition.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Describes the syntax error.
     pub fn parse(text: &str) -> Result<When, String> {
         let number = |text: &str| {
             let wrong = format!("{text:?} is not a number of milliseconds");
@@ -258,10 +258,10 @@ impl When {
 }
 
 impl File {
-    /// Reads a scenario and checks it. `name` is the file's name, for error messages.
+    /// Parses and validates a scenario. `name` is the file name for error messages.
     ///
     /// # Errors
-    /// Every error in one sentence, with the file and the step.
+    /// One message per problem, naming the file and the step.
     pub fn read(name: &str, text: &str) -> Result<File, Vec<String>> {
         let file: File = serde_json::from_str(text).map_err(|why| {
             vec![format!(
@@ -319,18 +319,18 @@ impl File {
         }
     }
 
-    /// Reads a scenario that was checked before, such as those embedded in the page.
+    /// Parses an already validated scenario, such as one embedded in the web UI.
     ///
     /// # Errors
-    /// It is not a scenario.
+    /// The text is not a scenario.
     pub fn trusted(text: &str) -> Result<File, String> {
         serde_json::from_str(text).map_err(|why| why.to_string())
     }
 
-    /// The setup of its world.
+    /// Builds the simulation setup.
     ///
     /// # Errors
-    /// Every invalid value.
+    /// One message per invalid value.
     pub fn setup(&self) -> Result<Setup, Vec<String>> {
         let mut setup = Setup::playground(self.nodes, self.seed);
         let mut wrong = Vec::new();
@@ -390,7 +390,7 @@ impl File {
     }
 }
 
-/// Texts that one language lacks or has in excess, and texts that show other values.
+/// Reports a translation's missing keys, extra keys and mismatched placeholders.
 fn differences(name: &str, language: &str, english: &Words, words: &Words) -> Vec<String> {
     let sorted = |text: &str| {
         let mut live: Vec<String> = live(text)

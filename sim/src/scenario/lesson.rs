@@ -1,12 +1,10 @@
-//! A scenario as a lesson: played on a history that its reader can step through.
+//! Plays a scenario as a lesson, on a history that the reader can step through.
 //!
-//! The lesson drives only the end of its own branch. What the reader does in between happens on a
-//! branch of its own, and the lesson can be taken up again where it was left. The exception is what
-//! the lesson asks for: if the reader does exactly that, in any way, it goes on. Each text belongs
-//! to its place in the history.
+//! The lesson only extends its own branch. If the reader performs the requested action, or an
+//! equivalent one, the lesson continues. Any other action starts a separate branch, from which the
+//! reader can return. Each caption is attached to a position in the history.
 //!
-//! Guarantee: [`Lesson::advance`] changes the history exactly as a run without a screen changes its
-//! world, event by event.
+//! [`Lesson::advance`] produces exactly the same events as a headless run.
 
 mod view;
 
@@ -28,26 +26,26 @@ use std::sync::Arc;
 pub enum Pace {
     /// An event happened.
     Played,
-    /// There is something to read here, or the lesson waits for a deed.
+    /// There is a caption to read, or the lesson is waiting for the reader to act.
     Stop,
     /// The next event lies beyond the allowed time.
     Later,
-    /// The lesson has nothing to do here: the history may continue by itself.
+    /// The lesson does not control playback at this position.
     Free,
 }
 
 /// The status of a lesson.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// Under way.
+    /// In progress.
     Going,
-    /// At its end.
+    /// Finished.
     Over,
-    /// It could not continue, and why.
+    /// Failed, with the reason.
     Stuck(String),
 }
 
-/// Something to read, and where it was shown.
+/// A note and the position at which it was shown.
 #[derive(Clone, Debug)]
 struct Remark {
     position: u64,
@@ -56,7 +54,7 @@ struct Remark {
     chosen: Option<usize>,
 }
 
-/// An alternative branch of the story.
+/// An alternative branch of the lesson.
 #[derive(Clone, Debug)]
 struct Way {
     name: String,
@@ -66,18 +64,18 @@ struct Way {
     player: Player,
 }
 
-/// A lesson under way.
+/// A lesson in progress.
 #[derive(Clone, Debug)]
 pub struct Lesson {
     file: Arc<File>,
     player: Player,
     branch: usize,
-    /// The player's next directive, if it is known and not carried out yet.
+    /// The player's pending directive.
     directive: Option<Directive>,
-    /// The directive is a deed that the reader is asked for.
+    /// Whether the reader is asked to perform the pending directive.
     asks: bool,
     tempo: Tempo,
-    /// Whether the tempo up to the next text is known.
+    /// Whether the playback speed has been computed up to the next caption.
     ahead: bool,
     remarks: Vec<Remark>,
     ways: Vec<Way>,
@@ -89,10 +87,10 @@ pub struct Lesson {
 }
 
 impl Lesson {
-    /// A lesson at its first text, with the history that it is played on.
+    /// Starts a lesson at its first caption, and returns it with its history.
     ///
     /// # Errors
-    /// Every invalid value of the setup; never for a file that was checked.
+    /// The setup is invalid, which cannot happen for a validated file.
     pub fn begin(file: Arc<File>) -> Result<(Lesson, History), String> {
         let setup = file.setup().map_err(|why| why.join("; "))?;
         let mut history = History::new(setup);
@@ -176,7 +174,7 @@ impl Lesson {
         }
     }
 
-    /// At the end of the branch the next directive of the scenario is carried out.
+    /// Executes the next directive at the end of the branch.
     fn at_the_end(&mut self, history: &mut History, until: u64) -> Pace {
         if self.asks {
             return Pace::Stop;
@@ -208,7 +206,7 @@ impl Lesson {
                 Directive::Step => {
                     self.standing = Standing::Stuck("there are no more events".to_string());
                 }
-                // It is offered already.
+                // `prepare` has already offered the fork.
                 Directive::Fork(_) => {}
                 Directive::End => self.standing = Standing::Over,
             }
@@ -218,12 +216,12 @@ impl Lesson {
         }
     }
 
-    /// Finds the next directive without carrying it out. Returns how playing ends here, if there is
-    /// something to read first or the lesson is stuck.
+    /// Fetches the next directive without executing it. Returns `Some` if there is a caption to
+    /// read first or the lesson has failed.
     fn prepare(&mut self, history: &History) -> Option<Pace> {
         while self.directive.is_none() {
             match self.player.next(history.world()) {
-                // It is offered beside the text at which it leaves.
+                // Offer the fork alongside the current caption.
                 Ok(Directive::Fork(fork)) => self.ways.push(Way {
                     player: self.player.fork(&fork, history.world()),
                     name: fork.name,
@@ -263,7 +261,7 @@ impl Lesson {
         anything
     }
 
-    /// Plays up to the next text on a copy, and sets the tempo.
+    /// Plays a copy up to the next caption to compute the playback speed.
     fn look_ahead(&mut self, world: &World, directive: &Directive) {
         let (mut player, mut world) = (self.player.clone(), world.clone());
         let (from, mut moments) = (world.now(), Vec::new());
@@ -291,8 +289,8 @@ impl Lesson {
         self.ahead = true;
     }
 
-    /// Where time is, `by` microseconds at normal speed after `from`; `None` where the lesson does
-    /// not set the tempo.
+    /// The simulated time reached from `from` after `by` microseconds of playback, or `None` if no
+    /// speed is set there.
     #[must_use]
     pub fn reach(&self, history: &History, from: u64, by: u64) -> Option<u64> {
         let here = history.branch() == self.branch;
@@ -301,7 +299,7 @@ impl Lesson {
 
     // ------------------------------------------------------------------ the reader
 
-    /// The reader intervenes. If that is what the lesson asks for, it goes on, and this returns
+    /// Handles a reader's action. If it is the requested one, continues the lesson and returns
     /// true.
     pub fn accepts(&mut self, history: &History, what: &Intervention) -> bool {
         let Some(Directive::Act(at, wanted)) = &self.directive else {
@@ -321,18 +319,18 @@ impl Lesson {
         accepted
     }
 
-    /// Does what the reader is asked for, if anything.
+    /// Performs the requested action, if any, on the reader's behalf.
     pub fn do_deed(&mut self) {
         self.asks = false;
     }
 
-    /// Whether an intervention here would become a part of the story.
+    /// Whether an action at this position would extend the lesson's own branch.
     #[must_use]
     pub fn is_at_its_end(&self, history: &History) -> bool {
         history.branch() == self.branch && history.position() == history.end()
     }
 
-    /// What a figure of the paper calls its nodes.
+    /// The node names used in the paper's figure, in order.
     #[must_use]
     pub fn names(&self) -> &[String] {
         &self.file.names
@@ -344,7 +342,7 @@ impl Lesson {
         self.branch
     }
 
-    /// The reader answers the last question at this place.
+    /// Records the reader's answer to the current question.
     pub fn choose(&mut self, history: &History, choice: usize) {
         let position = history.position();
         let question = self
@@ -357,10 +355,10 @@ impl Lesson {
         }
     }
 
-    /// Goes back to where an alternative branch leaves, and continues on it.
+    /// Seeks to a fork and continues on its branch.
     ///
     /// # Errors
-    /// There is no such branch, or no room for one.
+    /// There is no such fork, or the branch limit has been reached.
     pub fn take(&mut self, history: &mut History, name: &str) -> Result<(), String> {
         let way = self.ways.iter().find(|way| way.name == name);
         let way = way.ok_or("the story has no branch of that name")?.clone();

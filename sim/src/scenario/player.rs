@@ -1,11 +1,10 @@
-//! Plays a scenario on a world that the caller drives: after each event the caller asks for the
+//! Runs a scenario on a world that the caller drives. After each event, the caller requests the
 //! next directive.
 //!
-//! The player changes nothing itself. Its directives are plain interventions, so a run played from
-//! a scenario can be replayed, stepped back and branched like any other.
+//! The player never modifies the world. Its directives are ordinary actions, so a scenario run
+//! supports replay, seeking and branching like any other.
 //!
-//! What a step says belongs to the moment at which its commands are carried out, and what it
-//! expects must hold at that moment.
+//! A step's caption and expectations apply to the state right after its commands.
 
 use super::command::{Order, Pattern, Verb};
 use super::expression::{Expression, Facts};
@@ -18,52 +17,52 @@ use raftwerk_wire::view::ClusterView;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// How long a step may take to begin, microseconds, unless it gives a limit.
+/// The default timeout for a step to start, in microseconds.
 const PATIENCE: u64 = 10_000_000;
 
 /// What the caller must do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Directive {
-    /// Do this, at this time, and ask again.
+    /// Perform this action at this time.
     Act(u64, Intervention),
-    /// Let the next event happen, and ask again.
+    /// Run the next event.
     Step,
-    /// Play this branch on a copy of the world, and ask again.
+    /// Play this branch on a copy of the world.
     Fork(Fork),
-    /// The scenario is at its end.
+    /// The scenario is finished.
     End,
 }
 
-/// What a scenario shows to its reader.
+/// Output for the reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// A text.
+    /// A caption.
     Say(Quote),
     /// A question with its choices, in order, each with the reason why it is wrong.
     Ask(Quote, Vec<(Quote, Option<Quote>)>),
     /// The right choice of the last question.
     Right(usize),
-    /// What the reader is asked to do. The next directive does it.
+    /// A prompt to perform the action in the next directive.
     Deed(Quote),
 }
 
-/// A scenario under way.
+/// A running scenario.
 #[derive(Clone, Debug)]
 pub struct Player {
     file: Arc<File>,
     steps: Arc<Vec<Step>>,
-    /// The step that is awaited or under way.
+    /// The index of the current step.
     at: usize,
-    /// Its condition has become true.
+    /// Whether the step's start condition has been met.
     begun: bool,
     /// When the previous step ended, and the length of the trace before its commands.
     since: u64,
     trace_start: usize,
     orders: VecDeque<Order>,
-    /// Messages to which the current order still applies.
+    /// Messages that the current command has yet to process.
     targets: VecDeque<(Verb, u64)>,
     rules: Vec<(Verb, Pattern)>,
-    /// The last message that the standing orders were applied to.
+    /// The last message checked against the `always` commands.
     ruled: u64,
     asked: Vec<Ask>,
     trace: Trace,
@@ -76,7 +75,7 @@ pub struct Player {
 }
 
 impl Player {
-    /// A scenario at its start.
+    /// Starts a scenario.
     #[must_use]
     pub fn new(file: Arc<File>) -> Player {
         let steps = Arc::new(file.steps.clone());
@@ -99,7 +98,7 @@ impl Player {
         }
     }
 
-    /// The same on a branch, with other steps ahead.
+    /// Creates a player for a fork's steps.
     #[must_use]
     pub fn fork(&self, fork: &Fork, world: &World) -> Player {
         let mut branch = self.clone();
@@ -121,24 +120,24 @@ impl Player {
         std::mem::take(&mut self.notes)
     }
 
-    /// How many texts are still to come.
+    /// The number of remaining captions.
     #[must_use]
     pub fn texts_ahead(&self) -> usize {
         let ahead = self.steps.iter().skip(self.at);
         ahead.filter(|step| step.say.is_some()).count()
     }
 
-    /// Number of the step under way, from 1.
+    /// The one-based number of the current step.
     #[must_use]
     pub fn step(&self) -> usize {
         self.at + 1
     }
 
-    /// The next directive. To be called after each event and after each directive.
+    /// Returns the next directive. Call this after each event and each directive.
     ///
     /// # Errors
-    /// An expectation does not hold, a step does not begin, or a question does not have exactly one
-    /// answer; in one sentence with the number of the step.
+    /// An expectation fails, a step times out, or a question does not have exactly one correct
+    /// answer. The message names the step.
     pub fn next(&mut self, world: &World) -> Result<Directive, String> {
         self.record_events(world);
         // Expressions and traces must not depend on the reader's language.
@@ -188,7 +187,7 @@ impl Player {
         }
     }
 
-    /// What the standing orders require for new messages.
+    /// The next action that the `always` commands require for new messages.
     fn rule(&mut self, world: &World) -> Option<Intervention> {
         if self.rules.is_empty() {
             return None;
@@ -207,7 +206,7 @@ impl Player {
         None
     }
 
-    /// The time at which orders of the current step are carried out.
+    /// The time at which the current step's commands run.
     fn time(&self, world: &World) -> u64 {
         let step = self.steps.get(self.at);
         let when = step.and_then(|step| step.when.as_deref());
@@ -319,8 +318,8 @@ impl Player {
         Ok(None)
     }
 
-    /// The commands of a step are done: checks what it expects, says its text, answers questions
-    /// that are due, and asks its own.
+    /// Completes a step: checks its expectations, emits its caption, resolves pending questions and
+    /// asks the step's own question.
     fn finish(&mut self, step: &Step, world: &World) -> Result<(), String> {
         for expect in &step.expect {
             let expression = Expression::parse(expect)?;
@@ -360,7 +359,7 @@ impl Player {
         Ok(())
     }
 
-    /// Determines from the run which answer to a question is right. Every other one has a reason.
+    /// Determines the correct answer from the run. Every wrong answer must have an explanation.
     fn answer(&self, ask: &Ask, world: &World) -> Result<usize, String> {
         let (mut right, question) = (Vec::new(), &ask.question);
         for (at, choice) in ask.choices.iter().enumerate() {

@@ -1,38 +1,37 @@
-//! How fast the time of a lesson runs, so that its reader waits ten seconds at most for the next
-//! sentence, however much simulated time lies between.
+//! Adjusts a lesson's playback speed so that the next caption is at most ten seconds away.
 //!
-//! Before a stretch between two sentences is shown, it is played on a copy of the world. Time runs
-//! normally around what matters in it, and faster in between; if that still takes too long, all of
-//! it runs faster.
+//! The interval between two captions is first played on a copy of the world. Playback runs at
+//! normal speed around notable events and faster between them. If that still takes too long, the
+//! whole interval is sped up.
 
-/// Longest stretch at normal speed, in simulated microseconds: eight seconds of the reader's time
-/// at the playground's first speed, 1:40.
+/// The longest interval at normal speed, in simulated microseconds. This is eight seconds at the
+/// default speed of 1:40.
 const LONGEST: u64 = 200_000;
-/// Time without anything that matters runs this much faster.
+/// The speedup between notable events.
 const QUIET: u64 = 20;
-/// What matters is announced by messages, which are on the way for about this long (microseconds).
+/// Microseconds at normal speed before a notable event, to show the messages that cause it.
 const LEAD: u64 = 25_000;
-/// Afterwards it stays in sight for this long.
+/// Microseconds at normal speed after a notable event.
 const REST: u64 = 5_000;
 
-/// One part of a stretch.
+/// An interval with constant speed.
 #[derive(Clone, Copy, Debug)]
 struct Piece {
     from: u64,
     until: u64,
-    /// Simulated microseconds for 1,000 at normal speed.
+    /// Simulated microseconds per 1,000 microseconds of playback.
     rate: u64,
 }
 
-/// The tempo of everything that a lesson has looked ahead to.
+/// The playback speeds computed so far.
 #[derive(Clone, Debug, Default)]
 pub struct Tempo {
     pieces: Vec<Piece>,
 }
 
 impl Tempo {
-    /// Sets the tempo of a stretch; `moments` are the times of what matters in it, in order, the
-    /// last of them its end.
+    /// Adds an interval. `moments` are the sorted times of its notable events; the last one ends
+    /// it.
     pub fn add(&mut self, from: u64, moments: &[u64]) {
         let first = self.pieces.len();
         let end = moments.last().copied().unwrap_or(from);
@@ -56,7 +55,8 @@ impl Tempo {
         }
     }
 
-    /// Where time is, `by` microseconds at normal speed after `from`; `None` where no tempo is set.
+    /// The simulated time reached from `from` after `by` microseconds of playback, or `None` if no
+    /// speed is set there.
     #[must_use]
     pub fn reach(&self, from: u64, by: u64) -> Option<u64> {
         let (mut at, mut left) = (from, by);
@@ -74,7 +74,7 @@ impl Tempo {
         Some(at + left)
     }
 
-    /// Forgets what comes after a time.
+    /// Discards everything after a time.
     pub fn cut(&mut self, time: u64) {
         for piece in &mut self.pieces {
             piece.until = piece.until.min(time);
@@ -84,7 +84,7 @@ impl Tempo {
 }
 
 impl Piece {
-    /// How long it takes, in microseconds at normal speed.
+    /// The playback duration in microseconds.
     fn shown(&self) -> u64 {
         (self.until - self.from) * 1_000 / self.rate
     }

@@ -20,7 +20,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// The line of an event.
+    /// Formats an event.
     #[must_use]
     pub fn of(event: &EventView) -> Line {
         let event = &event.event;
@@ -81,14 +81,14 @@ fn short(text: &str) -> String {
 }
 
 impl Trace {
-    /// Notes an event; returns its line.
+    /// Records an event and returns its line.
     pub fn note(&mut self, event: &EventView) -> &Line {
         let at = self.events.len();
         self.events.push(Line::of(event));
         &self.events[at]
     }
 
-    /// How many events there were.
+    /// The number of events.
     #[must_use]
     pub fn len(&self) -> usize {
         self.events.len()
@@ -100,13 +100,13 @@ impl Trace {
         self.events.is_empty()
     }
 
-    /// Number of events of a kind (`*`: any), on a node (`None`: any), with a text in their line.
+    /// Counts the events that match a kind (`*` for any), a node (`None` for any) and a substring.
     #[must_use]
     pub fn count(&self, kind: &str, node: Option<u64>, with: &str) -> u64 {
         self.count_since(0, kind, node, with)
     }
 
-    /// The same, starting at an index.
+    /// Like [`Trace::count`], starting at an index.
     #[must_use]
     pub fn count_since(&self, from: usize, kind: &str, node: Option<u64>, with: &str) -> u64 {
         let fits = |line: &&Line| {

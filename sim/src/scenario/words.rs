@@ -1,22 +1,22 @@
-//! The texts of a scenario, by language and key. An expression in braces shows a value of the run.
+//! A scenario's localized text. Expressions in braces are replaced with values from the run.
 //!
-//! What is shown at a moment is a [`Quote`]: the key and the values at that moment, so that a reader
-//! can change the language later.
+//! A [`Quote`] stores the text key and the captured values, so the reader can switch languages
+//! later.
 
 use super::expression::{Expression, Facts};
 use super::file::File;
 
-/// A text, as it is shown at a moment of a run.
+/// A text key with the values captured when it was shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quote {
-    /// Its key.
+    /// The text key.
     pub key: String,
     /// The expressions in braces with their values.
     pub values: Vec<(String, String)>,
 }
 
 impl File {
-    /// The text of a key, in this language or in English.
+    /// Looks up a text, falling back to English.
     #[must_use]
     pub fn text<'a>(&'a self, language: &str, key: &str) -> Option<&'a str> {
         let languages = [language, "en"];
@@ -26,7 +26,7 @@ impl File {
         found.next().map(String::as_str)
     }
 
-    /// A text with its values, in this language or in English.
+    /// Renders a text with its values, falling back to English.
     #[must_use]
     pub fn quoted(&self, language: &str, quote: &Quote) -> String {
         let text = self.text(language, &quote.key).unwrap_or(&quote.key);
@@ -39,10 +39,10 @@ impl File {
         quoted
     }
 
-    /// Takes the values of a text from a run.
+    /// Captures the values of a text's placeholders.
     ///
     /// # Errors
-    /// A value that this run does not have.
+    /// A placeholder cannot be evaluated in this run.
     pub fn quote(&self, key: &str, facts: Facts) -> Result<Quote, String> {
         let text = self.text("en", key).unwrap_or(key);
         let mut values = Vec::new();

@@ -4,11 +4,11 @@ use crate::intervention::Op;
 use raftwerk_wire::client::ReadMode;
 
 impl Op {
-    /// Reads an operation: `put x=1`, `put x=1 if =0`, `put x=1 if absent`, `delete x`, `get x`,
+    /// Parses an operation: `put x=1`, `put x=1 if =0`, `put x=1 if absent`, `delete x`, `get x` or
     /// `get x stale`.
     ///
     /// # Errors
-    /// What is wrong, and the expected form.
+    /// Describes the problem and the expected syntax.
     pub fn parse(text: &str) -> Result<Op, String> {
         let text = text.trim();
         let (verb, rest) = text.split_once(' ').unwrap_or((text, ""));

@@ -1,9 +1,9 @@
-//! Interventions written as commands.
+//! Formats actions as commands.
 
 use crate::intervention::{Intervention, Op};
 use std::fmt;
 
-/// An intervention as a command: what [`Intervention::parse`] reads.
+/// Displays an action in the syntax that [`Intervention::parse`] accepts.
 pub struct Line<'a>(pub &'a Intervention);
 
 impl fmt::Display for Line<'_> {

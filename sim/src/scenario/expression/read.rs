@@ -6,7 +6,7 @@ impl Expression {
     /// Parses an expression.
     ///
     /// # Errors
-    /// What is wrong, and what is possible instead.
+    /// Describes the problem and the valid alternatives.
     pub fn parse(text: &str) -> Result<Expression, String> {
         let mut reader = Reader {
             text,
@@ -22,7 +22,7 @@ impl Expression {
     }
 }
 
-/// Most comparisons and negations of one expression. No person needs more, and nesting costs stack.
+/// Limit on comparisons and negations per expression, which bounds the recursion depth.
 const MAX_PARTS: usize = 64;
 
 struct Reader<'a> {
@@ -123,9 +123,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The condition of `nodes(...)`, from its parenthesis on.
+    /// Parses the argument of `nodes(...)`, starting at the parenthesis.
     fn nodes(&mut self) -> Result<Expression, String> {
-        // One inside another would take as long as there are nodes, to the power of the depth.
+        // Nesting would make evaluation exponential in the depth.
         if std::mem::replace(&mut self.each, true) {
             return Err("nodes(...) cannot stand inside another".to_string());
         }

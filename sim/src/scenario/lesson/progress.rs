@@ -1,4 +1,4 @@
-//! How far a lesson was played, for a link or a file, and playing it up to there.
+//! Saves and restores lesson progress for links and files.
 
 use super::{Lesson, Note, Pace, Standing};
 use crate::history::History;
@@ -7,7 +7,7 @@ use crate::scenario::file::File;
 use std::sync::Arc;
 
 impl Lesson {
-    /// How far it was played on this history. `None`: a branch of it was dropped.
+    /// The progress on this history, or `None` if one of the lesson's branches was evicted.
     #[must_use]
     pub fn progress(&self, history: &History) -> Option<Progress> {
         let branches = history.branches();
@@ -26,9 +26,9 @@ impl Lesson {
         })
     }
 
-    /// The lesson as it was played on this history, which was recorded with it. It is played again on
-    /// another one, beside it. The file may have gained or moved stops since.
-    /// `None`: it plays another run now.
+    /// Restores a lesson for a recorded history by replaying it on a separate one. Captions may
+    /// have been added or moved since it was saved. Returns `None` if the file now produces a
+    /// different run.
     #[must_use]
     pub fn resume(file: Arc<File>, saved: &Progress, history: &mut History) -> Option<Lesson> {
         let (mut lesson, mut copy) = Lesson::begin(file).ok()?;
@@ -44,7 +44,7 @@ impl Lesson {
                 let way = lesson.ways.iter().find(|way| way.name == *name);
                 way.map(|way| way.position)
             };
-            // More ways may leave at the same place.
+            // Several forks may share a position.
             while leaves(&lesson).is_none_or(|place| copy.position() <= place)
                 && lesson.play_on(&mut copy)
             {}
@@ -58,7 +58,7 @@ impl Lesson {
         let known = history.branches();
         let end = known.iter().find(|one| one.id == branch)?.end;
         while copy.position() < end && lesson.play_on(&mut copy) {}
-        // At its end the run may have gone on without it.
+        // The run may have continued after the lesson ended.
         if copy.position() > end || history.hash_at(branch, copy.position()) != copy.hash() {
             return None;
         }
@@ -66,7 +66,7 @@ impl Lesson {
             lesson.prepare(&copy);
         }
         for (at, choice) in &saved.answers {
-            // A stop that was added since has moved the question back.
+            // A caption added since the save shifts the question to a later index.
             let mut later = lesson.remarks.iter_mut().skip(*at);
             let question = later.find(|remark| matches!(remark.note, Note::Ask(..)))?;
             question.chosen = Some(*choice);
@@ -78,7 +78,7 @@ impl Lesson {
         Some(lesson)
     }
 
-    /// Plays on, whatever the reader would do meanwhile; false if there is nothing more.
+    /// Advances without waiting for the reader. Returns false at the end.
     fn play_on(&mut self, history: &mut History) -> bool {
         self.do_deed();
         matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Stop)

@@ -1,14 +1,14 @@
-//! What a lesson shows at a place of its history, in a language.
+//! The localized view of a lesson at a position in its history.
 
 use super::{Directive, Lesson, Note, Remark, Standing, Way};
 use crate::history::History;
 use crate::intervention::Intervention;
 use crate::scenario::{ChallengeView, Quote};
 
-/// A question, as shown at a place of the history.
+/// A question as displayed at one position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// What is asked.
+    /// The question text.
     pub text: String,
     /// The choices.
     pub choices: Vec<String>,
@@ -20,46 +20,46 @@ pub struct Question {
     pub why: Option<String>,
 }
 
-/// What the reader is asked to do.
+/// An action that the reader is asked to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deed {
-    /// The request.
+    /// The prompt.
     pub text: String,
-    /// The deed.
+    /// The action.
     pub what: Intervention,
 }
 
-/// What a lesson shows at a place of the history.
+/// A lesson as displayed at one position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LessonView {
-    /// Its name.
+    /// The lesson ID.
     pub id: String,
-    /// Its title.
+    /// The localized title.
     pub title: String,
-    /// Sections that it illustrates.
+    /// The paper and thesis sections that the lesson illustrates.
     pub sections: Vec<String>,
-    /// The number of the text shown, and of all texts.
+    /// The current caption's number and the total number of captions.
     pub place: (usize, usize),
-    /// The last text.
+    /// The current caption.
     pub text: String,
-    /// Whether the lesson stopped at this very event, so that its text still describes the picture.
+    /// Whether the lesson stopped at this event, so that the caption describes the current state.
     pub fresh: bool,
     /// The last question, until the text after its answer.
     pub question: Option<Question>,
-    /// What the reader is asked to do now.
+    /// The action that the lesson is waiting for.
     pub deed: Option<Deed>,
-    /// Its status at this place.
+    /// The status at this position.
     pub standing: Standing,
     /// Whether the history is on the lesson's branch.
     pub here: bool,
-    /// The alternative branches that leave at or before this place: name and text.
+    /// The forks at or before this position, as (name, label).
     pub ways: Vec<(String, String)>,
     /// The reader's progress, if this is a challenge.
     pub challenge: Option<ChallengeView>,
 }
 
 impl Lesson {
-    /// Where the last text before this place was shown, or else the first one.
+    /// The position of the previous caption, or of the first if there is none.
     #[must_use]
     pub fn before(&self, history: &History) -> u64 {
         let here = self.position(history);
@@ -71,7 +71,7 @@ impl Lesson {
             .unwrap_or(first)
     }
 
-    /// Up to where the history has been read.
+    /// The position up to which the reader has followed the lesson.
     fn position(&self, history: &History) -> u64 {
         if history.branch() == self.branch && !self.is_challenge() {
             history.position()
@@ -85,7 +85,7 @@ impl Lesson {
         remarks.filter(move |remark| remark.position <= position)
     }
 
-    /// The texts up to a position, each with its own.
+    /// The captions up to a position, with their positions.
     pub(super) fn texts(&self, position: u64) -> impl DoubleEndedIterator<Item = (u64, &Quote)> {
         self.so_far(position)
             .filter_map(|remark| match &remark.note {
@@ -94,14 +94,14 @@ impl Lesson {
             })
     }
 
-    /// The text that is read at the current place of the history.
+    /// The caption at the current position.
     #[must_use]
     pub fn said(&self, history: &History) -> Option<&Quote> {
         let text = self.texts(self.position(history)).next_back();
         text.map(|(_, text)| text)
     }
 
-    /// What the lesson shows at the current place of the history, in a language.
+    /// The localized view at the current position.
     #[must_use]
     pub fn view(&self, history: &History, language: &str) -> LessonView {
         let position = self.position(history);
