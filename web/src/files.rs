@@ -1,42 +1,31 @@
-//! Runs as files: saved, opened, and dropped on the page.
+//! Opens saved runs and recordings from the file picker, drag and drop, or the server.
 
 use crate::live::http::send;
 use crate::live::recorded::{self, MAX_PAST};
 use crate::live::requests::Request;
+use crate::ranges::Link;
 use crate::text::t;
-use js_sys::{Array, Uint8Array};
+use js_sys::Uint8Array;
 use raftwerk_sim::{Recording, too_large};
 use raftwerk_wire::past::ClusterPast;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{Blob, DragEvent, File, HtmlAnchorElement, Url};
+use web_sys::{DragEvent, File};
 use yew::Callback;
 
 /// What a file holds.
 pub enum Opened {
     /// A run of the playground.
     Run(Box<Recording>),
+    /// A run of the Ranges view.
+    Ranges(Box<Link>),
     /// The last minutes of a live cluster.
     Past(Box<ClusterPast>),
 }
 
 /// What was read from a file, or what is wrong with it.
 pub type Read = Result<Opened, String>;
-
-/// Saves a run in the folder of downloads. `None`: the browser refuses.
-pub fn save(recording: &Recording) -> Option<()> {
-    let text = Array::of1(&recording.to_file().into());
-    let blob = Blob::new_with_str_sequence(&text).ok()?;
-    let url = Url::create_object_url_with_blob(&blob).ok()?;
-    let document = web_sys::window()?.document()?;
-    let link = document.create_element("a").ok()?;
-    let link: HtmlAnchorElement = link.dyn_into().ok()?;
-    link.set_href(&url);
-    link.set_download(&format!("raftwerk-{:x}.json", recording.setup.seed));
-    link.click();
-    Url::revoke_object_url(&url).ok()
-}
 
 /// Reads a file.
 pub fn open(file: &File, done: Callback<Read>) {
@@ -95,8 +84,75 @@ pub fn fetch(path: &'static str, done: Callback<Read>) {
 }
 
 fn parse(bytes: &[u8]) -> Read {
-    match recorded::read(bytes) {
-        Some(past) => past.map(Opened::Past),
-        None => Recording::from_file(bytes).map(|run| Opened::Run(Box::new(run))),
+    if let Some(past) = recorded::read(bytes) {
+        past.map(Opened::Past)
+    } else if let Some(link) = Link::from_file(bytes) {
+        Ok(Opened::Ranges(Box::new(link?)))
+    } else {
+        Ok(Opened::Run(Box::new(Recording::from_file(bytes)?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::driver::Driver;
+
+    const RANGES: &str = r#"{"version": 2, "ranges": {
+        "setup": {"lesson": "scaling", "guided": true},
+        "branches": [{"from": null, "end": 9, "deeds": [{"event": 1, "at": 25000, "what": "j"}]}],
+        "here": {"event": 4, "at": 100000}
+    }}"#;
+
+    fn ranges(bytes: &[u8]) -> Link {
+        match parse(bytes).unwrap() {
+            Opened::Ranges(link) => *link,
+            _ => panic!("not a ranges run"),
+        }
+    }
+
+    #[test]
+    fn a_ranges_run_opens_from_json_or_a_pasted_link() {
+        let link = ranges(RANGES.as_bytes());
+        let driver = Driver::of_link(&link);
+        assert_eq!((link.lesson(), driver.history().position()), ("scaling", 4));
+        assert_eq!(driver.state().cluster.nodes().count(), 4);
+
+        let encoded = link.word().unwrap();
+        let (start, rest) = encoded.split_at(9);
+        for text in [
+            link.to_file(),
+            format!("```json\n{RANGES}\n```"),
+            format!("<http://localhost/?ranges#ranges={start}\r\n{rest}>"),
+        ] {
+            assert_eq!(ranges(text.as_bytes()), link);
+            let marked = format!("\u{feff}{text}");
+            let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+            assert_eq!(ranges(&utf16), link);
+        }
+    }
+
+    #[test]
+    fn an_invalid_ranges_file_is_rejected_with_the_reason() {
+        for (old, new, reason) in [
+            (": 2,", ": 3,", "cannot play"),
+            ("scaling", "other", "unknown lesson"),
+            (r#""event": 1,"#, "", "event number"),
+            (r#""event": 4,"#, "", "event number"),
+            (r#""j""#, r#""q""#, "unknown action"),
+            (": 9,", ": 99999,", "too many events"),
+            ("}}", "", "line 4"),
+        ] {
+            let error = parse(RANGES.replace(old, new).as_bytes()).err().unwrap();
+            assert!(error.contains(reason), "{old}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_ranges_link_in_a_remark_does_not_change_the_file_type() {
+        let mut run = Recording::new(crate::address::first_run());
+        let text = r#"{"ranges": 1} /#ranges=2"#.to_string();
+        run.branches[0].remarks = vec![raftwerk_sim::Remark { event: 0, text }];
+        assert!(matches!(parse(run.to_file().as_bytes()), Ok(Opened::Run(read)) if *read == run));
     }
 }

@@ -9,7 +9,7 @@
 //! | `table`, `lists` | the same in words, and the controls |
 //! | `hand_over` | splitting and merging: the controls, and the progress |
 //! | `state`, `simulation`, `views` | the simulated cluster at one tick, as `History` records it, and as the UI shows it |
-//! | `link`, `migration` | `#ranges=` links, and the conversion of version 1 |
+//! | `link`, `migration` | `#ranges=` links, saved files, and the conversion of version 1 |
 //! | `remote` | the ranges of a live cluster |
 //! | `script`, `labels` | the lessons, and sentences in the reader's language |
 

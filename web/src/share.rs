@@ -49,7 +49,7 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ t!("share.note-at", time = props.moment) }</h2>
                 { remark(props) }
             }
-            if !props.ranges {
+            if props.caps.replay || !props.ranges {
                 <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }

@@ -4,7 +4,6 @@ use super::views::View;
 use super::{App, Room, Tab};
 use crate::action::{Action, Course, Faults, Selection};
 use crate::driver::Undo;
-use crate::files;
 use crate::live::Arrival;
 use crate::page::Page;
 use crate::replicas;
@@ -102,9 +101,8 @@ impl App {
                 }
             }
             Action::SaveRun => {
-                let recording = self.shared.borrow().driver.recording();
-                if files::save(&recording).is_none() {
-                    self.say(ctx, t!("app.save-failed").to_string(), None);
+                if let Err(why) = self.save() {
+                    self.say(ctx, why, None);
                 }
             }
             Action::Toast(text) => self.say(ctx, text, None),

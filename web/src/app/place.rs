@@ -7,6 +7,7 @@ use super::overlays::Toast;
 use super::{App, Msg};
 use crate::action::{Action, Mode, Selection};
 use crate::address::{self, Place, Start};
+use crate::export::save;
 use crate::files::{self, Opened, Read};
 use crate::lessons;
 use crate::live::{Arrival, Live};
@@ -160,34 +161,49 @@ impl App {
         None
     }
 
-    /// Shows the run of a file; if it is wrong, everything stays as it was.
+    /// Downloads the simulated run.
+    pub(super) fn save(&self) -> Result<(), String> {
+        let shared = self.shared.borrow();
+        let (name, text) = if self.router.ranges {
+            ("ranges".to_string(), shared.sharded().link().to_file())
+        } else {
+            let run = shared.driver.recording();
+            (format!("{:x}", run.setup.seed), run.to_file())
+        };
+        save::text(&format!("raftwerk-{name}.json"), "application/json", &text)
+    }
+
+    /// Shows the run in a file. An invalid file changes nothing.
     pub(super) fn open(&mut self, ctx: &Context<Self>, read: Read) {
         self.router.loading = false;
-        match read {
-            Err(why) => self.say(ctx, why, None),
-            Ok(Opened::Past(past)) => self.show_recording(ctx, *past),
+        let (page, run, ranges) = match read {
+            Err(why) => return self.say(ctx, why, None),
+            Ok(Opened::Past(past)) => return self.show_recording(ctx, *past),
+            Ok(Opened::Ranges(link)) if link.teaches => (Page::Figure, None, Some(*link)),
+            Ok(Opened::Ranges(link)) => (Page::Workbench, None, Some(*link)),
             Ok(Opened::Run(recording)) => {
-                self.leave(ctx);
                 // A rule that is broken on the workbench stays there; its repair stays in the figure.
                 let page = if self.router.page.has_run() {
                     self.router.page
                 } else {
                     Page::of(&recording)
                 };
-                let place = Place {
-                    page,
-                    mode: Mode::Playground,
-                    run: Some(Start::Recorded(recording)),
-                    time: None,
-                    layout: Default::default(),
-                    selection: Selection::Nothing,
-                    ranges: None,
-                    group: None,
-                    data: None,
-                };
-                self.go(ctx, place, None);
+                (page, Some(Start::Recorded(recording)), None)
             }
-        }
+        };
+        self.leave(ctx);
+        let place = Place {
+            page,
+            mode: Mode::Playground,
+            run,
+            time: None,
+            layout: Default::default(),
+            selection: Selection::Nothing,
+            ranges,
+            group: None,
+            data: None,
+        };
+        self.go(ctx, place, None);
     }
 
     /// Shows a recording of a live cluster, also where there is none.

@@ -1,4 +1,4 @@
-//! `#ranges=` links: a [`Recording`] of the cluster with ranges.
+//! `#ranges=` links and saved files: a [`Recording`] of the cluster with ranges.
 
 use super::hand_over::{merge, split, split_main};
 use super::migration;
@@ -7,9 +7,10 @@ use super::simulation::MAX_TICKS;
 use super::state::{State, write};
 use crate::text::t;
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{History, Recording, unseal};
+use raftwerk_sim::{History, MAX_FILE, Recording, decode, unfenced, unseal};
 use raftwerk_wire::ranges::RangeChange;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// Precedes the word in an address.
 pub const IN_ADDRESS: &str = "#ranges=";
@@ -18,16 +19,24 @@ pub const MAX_ACTIONS: u64 = 200;
 pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
 /// The first character of a word. Version 1 words begin with `M`.
 const VERSION: char = '2';
+const FILE_VERSION: u64 = 2;
 /// Separates the fields of an action. The UI's inputs drop control characters.
 const BETWEEN: &str = "\t";
+
+/// The stored form of [`Link::origin`] and [`Link::teaches`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Origin {
+    pub lesson: String,
+    pub guided: bool,
+}
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Link {
     /// The lesson that the run began with, and whether the reader still follows it.
     pub origin: Option<&'static Lesson>,
     pub teaches: bool,
-    /// `None` if the link only names a start. Its setup stores `origin` and `teaches`.
-    pub run: Option<Recording<(String, bool), Operation>>,
+    /// `None` if the link only names a start.
+    pub run: Option<Recording<Origin, Operation>>,
     is_migrated: bool,
 }
 
@@ -48,7 +57,10 @@ impl Link {
     #[must_use]
     pub fn to(history: &History<State>, teaches: bool) -> Link {
         let lesson = history.world().lesson.map_or("", |it| it.id);
-        let run = Some(history.recording_with((lesson.to_string(), teaches)));
+        let run = Some(history.recording_with(Origin {
+            lesson: lesson.to_string(),
+            guided: teaches,
+        }));
         Link {
             teaches,
             run,
@@ -74,23 +86,62 @@ impl Link {
     pub fn read(word: &str) -> Result<Link, String> {
         let is_sign = |one: char| !one.is_ascii_alphanumeric() && one != '-' && one != '_';
         let word = word.split(is_sign).next().unwrap_or_default();
-        let unsupported = t!("ranges.unsupported-link");
+        let unsupported = t!("ranges.unsupported-run");
         let run = match word.chars().next() {
             Some(VERSION) => Recording::decode(&word[1..])?,
             Some('3'..='9') => return Err(unsupported.to_string()),
             _ => migration::convert(&String::from_utf8_lossy(&unseal(word)?)).ok_or(unsupported)?,
         };
+        Link::validated(run, !word.starts_with(VERSION))
+    }
+
+    #[must_use]
+    pub fn to_file(&self) -> String {
+        format!(
+            "{:#}\n",
+            json!({"version": FILE_VERSION, "ranges": self.run})
+        )
+    }
+
+    /// Reads a saved run, or a text file that contains a link. Returns `None` for any other file.
+    #[must_use]
+    pub fn from_file(bytes: &[u8]) -> Option<Result<Link, String>> {
+        if bytes.len() > MAX_FILE {
+            return None;
+        }
+        let text = decode(bytes)?;
+        let text = unfenced(&text);
+        if !text.starts_with('{') {
+            let (_, wrapped) = text.split_once(IN_ADDRESS)?;
+            return Some(Link::read(&String::from_iter(wrapped.split_whitespace())));
+        }
+        let file: Value = serde_json::from_str(text).ok()?;
+        Some(match Recording::deserialize(file.get("ranges")?) {
+            _ if file["version"].as_u64() > Some(FILE_VERSION) => {
+                Err(t!("ranges.unsupported-run").to_string())
+            }
+            Ok(run) => Link::validated(run, false),
+            Err(why) => Err(t!("ranges.malformed-file", why)),
+        })
+    }
+
+    fn validated(run: Recording<Origin, Operation>, is_migrated: bool) -> Result<Link, String> {
         run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)?;
-        let (lesson, teaches) = &run.setup;
+        // A position given only as a time would bypass the tick limit.
+        let mut actions = run.branches.iter().flat_map(|branch| &branch.deeds);
+        if run.here.event.is_none() || actions.any(|action| action.event == 0) {
+            return Err(t!("ranges.unnumbered-event").to_string());
+        }
+        let Origin { lesson, guided } = &run.setup;
         let origin = lesson_named(lesson);
         if origin.is_none() && !lesson.is_empty() {
-            return Err(unsupported.to_string());
+            return Err(t!("ranges.unknown-lesson", lesson));
         }
         Ok(Link {
             origin,
-            teaches: *teaches && origin.is_some(),
+            teaches: *guided && origin.is_some(),
             run: Some(run),
-            is_migrated: !word.starts_with(VERSION),
+            is_migrated,
         })
     }
 

@@ -4,7 +4,7 @@
 //! that wrote it ordered events differently, so an action may now come before the cluster is ready
 //! for it. Such an action is delayed, together with everything after it.
 
-use super::link::{MAX_ACTIONS, Operation, event, number};
+use super::link::{MAX_ACTIONS, Operation, Origin, event, number};
 use super::simulation::MAX_TICKS;
 use super::{State, lesson_named};
 use raftwerk_sim::ranges::{Event, TICK};
@@ -15,7 +15,7 @@ use raftwerk_wire::ranges::RangeChange::{Merge, Remove, Split};
 const MAX_DELAY: u64 = 120;
 
 /// Returns `None` if the text is not a valid version 1 link.
-pub fn convert(text: &str) -> Option<Recording<(String, bool), Operation>> {
+pub fn convert(text: &str) -> Option<Recording<Origin, Operation>> {
     let mut lines = text.split('\n');
     let header: Vec<&str> = lines.next()?.split('\t').collect();
     let ["1", lesson, teaches, shown, end, _hash] = header[..] else {
@@ -44,7 +44,10 @@ pub fn convert(text: &str) -> Option<Recording<(String, bool), Operation>> {
         history.run_until(u64::MAX, delay);
         history.act(Operation(action), history.now() + TICK).ok()?;
     }
-    let mut recording = history.recording_with((lesson.to_string(), teaches == "1"));
+    let mut recording = history.recording_with(Origin {
+        lesson: lesson.to_string(),
+        guided: teaches == "1",
+    });
     recording.branches[0].end = end + shift;
     (recording.here.event, recording.here.at, recording.here.hash) = (Some(shown), shown * TICK, 0);
     Some(recording)

@@ -146,18 +146,22 @@ async fn a_shared_link_shows_the_moment_with_its_remark() -> Result<()> {
     browser.must_be_quiet().await
 }
 
-#[tokio::test]
-async fn a_run_is_saved_as_a_file_and_opened_again() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    let left = play(&browser).await?;
+/// Saves the run from the Share panel and returns the downloaded text.
+pub async fn save_run(browser: &Browser) -> Result<String> {
     browser.click("#share-open").await?;
-    // What would go to the folder of downloads is kept here.
     let keep = "const make = URL.createObjectURL; \
         URL.createObjectURL = blob => { blob.text().then(t => { window.saved = t }); return make(blob) }";
     browser.script(keep).await?;
     browser.click("#save-run").await?;
     let saved = browser.wait_for("return window.saved").await?;
-    let saved = saved.as_str().unwrap_or_default();
+    Ok(saved.as_str().unwrap_or_default().to_string())
+}
+
+#[tokio::test]
+async fn a_run_is_saved_as_a_file_and_opened_again() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let left = play(&browser).await?;
+    let saved = save_run(&browser).await?;
     let read = raftwerk_sim::Recording::from_file(saved.as_bytes());
     ensure!(read.is_ok_and(|read| read.branches.len() == 2), "{saved}");
 

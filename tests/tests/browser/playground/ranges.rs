@@ -105,6 +105,29 @@ async fn share_reload_and_branches_give_the_same_run_at_the_same_moment() -> Res
 }
 
 #[tokio::test]
+async fn a_saved_run_opens_from_another_view() -> Result<()> {
+    let (mut browser, server) = stopped().await?;
+    browser.click("#ranges-join").await?;
+    press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
+    let moving = hash(&browser).await?;
+    let saved = super::address::save_run(&browser).await?;
+
+    browser
+        .goto(&format!("{}?mode=playground", server.url()))
+        .await?;
+    browser.find("[data-role][data-node='1']").await?;
+    let drop_file = format!(
+        "const data = new DataTransfer(); data.items.add(new File([{}], 'run.json')); \
+         document.dispatchEvent(new DragEvent('drop', {{cancelable: true, dataTransfer: data}}))",
+        serde_json::json!(saved)
+    );
+    browser.script(&drop_file).await?;
+    browser.find("#ranges .move").await?;
+    shows_hash(&browser, &moving).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
 async fn a_released_link_opens_with_a_timing_notice_and_then_replays_exactly() -> Result<()> {
     let word = "MQkJMAkxNTMJMTUzCTIzMzYxMzY5MzcKNzkJcAljYXJ0cwkJY2FydHMtMj_KRHk";
     let (mut browser, _server) = at(&format!("mode=playground&ranges#ranges={word}")).await?;

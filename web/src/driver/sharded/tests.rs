@@ -18,6 +18,8 @@ fn played() -> Driver<Sharded> {
 
 fn reopened(driver: &Driver<Sharded>) -> Driver<Sharded> {
     let link = Link::read(&driver.link().word().unwrap()).unwrap();
+    let file = driver.link().to_file();
+    assert_eq!(Link::from_file(file.as_bytes()), Some(Ok(link.clone())));
     let opened = Driver::of_link(&link);
     assert_eq!(link.warning(opened.history.hash()), None);
     assert_eq!(opened.link(), driver.link());
