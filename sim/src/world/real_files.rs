@@ -15,8 +15,8 @@ use std::sync::Arc;
 /// The snapshots of a node that need a file, each with its encoded store.
 #[derive(Debug)]
 pub struct SnapshotFiles<'a> {
-    /// The last entry of the one in force.
-    pub in_force: Option<LogId>,
+    /// The snapshot that a restart would load.
+    pub in_force: Option<(&'a SnapshotMeta, &'a [u8])>,
     /// The node's own, while it is being written.
     pub own: Option<(&'a SnapshotMeta, &'a [u8])>,
     /// Those that were received completely, and are neither in force nor discarded.
@@ -36,7 +36,7 @@ impl World {
         self.nodes[node as usize - 1].disk.unsynced()
     }
 
-    /// The snapshots of a node. Each appears here in an earlier event than its report.
+    /// The snapshots of a node that need a file.
     #[must_use]
     pub fn snapshot_files(&self, node: u64) -> SnapshotFiles<'_> {
         fn file(snapshot: &Arc<Snapshot>) -> (&SnapshotMeta, &[u8]) {
@@ -46,7 +46,7 @@ impl World {
         let (own, received) = node.snapshots.unsynced();
         let staged = node.disk.device().staged.iter();
         SnapshotFiles {
-            in_force: node.disk.snapshot().map(|snapshot| snapshot.meta.last),
+            in_force: node.disk.snapshot().map(file),
             own: own.map(file),
             received: staged.chain(received).map(file).collect(),
         }

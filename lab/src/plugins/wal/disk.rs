@@ -206,7 +206,7 @@ impl Disk {
         let replica = RunningReplica {
             id,
             written: None,
-            snapshots: SnapshotWriter::new(folder),
+            snapshots: SnapshotWriter::new(folder, snapshot),
             min_commit: state.applied.unwrap_or_default().index,
         };
         process.replicas.insert(group, replica);

@@ -17,20 +17,25 @@ pub struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    pub fn new(folder: Folder<MemFiles>) -> SnapshotWriter {
+    /// `current` is the snapshot that the replica has loaded from the directory.
+    pub fn new(folder: Folder<MemFiles>, current: Option<LogId>) -> SnapshotWriter {
         SnapshotWriter {
             folder,
             own: None,
-            current: None,
+            current,
             staged: Vec::new(),
         }
     }
 
     /// Makes the directory match the simulated replica.
     pub fn follow(&mut self, wanted: &SnapshotFiles) -> io::Result<()> {
-        if let Some((meta, state)) = wanted.own.filter(|(meta, _)| Some(meta.last) != self.own) {
-            self.own = Some(meta.last);
-            self.folder.write(&signed(meta, state), state)?;
+        let newer = wanted.in_force.filter(|it| Some(it.0.last) != self.current);
+        // A snapshot that starts between two events may be complete when it is first seen here.
+        let completed = newer.filter(|it| !self.staged.contains(&it.0.last));
+        for (meta, state) in completed.into_iter().chain(wanted.own) {
+            if self.own.replace(meta.last) != Some(meta.last) {
+                self.folder.write(&signed(meta, state), state)?;
+            }
         }
         for (meta, state) in &wanted.received {
             if !self.staged.contains(&meta.last) {
@@ -45,9 +50,9 @@ impl SnapshotWriter {
         for last in self.staged.extract_if(.., is_unwanted) {
             self.folder.remove(&staged(last))?;
         }
-        if let Some(last) = wanted.in_force.filter(|last| Some(*last) != self.current) {
-            self.current = Some(last);
-            self.folder.remove_older(last)?;
+        if let Some((meta, _)) = newer {
+            self.current = Some(meta.last);
+            self.folder.remove_older(meta.last)?;
         }
         Ok(())
     }

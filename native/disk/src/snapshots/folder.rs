@@ -167,7 +167,7 @@ impl<F: Files> Folder<F> {
         Ok((file, head.len() as u64))
     }
 
-    /// ShutdownPhases a received snapshot, which is complete, synced and verified.
+    /// Stages a received snapshot, which is complete, synced and verified.
     ///
     /// # Errors
     /// See [`Folder::in_force`].
