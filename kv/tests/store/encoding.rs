@@ -8,8 +8,8 @@ use raftwerk_kv::{
 };
 
 use crate::Log;
-use crate::model::{detail, run, steps};
-use crate::plain::{command, program};
+use crate::generators::{command, detail, program, steps};
+use crate::model::{run, run_steps};
 
 fn request() -> impl Strategy<Value = Request> {
     let tag = prop::option::of((any::<u64>(), any::<u64>()));
@@ -104,7 +104,7 @@ proptest! {
 
     #[test]
     fn damaged_stores_do_no_harm(steps in steps(), program in program(20), old: bool) {
-        let store = if old { run(&steps).store } else { crate::plain::run(&program).0.store };
+        let store = if old { run_steps(&steps).0.store } else { run(&program).0.store };
         let bytes = store.encode();
         damaged(&bytes, |bytes| {
             check_store(bytes);
@@ -117,7 +117,7 @@ proptest! {
 
     #[test]
     fn a_store_that_decodes_can_go_on(steps in steps(), program in program(20), old: bool) {
-        let store = if old { run(&steps).store } else { crate::plain::run(&program).0.store };
+        let store = if old { run_steps(&steps).0.store } else { run(&program).0.store };
         damaged(&store.encode(), |bytes| {
             let Ok(mut store) = Store::decode(bytes) else { return };
             if let Some(next) = store.applied().checked_add(1) {

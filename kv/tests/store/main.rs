@@ -3,6 +3,7 @@
 mod encoding;
 mod etcd;
 mod forged;
+mod generators;
 mod golden;
 mod hand_over;
 mod history;
@@ -11,7 +12,7 @@ mod lease_log;
 mod limits;
 mod model;
 mod past;
-mod plain;
+mod properties;
 mod records;
 mod resume;
 mod revisions;

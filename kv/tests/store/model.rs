@@ -1,97 +1,225 @@
-//! Compares the store with a model so simple that it is obviously right: it keeps every answer and
-//! every change, and looks up keys in a standard map.
+//! A reference model that shares no logic with the store. It keeps every version and every response, and
+//! executes a transaction on a copy of itself, which it discards on an error.
 
 use std::collections::BTreeMap;
 
-use proptest::prelude::*;
 use raftwerk_kv::{
-    Answer, Change, Command, Detail, Expect, KeyValue, Payload, Request, SessionTag, Store,
+    Answer, Command, Compare, Detail, Expect, KeyValue, Operation, OperationAnswer, Order, Payload,
+    Range, RangeResult, Relation, Request, StoreError, Target, Transaction,
 };
 
 use crate::Log;
+use crate::generators::Step;
 
-/// One step, before it is known which sessions exist: the session is a guess.
-#[derive(Clone, Debug)]
-pub struct Step {
-    session: Option<(usize, u64)>,
-    command: Command,
-    detail: Detail,
-}
-
-fn key() -> impl Strategy<Value = Payload> {
-    prop_oneof![Just("a"), Just("b"), Just("ba"), Just("bb"), Just("c")]
-        .prop_map(|key| key.as_bytes().into())
-}
-
-fn value() -> impl Strategy<Value = Payload> {
-    prop_oneof![Just(""), Just("1"), Just("2")].prop_map(|value| value.as_bytes().into())
-}
-
-fn expect() -> impl Strategy<Value = Expect> {
-    prop_oneof![
-        Just(Expect::Absent),
-        value().prop_map(Expect::Value),
-        (0..12u64).prop_map(Expect::Revision),
-    ]
-}
-
-/// Any command, with few keys and values so that they collide.
-pub fn command() -> impl Strategy<Value = Command> {
-    prop_oneof![
-        4 => (key(), value()).prop_map(|(key, value)| Command::Put { key, value }),
-        3 => key().prop_map(|key| Command::Delete { key }),
-        4 => (key(), expect(), prop::option::of(value()))
-            .prop_map(|(key, expect, value)| Command::CompareAndSet { key, expect, value }),
-        2 => Just(Command::OpenSession),
-        1 => (1..20u64).prop_map(|session| Command::CloseSession { session }),
-    ]
-}
-
-/// Any detail of an answer.
-pub fn detail() -> impl Strategy<Value = Detail> {
-    prop_oneof![
-        Just(Detail::Unbounded),
-        Just(Detail::Value),
-        Just(Detail::Revisions)
-    ]
-}
-
-/// A history of steps.
-pub fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = (prop::option::of((0..6usize, 0..5u64)), command(), detail());
-    let step = step.prop_map(|(session, command, detail)| Step {
-        session,
-        command,
-        detail,
-    });
-    prop::collection::vec(step, 0..80)
-}
-
-impl Step {
-    /// Picks one of the sessions that were opened, or one that never was.
-    fn request(&self, opened: &[u64]) -> Request {
-        let session = self.session.map(|(pick, sequence)| {
-            let session = opened.get(pick).copied().unwrap_or(1000);
-            SessionTag { session, sequence }
-        });
-        Request {
-            session,
-            command: self.command.clone(),
-        }
-    }
-}
-
-/// The plain model.
-#[derive(Default)]
-struct Model {
-    changes: Vec<(Payload, Option<Payload>)>,
-    keys: BTreeMap<Payload, KeyValue>,
-    sessions: BTreeMap<u64, BTreeMap<u64, Answer>>,
+#[derive(Clone, Default)]
+pub struct Model {
+    /// The changes of each revision, starting with revision 2.
+    pub changes: Vec<Vec<(Payload, Option<KeyValue>)>>,
+    pub compacted: u64,
+    pub leases: BTreeMap<i64, u64>,
+    /// The responses of each open session, by sequence number.
+    pub sessions: BTreeMap<u64, BTreeMap<u64, Answer>>,
 }
 
 impl Model {
-    fn revision(&self) -> u64 {
+    pub fn revision(&self) -> u64 {
         1 + self.changes.len() as u64
+    }
+
+    /// All keys at a revision.
+    pub fn at(&self, revision: u64) -> BTreeMap<Payload, KeyValue> {
+        let mut all = BTreeMap::new();
+        let changes = self.changes.iter().take(revision as usize - 1);
+        for (key, item) in changes.flatten() {
+            match item {
+                Some(item) => drop(all.insert(key.clone(), item.clone())),
+                None => drop(all.remove(key)),
+            }
+        }
+        all
+    }
+
+    pub fn now(&self) -> BTreeMap<Payload, KeyValue> {
+        self.at(self.revision())
+    }
+
+    /// Changes a key in this revision, which may be new. Returns what was there.
+    fn change(
+        &mut self,
+        revision: u64,
+        key: &Payload,
+        to: Option<(Payload, i64)>,
+    ) -> Option<KeyValue> {
+        let before = self.now().remove(key);
+        if before.is_none() && to.is_none() {
+            return None;
+        }
+        let item = to.map(|(value, lease)| KeyValue {
+            key: key.clone(),
+            value,
+            create_revision: before
+                .as_ref()
+                .map_or(revision, |item| item.create_revision),
+            mod_revision: revision,
+            version: before.as_ref().map_or(0, |item| item.version) + 1,
+            lease,
+        });
+        self.changes.resize_with(revision as usize - 1, Vec::new);
+        self.changes[revision as usize - 2].push((key.clone(), item));
+        before
+    }
+
+    pub fn read(&self, range: &Range) -> Result<RangeResult, StoreError> {
+        let newest = self.revision();
+        let revision = if range.revision == 0 {
+            newest
+        } else {
+            range.revision
+        };
+        if revision > newest {
+            return Err(StoreError::Future { revision: newest });
+        }
+        if revision < self.compacted {
+            let revision = self.compacted;
+            return Err(StoreError::Compacted { revision });
+        }
+        let mut items: Vec<KeyValue> = self.at(revision).into_values().collect();
+        items.retain(|item| range.keys.contains(&item.key));
+        let count = items.len() as u64;
+        if range.count_only {
+            items.clear();
+        }
+        items.retain(|item| range.modified.contains(&item.mod_revision));
+        items.retain(|item| range.created.contains(&item.create_revision));
+        let number = |item: &KeyValue| match range.order {
+            Order::Version => item.version,
+            Order::CreateRevision => item.create_revision,
+            Order::ModRevision => item.mod_revision,
+            Order::Key | Order::Value => 0,
+        };
+        match (range.order, range.descending) {
+            (Order::Key, false) => {}
+            (Order::Key, true) => items.reverse(),
+            (Order::Value, false) => items.sort_by_key(|item| item.value.clone()),
+            (Order::Value, true) => items.sort_by(|a, b| b.value.cmp(&a.value)),
+            (_, false) => items.sort_by_key(number),
+            (_, true) => items.sort_by_key(|item| std::cmp::Reverse(number(item))),
+        }
+        let limit = if range.limit == 0 {
+            u64::MAX
+        } else {
+            range.limit
+        };
+        let more = items.len() as u64 > limit;
+        items.truncate(limit as usize);
+        if range.keys_only {
+            items
+                .iter_mut()
+                .for_each(|item| item.value = Payload::default());
+        }
+        Ok(RangeResult { items, more, count })
+    }
+
+    fn holds(&self, compare: &Compare) -> bool {
+        let mut items: Vec<Option<KeyValue>> = self.now().into_values().map(Some).collect();
+        items.retain(|item| {
+            item.as_ref()
+                .is_some_and(|item| compare.keys.contains(&item.key))
+        });
+        if items.is_empty() {
+            items.push(None);
+        }
+        items.into_iter().all(|item| {
+            let number = |of: fn(&KeyValue) -> i64| item.as_ref().map_or(0, of);
+            let (left, right) = match &compare.target {
+                Target::Version(n) => (number(|item| item.version as i64), *n),
+                Target::CreateRevision(n) => (number(|item| item.create_revision as i64), *n),
+                Target::ModRevision(n) => (number(|item| item.mod_revision as i64), *n),
+                Target::Lease(n) => (number(|item| item.lease), *n),
+                Target::Value(value) => match &item {
+                    Some(item) if item.value < *value => (0, 1),
+                    Some(item) => (i64::from(item.value > *value), 0),
+                    None => return false,
+                },
+            };
+            match compare.relation {
+                Relation::Equal => left == right,
+                Relation::Greater => left > right,
+                Relation::Less => left < right,
+                Relation::NotEqual => left != right,
+            }
+        })
+    }
+
+    /// Executes a transaction that began when everything was as in `before`.
+    fn transact(
+        &mut self,
+        before: &Model,
+        transaction: &Transaction,
+    ) -> Result<(bool, Vec<OperationAnswer>), StoreError> {
+        let next = before.revision() + 1;
+        let succeeded = transaction
+            .compares
+            .iter()
+            .all(|compare| before.holds(compare));
+        let branch = if succeeded {
+            &transaction.success
+        } else {
+            &transaction.failure
+        };
+        let mut answers = Vec::new();
+        for operation in branch {
+            answers.push(match operation {
+                Operation::Range(range) => {
+                    let past = range.revision != 0;
+                    let found = if past {
+                        before.read(range)
+                    } else {
+                        self.read(range)
+                    }?;
+                    let revision = self.revision();
+                    OperationAnswer::Range { revision, found }
+                }
+                Operation::Put(put) => {
+                    let present = self.now().remove(&put.key);
+                    let value = match (&put.value, &present) {
+                        (Some(value), _) => value.clone(),
+                        (None, Some(item)) => item.value.clone(),
+                        (None, None) => return Err(StoreError::NoSuchKey),
+                    };
+                    let lease = match (put.lease, &present) {
+                        (Some(lease), _) => lease,
+                        (None, Some(item)) => item.lease,
+                        (None, None) => return Err(StoreError::NoSuchKey),
+                    };
+                    if lease != 0 && !self.leases.contains_key(&lease) {
+                        return Err(StoreError::NoSuchLease);
+                    }
+                    self.change(next, &put.key, Some((value, lease)));
+                    OperationAnswer::Put {
+                        revision: self.revision(),
+                        previous: present.filter(|_| put.previous),
+                    }
+                }
+                Operation::Delete { keys, previous } => {
+                    let mut gone: Vec<KeyValue> = self.now().into_values().collect();
+                    gone.retain(|item| keys.contains(&item.key));
+                    for item in &gone {
+                        self.change(next, &item.key, None);
+                    }
+                    OperationAnswer::Deleted {
+                        revision: self.revision(),
+                        count: gone.len() as u64,
+                        previous: if *previous { gone } else { Vec::new() },
+                    }
+                }
+                Operation::Transaction(inner) => {
+                    let (succeeded, answers) = self.transact(before, inner)?;
+                    OperationAnswer::Transaction { succeeded, answers }
+                }
+            });
+        }
+        Ok((succeeded, answers))
     }
 
     fn answer(&mut self, index: u64, request: &Request, detail: Detail) -> Answer {
@@ -138,37 +266,90 @@ impl Model {
     }
 
     fn command(&mut self, index: u64, command: &Command) -> Answer {
+        let next = self.revision() + 1;
         match command {
             Command::Put { key, value } => {
-                let previous = self.change(key, Some(value));
-                Answer::Put {
-                    revision: self.revision(),
-                    previous,
-                }
+                let previous = self.change(next, key, Some((value.clone(), 0)));
+                let revision = self.revision();
+                Answer::Put { revision, previous }
             }
             Command::Delete { key } => {
-                let previous = self.change(key, None);
-                Answer::Deleted {
-                    revision: self.revision(),
-                    previous,
-                }
+                let previous = self.change(next, key, None);
+                let revision = self.revision();
+                Answer::Deleted { revision, previous }
             }
             Command::CompareAndSet { key, expect, value } => {
-                let found = self.keys.get(key);
+                let found = self.now().remove(key);
                 let succeeded = match expect {
                     Expect::Absent | Expect::Revision(0) => found.is_none(),
-                    Expect::Value(value) => found.map(|item| &item.value) == Some(value),
+                    Expect::Value(value) => found.map(|item| item.value).as_ref() == Some(value),
                     Expect::Revision(n) => found.map(|item| item.mod_revision) == Some(*n),
                 };
                 if succeeded {
-                    self.change(key, value.as_ref());
+                    self.change(next, key, value.clone().map(|value| (value, 0)));
                 }
-                let current = self.keys.get(key).cloned();
                 Answer::Compared {
                     succeeded,
                     revision: self.revision(),
-                    current,
+                    current: self.now().remove(key),
                 }
+            }
+            Command::Transaction(transaction) => {
+                let mut after = self.clone();
+                match after.transact(self, transaction) {
+                    Err(error) => Answer::Refused(error),
+                    Ok((succeeded, answers)) => {
+                        *self = after;
+                        Answer::Transaction {
+                            succeeded,
+                            revision: self.revision(),
+                            answers,
+                        }
+                    }
+                }
+            }
+            Command::SetSettings { .. }
+            | Command::SharedLeases { .. }
+            | Command::Import { .. }
+            | Command::HandOver { .. } => {
+                unreachable!("not among the generated commands")
+            }
+            Command::Compact { revision } => {
+                let (newest, compacted) = (self.revision(), self.compacted);
+                if *revision > newest {
+                    Answer::Refused(StoreError::Future { revision: newest })
+                } else if *revision <= compacted && (*revision, compacted) != (0, 0) {
+                    let revision = compacted;
+                    Answer::Refused(StoreError::Compacted { revision })
+                } else {
+                    self.compacted = *revision;
+                    Answer::Compacted { revision: newest }
+                }
+            }
+            Command::GrantLease { lease, seconds } => {
+                let chosen = (index as i64..).find(|id| !self.leases.contains_key(id));
+                let lease = if *lease == 0 {
+                    chosen.expect("an ID is free")
+                } else {
+                    *lease
+                };
+                if self.leases.contains_key(&lease) {
+                    return Answer::Refused(StoreError::LeaseExists);
+                }
+                self.leases.insert(lease, *seconds);
+                let revision = self.revision();
+                Answer::LeaseGranted { lease, revision }
+            }
+            Command::RevokeLeases { leases } => {
+                let mut count = 0;
+                for lease in leases {
+                    count += u64::from(self.leases.remove(lease).is_some());
+                    for item in self.now().into_values().filter(|item| item.lease == *lease) {
+                        self.change(next, &item.key, None);
+                    }
+                }
+                let revision = self.revision();
+                Answer::LeasesRevoked { count, revision }
             }
             Command::OpenSession => {
                 self.sessions.insert(index, BTreeMap::new());
@@ -178,50 +359,28 @@ impl Model {
                 Some(_) => Answer::SessionClosed,
                 None => Answer::UnknownSession,
             },
-            other => panic!("{other:?} is for the plain store"),
         }
-    }
-
-    fn change(&mut self, key: &Payload, value: Option<&Payload>) -> Option<KeyValue> {
-        let previous = self.keys.remove(key);
-        if value.is_none() && previous.is_none() {
-            return None;
-        }
-        self.changes.push((key.clone(), value.cloned()));
-        if let Some(value) = value {
-            // Everything about a key follows from the list of changes.
-            let of_key = self
-                .changes
-                .iter()
-                .enumerate()
-                .filter(|(_, (other, _))| other == key);
-            let life: Vec<_> = of_key
-                .map(|(at, (_, value))| (at as u64 + 2, value))
-                .collect();
-            let born = life
-                .iter()
-                .rposition(|(_, value)| value.is_none())
-                .map_or(0, |at| at + 1);
-            let item = KeyValue {
-                key: key.clone(),
-                value: value.clone(),
-                create_revision: life[born].0,
-                mod_revision: life[life.len() - 1].0,
-                version: (life.len() - born) as u64,
-                lease: 0,
-            };
-            self.keys.insert(key.clone(), item);
-        }
-        previous
     }
 }
 
-/// Runs the steps; every answer is compared with the model's.
-pub fn run(steps: &[Step]) -> Log {
-    run_beside_model(steps).0
+/// Runs a program in a store with MVCC, and compares every response with the model's.
+pub fn run(program: &[Command]) -> (Log, Model) {
+    let (mut log, mut model) = (Log::default(), Model::default());
+    log.submit(Command::Compact { revision: 0 });
+    assert!(log.store.keeps_versions());
+    for command in program {
+        let answer = log.submit(command.clone());
+        assert_eq!(
+            answer,
+            model.command(log.store.applied(), command),
+            "{command:?}"
+        );
+    }
+    (log, model)
 }
 
-fn run_beside_model(steps: &[Step]) -> (Log, Model) {
+/// Like [`run`], with sessions and without MVCC.
+pub fn run_steps(steps: &[Step]) -> (Log, Model) {
     let (mut log, mut model, mut opened) = (Log::default(), Model::default(), Vec::new());
     for step in steps {
         let request = step.request(&opened);
@@ -236,96 +395,4 @@ fn run_beside_model(steps: &[Step]) -> (Log, Model) {
         }
     }
     (log, model)
-}
-
-proptest! {
-    #[test]
-    fn answers_and_state_are_those_of_the_model(steps in steps(), limit in 0..7usize) {
-        let (Log { store, .. }, model) = run_beside_model(&steps);
-        prop_assert_eq!(store.revision(), model.revision());
-        prop_assert_eq!(store.keys(), model.keys.len());
-        for prefix in ["", "a", "b", "ba", "x"].map(str::as_bytes) {
-            let all: Vec<_> =
-                model.keys.values().filter(|item| item.key.starts_with(prefix)).cloned().collect();
-            for after in [None, Some("a"), Some("ab"), Some("bb"), Some("z")] {
-                let after = after.map(str::as_bytes);
-                let due: Vec<_> = all.iter().filter(|item| Some(&item.key[..]) > after).collect();
-                let page = store.range(prefix, after, limit);
-                prop_assert!(page.items.iter().eq(due.iter().copied().take(limit)));
-                prop_assert_eq!(page.more, due.len() > limit);
-            }
-        }
-        let changes = store.changes_after(0, usize::MAX).unwrap().items;
-        let reported = changes.iter().map(|change| match change {
-            Change::Put(item) => (item.key.clone(), Some(item.value.clone())),
-            Change::Deleted { key, .. } => (key.clone(), None),
-        });
-        prop_assert!(reported.eq(model.changes.iter().cloned()));
-        let open: Vec<u64> = store.sessions().map(|session| session.id).collect();
-        prop_assert!(open.iter().eq(model.sessions.keys()));
-    }
-
-    #[test]
-    fn a_replica_that_came_by_snapshot_is_no_different(steps in steps(), cut in 0..80usize) {
-        let log = run(&steps);
-        let mut replica = Store::new();
-        for (at, entry) in log.entries.iter().enumerate() {
-            if at == cut {
-                let copy = Store::decode(&replica.encode()).unwrap();
-                prop_assert_eq!(&copy, &replica);
-                replica = copy;
-            }
-            let index = at as u64 + 1;
-            replica.apply(index, 10 * index, entry);
-        }
-        prop_assert_eq!(&replica, &log.store);
-        prop_assert_eq!(replica.encode(), log.store.encode());
-        prop_assert_eq!(replica.digest(), log.store.digest());
-        prop_assert_eq!(replica.state_digest(), log.store.state_digest());
-    }
-
-    #[test]
-    fn a_clone_keeps_its_moment(steps in steps(), more in steps()) {
-        let mut log = run(&steps);
-        let (kept, bytes) = (log.store.clone(), log.store.encode());
-        for step in &more {
-            log.submit(step.command.clone());
-        }
-        prop_assert_eq!(kept.encode(), bytes);
-        prop_assert_eq!(kept == log.store, more.is_empty());
-    }
-
-    #[test]
-    fn a_retry_hears_the_identical_answer(steps in steps(), command in command()) {
-        let mut log = run(&steps);
-        let session = log.open();
-        let request = Request::tagged(session, 1, command);
-        let answer = log.submit(request.clone());
-        prop_assume!(request.command != Command::CloseSession { session });
-        let before = (log.store.revision(), log.store.range(b"", None, 99));
-        for _ in 0..3 {
-            prop_assert_eq!(log.submit(request.clone()), answer.clone());
-        }
-        prop_assert_eq!((log.store.revision(), log.store.range(b"", None, 99)), before);
-    }
-
-    #[test]
-    fn any_difference_in_the_past_shows_in_the_digest(
-        steps in steps(),
-        at in any::<prop::sample::Index>(),
-        other in command(),
-    ) {
-        prop_assume!(!steps.is_empty());
-        let log = run(&steps);
-        let mut entries = log.entries.clone();
-        let at = at.index(entries.len());
-        let other = Request::from(other).encode();
-        let same = entries[at] == other;
-        entries[at] = other;
-        let mut changed = Log::default();
-        for entry in entries {
-            changed.append(entry);
-        }
-        prop_assert_eq!(changed.store.digest() == log.store.digest(), same);
-    }
 }

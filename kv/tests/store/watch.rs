@@ -1,4 +1,4 @@
-//! Watches return what the plain model says, however their readers and their replica lag.
+//! Watches return what the reference model says, however their readers and their replica lag.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -6,7 +6,8 @@ use raftwerk_kv::{
     Change, Command, Compacted, Event, Keys, Operation, Put, Store, Transaction, Watch, Watchers,
 };
 
-use crate::plain::{Plain, keys, run};
+use crate::generators::keys;
+use crate::model::{Model, run};
 use crate::{Log, bytes, item};
 
 /// A watch with a host that reads only when it was woken.
@@ -19,12 +20,12 @@ struct Reader {
 }
 
 impl Reader {
-    fn new(id: u64, watch: Watch, plain: &Plain) -> Reader {
+    fn new(id: u64, watch: Watch, model: &Model) -> Reader {
         let mut expected = Vec::new();
-        let all = (2..).zip(&plain.changes);
+        let all = (2..).zip(&model.changes);
         for (revision, changes) in all.filter(|(revision, _)| *revision > watch.progress()) {
             for (key, item) in changes.iter().filter(|(key, _)| watch.keys.contains(key)) {
-                let previous = plain.at(revision - 1).remove(key);
+                let previous = model.at(revision - 1).remove(key);
                 let previous = previous.filter(|_| watch.previous);
                 let change = match (item.clone(), key.clone()) {
                     (Some(item), _) if watch.puts => Change::Put(item),
@@ -113,7 +114,7 @@ fn command() -> impl Strategy<Value = Command> {
         10 => puts.prop_shuffle().prop_map(transaction),
         6 => keys().prop_map(move |keys| transaction(vec![delete(keys)])),
         3 => (0..30u64).prop_map(|revision| Command::Compact { revision }),
-        1 => crate::plain::command(),
+        1 => crate::generators::command(),
     ]
 }
 
@@ -140,8 +141,8 @@ proptest! {
         ),
         limit in 0..300usize,
     ) {
-        let (log, plain) = run(&program);
-        let readers = (0..).zip(watches).map(|(id, watch)| Reader::new(id, watch, &plain));
+        let (log, model) = run(&program);
+        let readers = (0..).zip(watches).map(|(id, watch)| Reader::new(id, watch, &model));
         let mut readers: Vec<Reader> = readers.collect();
         let (mut leader, mut replica) = (Store::new(), Store::new());
         let mut watchers = Watchers::default();

@@ -1,0 +1,182 @@
+//! Properties of the store under random commands.
+
+use proptest::prelude::*;
+use raftwerk_kv::{Change, Command, KeyValue, Keys, Payload, Range, Request, Store, StoreError};
+
+use crate::Log;
+use crate::generators::{basic_command, detail, program, range, steps};
+use crate::model::{run, run_steps};
+
+/// Replays a log on a replica that restarts from a snapshot after `cut` entries.
+fn assert_snapshot_changes_nothing(log: &Log, cut: usize) {
+    let mut replica = Store::new();
+    for (at, entry) in log.entries.iter().enumerate() {
+        if at == cut {
+            let copy = Store::decode(&replica.encode()).expect("a valid snapshot");
+            assert_eq!(&copy, &replica);
+            replica = copy;
+        }
+        let index = at as u64 + 1;
+        replica.apply(index, 10 * index, entry);
+    }
+    assert_eq!(&replica, &log.store);
+    assert_eq!(replica.encode(), log.store.encode());
+    assert_eq!(replica.digest(), log.store.digest());
+    assert_eq!(replica.state_digest(), log.store.state_digest());
+}
+
+proptest! {
+    #[test]
+    fn answers_and_state_are_those_of_the_model(steps in steps(), limit in 0..7usize) {
+        let (Log { store, .. }, model) = run_steps(&steps);
+        prop_assert_eq!(store.revision(), model.revision());
+        prop_assert_eq!(store.keys(), model.now().len());
+        for prefix in ["", "a", "b", "ba", "x"].map(str::as_bytes) {
+            let all: Vec<_> =
+                model.now().into_values().filter(|item| item.key.starts_with(prefix)).collect();
+            for after in [None, Some("a"), Some("ab"), Some("bb"), Some("z")] {
+                let after = after.map(str::as_bytes);
+                let due: Vec<_> = all.iter().filter(|item| Some(&item.key[..]) > after).collect();
+                let page = store.range(prefix, after, limit);
+                prop_assert!(page.items.iter().eq(due.iter().copied().take(limit)));
+                prop_assert_eq!(page.more, due.len() > limit);
+            }
+        }
+        let changes = store.changes_after(0, usize::MAX).unwrap().items;
+        let reported = changes.iter().map(|change| match change {
+            Change::Put(item) => (item.key.clone(), Some(item.clone())),
+            Change::Deleted { key, .. } => (key.clone(), None),
+        });
+        prop_assert!(reported.eq(model.changes.concat()));
+        let open: Vec<u64> = store.sessions().map(|session| session.id).collect();
+        prop_assert!(open.iter().eq(model.sessions.keys()));
+    }
+
+    #[test]
+    fn a_replica_from_a_snapshot_is_identical(steps in steps(), cut in 0..80usize) {
+        assert_snapshot_changes_nothing(&run_steps(&steps).0, cut);
+    }
+
+    #[test]
+    fn a_clone_keeps_its_moment(steps in steps(), more in steps()) {
+        let mut log = run_steps(&steps).0;
+        let (kept, bytes) = (log.store.clone(), log.store.encode());
+        for step in &more {
+            log.submit(step.command.clone());
+        }
+        prop_assert_eq!(kept.encode(), bytes);
+        prop_assert_eq!(kept == log.store, more.is_empty());
+    }
+
+    #[test]
+    fn a_retry_hears_the_identical_answer(steps in steps(), command in basic_command()) {
+        let mut log = run_steps(&steps).0;
+        let session = log.open();
+        let request = Request::tagged(session, 1, command);
+        let answer = log.submit(request.clone());
+        prop_assume!(request.command != Command::CloseSession { session });
+        let before = (log.store.revision(), log.store.range(b"", None, 99));
+        for _ in 0..3 {
+            prop_assert_eq!(log.submit(request.clone()), answer.clone());
+        }
+        prop_assert_eq!((log.store.revision(), log.store.range(b"", None, 99)), before);
+    }
+
+    #[test]
+    fn any_difference_in_the_past_shows_in_the_digest(
+        steps in steps(),
+        at in any::<prop::sample::Index>(),
+        other in basic_command(),
+    ) {
+        prop_assume!(!steps.is_empty());
+        let log = run_steps(&steps).0;
+        let mut entries = log.entries.clone();
+        let at = at.index(entries.len());
+        let other = Request::from(other).encode();
+        let same = entries[at] == other;
+        entries[at] = other;
+        let mut changed = Log::default();
+        for entry in entries {
+            changed.append(entry);
+        }
+        prop_assert_eq!(changed.store.digest() == log.store.digest(), same);
+    }
+
+    #[test]
+    fn the_past_and_the_present_are_those_of_the_model(
+        program in program(30),
+        reads in prop::collection::vec(range(), 20),
+        limit in 0..7usize,
+    ) {
+        let (Log { store, .. }, model) = run(&program);
+        prop_assert_eq!(store.revision(), model.revision());
+        prop_assert_eq!(store.oldest_revision(), model.compacted);
+        for range in &reads {
+            prop_assert_eq!(store.read(range), model.read(range), "{:?}", range);
+        }
+        for after in 0..model.revision() + 2 {
+            let Ok(found) = store.changes_after(after, limit) else {
+                prop_assert!(after + 1 < model.compacted);
+                continue;
+            };
+            prop_assert!(after + 1 >= model.compacted);
+            let reported: Vec<(u64, Payload, Option<KeyValue>)> = found.items.iter().map(|change| {
+                let item = match change {
+                    Change::Put(item) => Some(item.clone()),
+                    Change::Deleted { .. } => None,
+                };
+                (change.revision(), change.key().clone(), item)
+            }).collect();
+            let right = (2..).zip(&model.changes).filter(|(revision, _)| *revision > after);
+            let right: Vec<(u64, Payload, Option<KeyValue>)> = right
+                .flat_map(|(revision, all)| {
+                    all.iter().map(move |(key, item)| (revision, key.clone(), item.clone()))
+                })
+                .collect();
+            prop_assert!(right.starts_with(&reported));
+            let next = right.get(reported.len()).map(|next| next.0);
+            prop_assert_eq!(found.more, next.is_some());
+            // A revision is not divided, and there is at least one.
+            prop_assert_ne!(next, reported.last().map(|last| last.0).or(Some(0)));
+            prop_assert!(reported.len() <= limit || reported[0].0 == reported[reported.len() - 1].0);
+        }
+        let leases: Vec<(i64, u64)> = store.leases().map(|one| (one.id, one.seconds)).collect();
+        prop_assert!(leases.iter().copied().eq(model.leases.clone()));
+        for (lease, _) in leases {
+            let held = model.now().into_values().filter(|item| item.lease == lease);
+            prop_assert!(store.keys_of_lease(lease).cloned().eq(held.map(|item| item.key)));
+        }
+    }
+
+    #[test]
+    fn a_replica_from_an_mvcc_snapshot_is_identical(program in program(30), cut in 0..31usize) {
+        assert_snapshot_changes_nothing(&run(&program).0, cut);
+    }
+
+    /// A cluster of older members is upgraded: nothing changes but the past that is known.
+    #[test]
+    fn versions_are_kept_from_the_first_newer_request_on(
+        steps in steps(),
+        command in basic_command(),
+        detail in detail(),
+    ) {
+        let old = run_steps(&steps).0;
+        let mut new = Log { store: old.store.clone(), entries: Vec::new() };
+        let revision = old.store.revision();
+        let past = Range { revision: revision - 1, ..Range::of(Keys::all()) };
+        if revision > 1 {
+            prop_assert_eq!(new.store.read(&past), Err(StoreError::Compacted { revision }));
+        }
+        let entry = Request::from(command).encode_with(detail);
+        let raised = Request::raised(&entry, 4).unwrap();
+        prop_assert_eq!(Request::raised(&raised, 4), None);
+        let mut old = old;
+        prop_assert_eq!(new.append(raised), old.append(entry));
+        prop_assert!(new.store.keeps_versions() && !old.store.keeps_versions());
+        prop_assert_eq!(new.store.range(b"", None, 99), old.store.range(b"", None, 99));
+        prop_assert!(new.store.sessions().eq(old.store.sessions()));
+        let then = Range { revision, ..Range::of(Keys::all()) };
+        prop_assert!(new.store.read(&then).is_ok());
+        prop_assert_eq!(Store::decode(&new.store.encode()), Ok(new.store));
+    }
+}
