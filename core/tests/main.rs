@@ -12,7 +12,6 @@ mod offers;
 mod paper;
 mod properties;
 mod sabotage;
-mod snapshot_storm;
 mod snapshots;
 mod suspect;
 mod timers;

@@ -7,6 +7,7 @@
 mod actions;
 mod churn;
 mod quorum;
+mod snapshots;
 mod world;
 
 use crate::kit::*;

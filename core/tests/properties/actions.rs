@@ -20,6 +20,8 @@ pub enum Stimulus {
     Disk,
     /// Its state machine has applied what was handed out.
     Apply,
+    /// Evicts applied entries from memory, unless a snapshot is being written.
+    Evict,
     Link(u64, bool),
     /// Leadership goes to a node, or to the best.
     Transfer(Option<u64>),
@@ -53,6 +55,11 @@ pub enum Action {
     Rot(u64, usize),
     /// Its next write fails, if a majority is left without it.
     FailDisk(u64),
+    /// Finishes the node's snapshot, or starts one that the core requested. With `true`, it starts one only
+    /// if a peer needs it.
+    Snapshot(u64, bool),
+    /// Ends any snapshot transfer, with success or failure.
+    EndStream(usize, bool),
 }
 
 /// How the cluster is made.
@@ -72,6 +79,18 @@ pub struct Setup {
     pub joiners: u64,
     /// Overrides the default limit.
     pub catch_up_rounds: Option<u64>,
+    pub snapshots: Option<Snapshots>,
+}
+
+/// The configuration of a cluster that takes snapshots.
+#[derive(Clone, Copy, Debug)]
+pub struct Snapshots {
+    /// Entries between two snapshots.
+    pub interval: u64,
+    pub retained_entries: u64,
+    pub writes_in_flight: usize,
+    /// Varies the election timeouts.
+    pub seed: u64,
 }
 
 pub fn setup() -> impl Strategy<Value = Setup> {
@@ -87,6 +106,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         tight: on[5],
         changes: on[6],
         catch_up_rounds: None,
+        snapshots: None,
         joiners: if on[6] { joiners.min(5 - size) } else { 0 },
     })
 }

@@ -23,6 +23,7 @@ pub fn setup() -> impl Strategy<Value = Setup> {
         changes: true,
         joiners: NODES - size,
         catch_up_rounds: Some(3),
+        snapshots: None,
     })
 }
 

@@ -14,9 +14,13 @@ pub struct World {
     commands: BTreeSet<Ticket>,
     /// What every state machine has in common.
     agreed: Vec<Entry>,
+    /// How many applied entries of each node were compared with `agreed` since it started.
+    compared: BTreeMap<u64, usize>,
     /// For each agreed entry, a term by which it was committed.
     committed_by: Vec<Term>,
     leaders: BTreeMap<Term, u64>,
+    /// The snapshot that each node is writing. A crash discards it.
+    unfinished_snapshots: BTreeMap<u64, (SnapshotMeta, Vec<Entry>)>,
 }
 
 impl World {
@@ -32,6 +36,15 @@ impl World {
             config.switches.stickiness = setup.stickiness;
             if let Some(rounds) = setup.catch_up_rounds {
                 config.limits.catch_up_rounds = rounds;
+            }
+            if let Some(snapshots) = setup.snapshots {
+                config.switches.snapshots = true;
+                config.limits.retained_entries = snapshots.retained_entries;
+                config.limits.snapshot_entries = snapshots.interval;
+                // Limits the log that is retained for a peer during a snapshot transfer.
+                config.limits.snapshot_bytes = 40 * snapshots.interval;
+                config.limits.writes_in_flight = snapshots.writes_in_flight;
+                config.seed ^= snapshots.seed;
             }
             if setup.tight {
                 config.limits.append_bytes = 100;
@@ -50,8 +63,10 @@ impl World {
             tickets: 0,
             commands: BTreeSet::new(),
             agreed: Vec::new(),
+            compared: BTreeMap::new(),
             committed_by: Vec::new(),
             leaders: BTreeMap::new(),
+            unfinished_snapshots: BTreeMap::new(),
         }
     }
 
@@ -115,9 +130,19 @@ impl World {
                 self.cluster.cut.insert((node(*from), node(*to)));
             }
             Action::Heal => self.cluster.cut.clear(),
-            Action::Restart(id) => self.cluster.restart(node(*id)),
+            Action::Restart(id) => {
+                self.forget(node(*id));
+                self.cluster.restart(node(*id));
+            }
             Action::FailDisk(id) => self.fail_disk(node(*id)),
             Action::Rot(id, from) => self.rot(node(*id), *from),
+            Action::Snapshot(id, postpones) => self.snapshot(node(*id), *postpones),
+            Action::EndStream(pick, arrives) => {
+                if let Some(at) = pick.checked_rem(self.cluster.streams.len()) {
+                    self.cluster.streams.swap(0, at);
+                    self.cluster.end_stream(*arrives);
+                }
+            }
         }
         self.check();
     }
@@ -137,6 +162,9 @@ impl World {
             Stimulus::Apply => {
                 let handed_out = self.cluster.node(id).applied.len() as u64;
                 Some(Input::Applied(Index(handed_out)))
+            }
+            Stimulus::Evict => {
+                (!self.unfinished_snapshots.contains_key(&id)).then_some(Input::Evict)
             }
             Stimulus::Link(peer, up) => Some(Input::Link(NodeId(peer), up)),
             Stimulus::Transfer(to) => Some(Input::Transfer(self.ticket(), to.map(NodeId))),
@@ -213,14 +241,44 @@ impl World {
         if let Some(from) = from.checked_rem(entries)
             && self.is_spare(id)
         {
+            self.forget(id);
             self.cluster.rot(id, from as u64 + 1);
+        }
+    }
+
+    /// Drops the state that a restart loses.
+    fn forget(&mut self, id: u64) {
+        self.compared.remove(&id);
+        self.unfinished_snapshots.remove(&id);
+    }
+
+    fn snapshot(&mut self, id: u64, postpones: bool) {
+        let node = self.cluster.nodes.get_mut(&id).expect("known node");
+        if let Some((meta, state)) = self.unfinished_snapshots.remove(&id) {
+            node.files.insert(meta.last, (meta.clone(), state));
+            let newest = node.disk.snapshot.as_ref().map(|meta| meta.last.index);
+            if newest < Some(meta.last.index) {
+                node.disk.snapshot = Some(meta.clone());
+            }
+            self.cluster.feed(id, [Input::Snapshotted(meta)]);
+            return;
+        }
+        let view = node.raft.view();
+        let starts =
+            view.needs_snapshot() || (!postpones && !std::mem::take(&mut node.asked).is_empty());
+        // There is no metadata while a received snapshot is being installed.
+        if starts && let Some(mut meta) = node.raft.snapshot_meta(view.applied()) {
+            let state = node.applied[..view.applied().0 as usize].to_vec();
+            (meta.bytes, meta.hash) = (state.len() as u64, hash(&state));
+            self.unfinished_snapshots.insert(id, (meta, state));
         }
     }
 
     /// Election safety, leader completeness, state machine safety and legal membership steps.
     pub fn check(&mut self) {
         for (id, node) in &self.cluster.nodes {
-            for (at, entry) in node.applied.iter().enumerate() {
+            let compared = self.compared.insert(*id, node.applied.len()).unwrap_or(0);
+            for (at, entry) in node.applied.iter().enumerate().skip(compared) {
                 if at == self.agreed.len() {
                     step_is_legal(&self.agreed, entry);
                     self.agreed.push(entry.clone());
@@ -238,6 +296,7 @@ impl World {
             assert_eq!(leader, *id, "two leaders in term {}", view.term());
             // A deposed leader may lack entries that were committed in later terms.
             let committed = self.agreed.iter().zip(&self.committed_by);
+            let committed = committed.skip(view.base().index.0.saturating_sub(1) as usize);
             for (entry, _) in committed.filter(|(_, term)| **term <= view.term()) {
                 let mine = view.term_at(entry.id.index);
                 assert_eq!(
@@ -265,6 +324,11 @@ impl World {
         let longest = 2 * limits * config(1).timing.election_max.0;
         for _ in 0..longest.max(5_000_000).div_ceil(100_000) {
             self.cluster.run(Span::millis(100));
+            for id in self.cluster.leaders() {
+                if self.cluster.view(id).needs_snapshot() {
+                    self.cluster.snapshot(id);
+                }
+            }
             self.check();
         }
     }
@@ -288,7 +352,7 @@ impl World {
         for (id, node) in &self.cluster.nodes {
             assert!(node.open.is_empty(), "S{id} owes {:?}", node.open);
             if node.fenced.is_none() && members.contains(NodeId(*id)) {
-                assert_eq!(node.applied.len(), self.agreed.len(), "S{id} has it all");
+                assert_eq!(node.applied, self.agreed, "S{id} has it all");
             }
             for (ticket, outcome) in &node.settled {
                 self.check_outcome(*ticket, *outcome);
@@ -307,7 +371,9 @@ impl World {
             );
             return;
         };
-        match &self.agreed[at.index.0 as usize - 1].body {
+        let entry = &self.agreed[at.index.0 as usize - 1];
+        assert_eq!(entry.id, at, "{ticket}");
+        match &entry.body {
             EntryBody::Command(bytes) => {
                 assert!(
                     is_command && bytes.starts_with(&ticket.0.to_be_bytes()),

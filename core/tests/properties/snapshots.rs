@@ -1,0 +1,107 @@
+//! Schedules in which snapshots are taken, streamed and installed with any delay, and nodes crash in between.
+//!
+//! That takes thousands of small steps, so the actions come from a seed instead of a proptest strategy.
+
+use super::World;
+use super::actions::{Action, Setup, Snapshots, Stimulus};
+use raftwerk_core::rng::Rng;
+use raftwerk_core::trace::Kind;
+use std::collections::BTreeMap;
+
+const SEEDS: u64 = 300;
+
+fn setup(rng: &mut Rng, evicts: bool) -> Setup {
+    Setup {
+        size: [1, 3, 3, 5][rng.below(4) as usize],
+        fast_disk: false,
+        fast_apply: false,
+        pre_vote: true,
+        check_quorum: true,
+        stickiness: true,
+        tight: false,
+        changes: true,
+        joiners: 0,
+        catch_up_rounds: None,
+        snapshots: Some(Snapshots {
+            interval: 2 + if evicts { 0 } else { rng.below(12) },
+            retained_entries: rng.below(4),
+            writes_in_flight: 1 + rng.below(3) as usize,
+            seed: rng.bits(),
+        }),
+    }
+}
+
+fn action(rng: &mut Rng, world: &World, node: u64, evicts: bool) -> Action {
+    let pick = rng.below(12) as usize;
+    match rng.below(1_000) {
+        0..520 => Action::Deliver(pick, rng.below(20) == 0),
+        520..540 => Action::Lose(pick),
+        540..740 => Action::Feed(node, vec![Stimulus::Disk]),
+        740..840 => Action::Feed(node, vec![Stimulus::Apply]),
+        840..870 => Action::Pass(rng.below(30)),
+        870..940 => Action::Lead(rng.below(2) == 0, vec![Stimulus::Propose(0)]),
+        940..970 => Action::Snapshot(node, evicts && rng.below(10) > 0),
+        970..990 => Action::EndStream(pick, rng.below(4) > 0),
+        990..993 => Action::Restart(node),
+        993..996 if rng.below(2) == 0 => Action::Isolate(Some(node)),
+        993..996 => Action::Cut(node, 1 + pick as u64),
+        996..998 => {
+            // Promotes or demotes the node. All nodes stay members.
+            let voters = world.cluster.members(node).voters;
+            let voters: u8 = voters.iter().map(|id| 1 << (id.0 - 1)).sum();
+            let change = Stimulus::Reconfigure(voters ^ (1 << (node - 1)), u8::MAX);
+            Action::Lead(rng.below(2) == 0, vec![change])
+        }
+        _ => Action::Heal,
+    }
+}
+
+fn counter(event: &Kind) -> Option<&'static str> {
+    Some(match event {
+        Kind::SnapshotTaken { .. } => "taken",
+        Kind::SnapshotSent { .. } => "sent",
+        Kind::InstallingSnapshot { .. } => "installing",
+        Kind::SnapshotInstalled { .. } => "installed",
+        Kind::SnapshotIgnored { .. } => "ignored",
+        Kind::SnapshotUnsent { .. } => "unsent",
+        Kind::Trimmed { .. } => "trimmed",
+        Kind::AppendedMembership { .. } => "membership changes",
+        _ => return None,
+    })
+}
+
+#[test]
+fn committed_state_survives_snapshots_and_crashes_in_any_order() {
+    let mut counts = BTreeMap::<&str, u64>::new();
+    let mut count = |name| *counts.entry(name).or_default() += 1;
+    for seed in 0..2 * SEEDS {
+        // A host that evicts entries postpones most snapshots, so its runs need more steps.
+        let (mut rng, evicts) = (Rng::new(seed), seed >= SEEDS);
+        let setup = setup(&mut rng, evicts);
+        let mut world = World::new(setup);
+        for _ in 0..if evicts { 8_000 } else { 4_000 } {
+            let node = 1 + rng.below(setup.size);
+            let action = action(&mut rng, &world, node, evicts);
+            world.act(&action);
+            if matches!(action, Action::Snapshot(..)) && world.cluster.view(node).needs_snapshot() {
+                count("needed by a peer");
+            }
+            if evicts {
+                world.act(&Action::Feed(node, vec![Stimulus::Evict]));
+            }
+            for node in world.cluster.nodes.values_mut() {
+                let events = node.events.drain(..);
+                events
+                    .filter_map(|it| counter(&it.kind))
+                    .for_each(&mut count);
+            }
+        }
+        world.heal();
+        world.check_end();
+        for node in world.cluster.nodes.values() {
+            assert_eq!(node.fenced, None, "seed {seed}");
+        }
+    }
+    println!("{counts:?}");
+    assert!(counts.len() == 9 && counts.values().all(|count| *count > 50));
+}
