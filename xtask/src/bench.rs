@@ -12,7 +12,6 @@ mod server;
 mod size;
 mod tls;
 
-use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -23,7 +22,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use crate::chart::{Axis, Chart, Curve, Panel, grouped};
-use crate::page;
+use crate::page::{self, Table};
 use crate::workspace::{Workspace, command_line};
 
 /// Busy cores above which other programs take part of what is measured.
@@ -334,13 +333,14 @@ fn empty(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
 fn table(result: &Value) -> Result<String> {
     let core = &result["core"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let mut out = format!(
-        " The best of {} interleaved rounds. Each cell lists `raftwerk`, `raft` and \
-         `openraft`.\n\n\
-         | bytes | batch size | relative time | ns/entry | allocations/entry | messages/entry |\n\
-         |---:|---:|---:|---:|---:|---:|\n",
-        core["rounds"],
-    );
+    let headings = [
+        "batch size",
+        "relative time",
+        "ns/entry",
+        "allocations/entry",
+        "messages/entry",
+    ];
+    let mut table = Table::new("bytes", &headings);
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
         let ours = number(&contestants[0]["per_second"])?;
@@ -348,31 +348,29 @@ fn table(result: &Value) -> Result<String> {
             let values = contestants.iter().map(|one| number(&one[field]).map(show));
             anyhow::Ok(values.collect::<Result<Vec<_>>>()?.join(" / "))
         };
-        writeln!(
-            out,
-            "| {} | {} | {} | {} | {} | {} |",
-            cell["payload"],
-            cell["per_drain"],
+        let cells = [
+            cell["per_drain"].to_string(),
             column("per_second", &|speed| format!("{:.2}", ours / speed))?,
             column("nanoseconds", &|time| grouped(time as u64))?,
             column("allocations", &|count| format!("{count:.2}"))?,
             column("messages", &|count| format!("{count:.2}"))?,
-        )?;
+        ];
+        table.row(&cell["payload"], &cells);
     }
     let versions = list(&core["contestants"])?.iter();
     let versions = versions.map(|one| format!("{} {}", text(&one["name"]), text(&one["version"])));
     let simulator = &result["simulator"];
-    write!(
-        out,
-        "\nVersions: {}.\n\nSimulator, all checks on, one thread: {} steps per second \
+    Ok(format!(
+        " The best of {} interleaved rounds. Each cell lists `raftwerk`, `raft` and `openraft`.\n\n\
+         {table}\nVersions: {}.\n\nSimulator, all checks on, one thread: {} steps per second \
          ({} steps of {} seeds, {} violations).",
+        core["rounds"],
         versions.collect::<Vec<_>>().join(", "),
         grouped(number(&simulator["steps_per_second_per_thread"])? as u64),
         grouped(number(&simulator["steps"])? as u64),
         simulator["seeds"],
         simulator["violations"],
-    )?;
-    Ok(out)
+    ))
 }
 
 /// The value as a list.

@@ -1,5 +1,6 @@
 //! Pages that are partly generated: a command owns the text between two marks.
 
+use std::fmt::{self, Display};
 use std::fs;
 use std::path::Path;
 
@@ -32,9 +33,40 @@ fn filled(page: &str, text: &str) -> Option<String> {
     ))
 }
 
+/// A Markdown table with a label in its first column, and right-aligned numbers in the others.
+pub struct Table(String);
+
+impl Table {
+    pub fn new(label: impl Display, headings: &[impl Display]) -> Table {
+        let mut table = Table(String::new());
+        table.row(label, headings);
+        table.0 += &format!("|---{}|\n", "|---:".repeat(headings.len()));
+        table
+    }
+
+    pub fn row(&mut self, label: impl Display, cells: &[impl Display]) {
+        let cells = cells.iter().map(|cell| format!(" {cell} |"));
+        self.0 += &format!("| {label} |{}\n", String::from_iter(cells));
+    }
+}
+
+impl Display for Table {
+    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        out.write_str(&self.0)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_aligns_its_numbers() {
+        let mut table = Table::new("load", &["p50", "p99"]);
+        table.row("put", &[1, 20]);
+        let expected = "| load | p50 | p99 |\n|---|---:|---:|\n| put | 1 | 20 |\n";
+        assert_eq!(table.to_string(), expected);
+    }
 
     #[test]
     fn only_what_is_between_the_marks_changes() {

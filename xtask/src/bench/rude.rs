@@ -2,8 +2,6 @@
 //!
 //! Each row has a new cluster of each system. The clients are in `bench/clients/src/rude.rs`.
 
-use std::fmt::Write;
-
 use anyhow::Result;
 use serde_json::{Value, json};
 
@@ -11,6 +9,7 @@ use super::clients::{Clients, drive};
 use super::cluster::{Servers, System};
 use super::{Run, number};
 use crate::chart::grouped;
+use crate::page::Table;
 
 /// The habits of all rude clients.
 pub const ALL: &str = "lists,slow,vanished,bursts,deletions,watchers,passwords";
@@ -42,30 +41,19 @@ const COLUMNS: [(&str, &str); 7] = [
 pub fn run(run: &Run) -> Result<()> {
     let (clients, servers) = (Clients::build(run)?, Servers::new(run)?);
     let (etcd, seconds) = (servers.etcd_version()?, if run.quick { 2 } else { 8 });
-    let mut text = format!(
-        " Each cell lists Raftwerk and etcd {etcd}.\n\n| abusive workload | {} |\n|---{}|\n",
-        COLUMNS.map(|(heading, _)| heading).join(" | "),
-        "|---:".repeat(COLUMNS.len())
-    );
+    let mut table = Table::new("abusive workload", &COLUMNS.map(|(heading, _)| heading));
     let mut rows = Vec::new();
     for (name, habits) in ROWS {
         let measure = |system| measure(&servers, &clients, system, habits, seconds);
         let (ours, theirs) = (measure(System::Raftwerk)?, measure(System::Etcd)?);
-        write!(text, "| {name} |")?;
-        for (_, place) in COLUMNS {
-            write!(
-                text,
-                " {} / {} |",
-                cell(&ours, place)?,
-                cell(&theirs, place)?
-            )?;
-        }
-        text.push('\n');
+        let cells = COLUMNS.map(|(_, at)| Ok([cell(&ours, at)?, cell(&theirs, at)?].join(" / ")));
+        table.row(name, &Result::<Vec<_>>::from_iter(cells)?);
         let row = json!({"rude": name, "raftwerk": ours, "etcd": theirs});
         eprintln!("{row}");
         rows.push(row);
     }
     let result = json!({"etcd": etcd, "rows": rows});
+    let text = format!(" Each cell lists Raftwerk and etcd {etcd}.\n\n{table}");
     run.publish("## Overload", &text, result)
 }
 

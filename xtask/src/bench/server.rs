@@ -88,9 +88,9 @@ pub fn run(run: &Run) -> Result<()> {
     let (etcd, results) = (comparison.servers.etcd_version()?, comparison.results);
     if run.baseline.is_some() {
         // The benchmarks page describes a single commit, so this comparison is only printed.
-        eprintln!("\n{}", tables::write(&results, System::Baseline)?);
+        eprintln!("\n{}", tables::write(&results, System::Baseline));
     }
-    let tables = tables::write(&results, System::Etcd)?;
+    let tables = tables::write(&results, System::Etcd);
     let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}");
     let result = json!({"etcd": etcd, "results": results});
     run.publish("## Throughput and latency", &text, result)

@@ -2,7 +2,6 @@
 
 mod nodes;
 
-use std::fmt::Write as _;
 use std::iter::zip;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -13,6 +12,7 @@ use serde_json::json;
 use super::clients::{Clients, drive};
 use super::{Run, rude};
 use crate::chart::grouped;
+use crate::page::Table;
 use nodes::{Node, Nodes, Order, PATIENCE};
 
 /// Time between two looks at a node.
@@ -33,12 +33,15 @@ pub fn run(run: &Run) -> Result<()> {
     let clients = Clients::build(run)?;
     let small = measure(run, &clients, 100_000)?;
     let large = measure(run, &clients, if run.quick { 200_000 } else { 10_000_000 })?;
-    let (mut text, mut rows) = (String::from("\n\n"), json!({}));
-    for (at, ((name, small), (_, large))) in small.into_iter().zip(large).enumerate() {
-        writeln!(text, "| {name} | {small} | {large} |")?;
-        text.push_str(if at == 0 { "|---|---:|---:|\n" } else { "" });
+    let mut table = Table::new(small[0].0, &[&small[0].1, &large[0].1]);
+    let mut rows = json!({});
+    for (at, ((name, small), (_, large))) in zip(small, large).enumerate() {
         rows[name] = json!([small, large]);
+        if at > 0 {
+            table.row(name, &[small, large]);
+        }
     }
+    let text = format!("\n\n{table}");
     run.publish("## Large stores", &text, json!({ "rows": rows }))
 }
 

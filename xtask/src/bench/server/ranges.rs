@@ -3,6 +3,7 @@
 use super::{bench, measure};
 use crate::bench::cluster::{Cluster, Servers, System, request};
 use crate::bench::{Run, number};
+use crate::page::Table;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::thread::sleep;
@@ -20,11 +21,7 @@ const COLUMNS: [&str; 7] = [
 
 pub fn run(run: &Run) -> Result<()> {
     let servers = Servers::new(run)?;
-    let mut text = format!(
-        "\n\n| {} |\n{}|\n",
-        COLUMNS.join(" | "),
-        "|---:".repeat(COLUMNS.len())
-    );
+    let mut table = Table::new(COLUMNS[0], &COLUMNS[1..]);
     let mut rows = Vec::new();
     for nodes in [3, 5] {
         for ranges in if run.quick {
@@ -33,13 +30,13 @@ pub fn run(run: &Run) -> Result<()> {
             &[0, 1, 4, 16, 64]
         } {
             let row = row(&servers, nodes, *ranges)?;
-            text += &format!("| {} |\n", row.map(|cell| format!("{cell:.0}")).join(" | "));
+            table.row(nodes, &row.map(|cell| format!("{cell:.0}"))[1..]);
             rows.push(row);
         }
     }
     run.publish(
         "## Sharding",
-        &text,
+        &format!("\n\n{table}"),
         json!({"columns": COLUMNS, "rows": rows}),
     )
 }

@@ -1,12 +1,10 @@
 //! The results of the server as Markdown: first as ratios to another system, then as they were measured.
 
-use std::fmt::Write;
 use std::iter::zip;
-
-use anyhow::Result;
 
 use super::{LOADS, Load, Results, SECURE_LOADS, System};
 use crate::chart::grouped;
+use crate::page::Table;
 
 /// The heading of each column, and its field.
 const COLUMNS: [(&str, &str); 6] = [
@@ -18,10 +16,7 @@ const COLUMNS: [(&str, &str); 6] = [
     ("syncs", "syncs"),
 ];
 
-/// The first columns are also given as ratios.
-const RATIOS: usize = 3;
-
-pub fn write(results: &Results, other: System) -> Result<String> {
+pub fn write(results: &Results, other: System) -> String {
     let name = format!("{other:?}").to_lowercase();
     let loads = LOADS
         .map(|(load, _)| load)
@@ -36,26 +31,17 @@ pub fn write(results: &Results, other: System) -> Result<String> {
         let medians = rounds(results, other, load, field).map(median);
         medians.map(rounded).join(" / ")
     };
-    let mut out = format!("| ratio to {name} | rate | p99 | server CPU |\n|---|---:|---:|---:|\n");
-    for load in loads.clone() {
-        let cells = COLUMNS[..RATIOS]
-            .iter()
-            .map(|(_, field)| ratio(load, field));
-        writeln!(out, "| {load} | {} |", Vec::from_iter(cells).join(" | "))?;
-    }
-    let headings = COLUMNS.map(|(heading, _)| heading).join(" | ");
-    let rule = "|---:".repeat(COLUMNS.len());
-    writeln!(out, "\n| Raftwerk / {name} | {headings} |\n|---{rule}|")?;
-    for load in loads.clone() {
-        let cells = COLUMNS.map(|(_, field)| both(load, field));
-        writeln!(out, "| {load} | {} |", cells.join(" | "))?;
+    let (ratio_heading, both_heading) = (format!("ratio to {name}"), format!("Raftwerk / {name}"));
+    let mut ratios = Table::new(&ratio_heading, &["rate", "p99", "server CPU"]);
+    let mut medians = Table::new(&both_heading, &COLUMNS.map(|(heading, _)| heading));
+    for load in loads {
+        let fields = ["per_second", "p99_ms", "server_us"];
+        ratios.row(load, &fields.map(|field| ratio(load, field)));
+        medians.row(load, &COLUMNS.map(|(_, field)| both(load, field)));
     }
     let keys = rounded(median(values(results, "Raftwerk filled", "answered")));
     let memory = format!("resident memory of a node with {keys} keys, MiB");
-    writeln!(
-        out,
-        "\n| measurement | Raftwerk / {name} | ratio to {name} |\n|---|---:|---:|"
-    )?;
+    let mut others = Table::new("measurement", &[both_heading, ratio_heading]);
     for (what, load, field) in [
         (
             "Kubernetes: p99 from an update to its event, ms",
@@ -74,14 +60,9 @@ pub fn write(results: &Results, other: System) -> Result<String> {
             "without_files",
         ),
     ] {
-        writeln!(
-            out,
-            "| {what} | {} | {} |",
-            both(load, field),
-            ratio(load, field)
-        )?;
+        others.row(what, &[both(load, field), ratio(load, field)]);
     }
-    Ok(out)
+    format!("{ratios}\n{medians}\n{others}")
 }
 
 /// A field in each round, of Raftwerk and of the other system.
