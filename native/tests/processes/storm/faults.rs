@@ -42,7 +42,7 @@ const ROUND: [(Fault, bool); 13] = [
     (Fault::Replace, true),
 ];
 
-pub fn shuffle<T>(items: &mut [T], random: &mut Rng) {
+fn shuffle<T>(items: &mut [T], random: &mut Rng) {
     for last in 1..items.len() {
         items.swap(last, random.below(last as u64 + 1) as usize);
     }

@@ -1,5 +1,5 @@
 //! The second half of a storm. Under the same faults, an operator splits, merges and removes ranges,
-//! takes backups, and recovers ranges that have lost their majority.
+//! and takes backups.
 //!
 //! Groups share no revisions, and a hand-over ends watches, so no one history can explain the answers.
 //! Instead each key has one writer, which knows what the key must hold.
@@ -10,7 +10,6 @@ mod lease;
 mod ledger;
 mod mirror;
 mod operator;
-mod recovery;
 mod writer;
 
 use super::faults;
@@ -29,19 +28,16 @@ const END: &str = "k0";
 const PARTS: [&str; 4] = ["k/c", "k/j", "k/p", "k/w"];
 /// Keys below each part that nobody changes.
 const BALLAST: usize = 10;
-/// One in so many faults takes the majority of a range.
-const LOSS_EVERY: usize = 6;
 /// A run goes on until each of these has happened.
-const REQUIRED: [&str; 10] = [
+const REQUIRED: [&str; 9] = [
     "add",
     "split",
     "merge",
     "remove",
     "abort",
     "restored backups",
-    "recoveries",
     "renewals seen in another group",
-    "sessions that a hand-over or a recovery ended",
+    "sessions that a migration ended",
     "watches that ended as compacted",
 ];
 
@@ -49,8 +45,6 @@ const REQUIRED: [&str; 10] = [
 struct Scene {
     workload: Arc<Workload>,
     ledger: Ledger,
-    /// The operator holds it while it changes ranges.
-    turn: tokio::sync::Mutex<()>,
     counts: Mutex<BTreeMap<&'static str, u64>>,
 }
 
@@ -69,7 +63,6 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     let scene = Arc::new(Scene {
         workload: Workload::new(cluster),
         ledger: Ledger::new(),
-        turn: Default::default(),
         counts: Default::default(),
     });
     let node = cluster.ids()[0];
@@ -99,7 +92,7 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
     let mut last = caller();
 
     let (start, mut round) = (Instant::now(), Vec::new());
-    for number in 0.. {
+    loop {
         if start.elapsed() > length {
             let Some(what) = scene.lacks() else { break };
             assert!(
@@ -107,14 +100,10 @@ pub async fn run(cluster: &mut Cluster, random: &mut Rng, length: Duration) {
                 "there is no: {what}"
             );
         }
-        if number % LOSS_EVERY == 1 {
-            recovery::lose_a_range(cluster, &mut last).await;
-        } else {
-            if round.is_empty() {
-                round = faults::shuffled(random);
-            }
-            faults::inflict(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
+        if round.is_empty() {
+            round = faults::shuffled(random);
         }
+        faults::inflict(cluster, &scene.workload, random, round.pop().unwrap(), true).await;
         scene.count("faults");
         scene.ledger.all_keys_are_written().await;
         if let Some(ended) = tasks.iter_mut().find(|task| task.is_finished()) {

@@ -66,7 +66,8 @@ fn assert_one_moment(chain: &Chain, saved: &Saved, before: u64) {
     let values = Vec::from_iter(values);
     let done = values.iter().copied().fold(before, u64::max);
     for (index, value) in values.iter().enumerate() {
-        let (fits, keys) = (chain.may_hold(index, *value, done), &chain.keys);
+        let keys = &chain.keys;
+        let fits = chain.index_of(*value) == index && value + keys.len() as u64 > done;
         assert!(fits, "a backup after {before} has {values:?} in {keys:?}");
     }
 }

@@ -27,12 +27,10 @@ pub async fn run(mut caller: Caller) {
         if !scene.workload.is_running() {
             return;
         }
-        let turn = scene.turn.lock().await;
         let new = format!("r{number}");
         if attempt(&mut caller, &map, change, &new).await == Some(true) {
             scene.count(change);
         }
-        drop(turn);
         random_delay(&mut caller.worker.random, 200).await;
     }
 }
@@ -67,7 +65,7 @@ fn gaps(map: &RangeMap) -> Vec<String> {
 }
 
 /// Asks for a hand-over from or to a range, and returns a moment later. The commands would be too slow for that.
-pub async fn begin(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
+async fn begin(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
     let mut changes = vec![
         json!({"do": "split", "name": name, "new": new}),
         json!({"do": "remove", "name": name}),

@@ -3,7 +3,6 @@
 
 use super::caller::{Caller, naming};
 use crate::common::{problem, random_delay};
-use crate::storm::client::number;
 use hyper::http::Method;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, Item, SessionOpened, WriteResult};
@@ -48,13 +47,7 @@ pub async fn run(mut caller: Caller, chain: usize) {
                 key.known = found;
                 break;
             }
-            if found != key.known {
-                let (now, known) = (number(&found.value), number(&key.known.value));
-                let is_excused = now < known && chain.may_hold(index, now, known);
-                assert!(is_excused, "{range} has {found:?} for {:?}", key.known);
-                scene.count("keys that a recovery set back");
-                key.known = found;
-            }
+            assert_eq!(found, key.known, "in {range}");
             was_sent = true;
             let answer = match chain.has_sessions {
                 true => key.put_in_session(&mut caller, &range, value).await,
@@ -142,7 +135,7 @@ impl Key {
             .await;
         self.session = None;
         let scene = &caller.scene;
-        scene.count("sessions that a hand-over or a recovery ended");
+        scene.count("sessions that a migration ended");
         None
     }
 }
