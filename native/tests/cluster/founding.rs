@@ -38,7 +38,7 @@ async fn does_not_campaign(cluster: &Cluster, id: u64) {
 }
 
 /// Waits until a node says why it takes no part.
-async fn until_out(cluster: &Cluster, id: u64, words: &str) {
+pub async fn until_out(cluster: &Cluster, id: u64, words: &str) {
     let read = || cluster.get(id, "x?read=stale");
     wait_until(read, |response| {
         response.status == 503 && problem(response).detail.contains(words)
@@ -47,7 +47,7 @@ async fn until_out(cluster: &Cluster, id: u64, words: &str) {
 }
 
 /// Every kind of request is refused for this reason, which names what to look at.
-async fn serves_nobody(cluster: &Cluster, id: u64, kind: &str, words: &str) {
+pub async fn serves_nobody(cluster: &Cluster, id: u64, kind: &str, words: &str) {
     let change = r#"{"do":"promote","id":2}"#;
     let requests = [
         (Method::GET, "/v1/kv/precious", ""),
@@ -258,21 +258,4 @@ async fn a_cluster_begins_when_all_first_members_have_met() {
     }
     cluster.leader().await;
     assert_eq!(cluster.get(1, "x").await.status, 404);
-}
-
-/// A node that was removed says that, not "try again shortly".
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_says_that_it_was_removed() {
-    let mut cluster = Cluster::started(3).await;
-    let leader = cluster.leader().await;
-    let removed = leader % 3 + 1;
-    let path = format!("/v1/cluster/members/{removed}");
-    let done = cluster.client(leader).delete(&path).await;
-    assert_eq!(done.status, 200);
-    for _ in 0..2 {
-        until_out(&cluster, removed, "was removed").await;
-        serves_nobody(&cluster, removed, "removed", "start a new node").await;
-        cluster.stop(removed).await;
-        cluster.start(removed);
-    }
 }

@@ -1,5 +1,6 @@
 //! Nodes that were removed: they stay away, say so, and are forgotten (thesis 4.2.2).
 
+use super::founding::{serves_nobody, until_out};
 use crate::common::{Cluster, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_server::options::ClusterInfo;
@@ -71,15 +72,20 @@ async fn a_removed_node_stays_away_for_good() {
     until(&cluster, 4, |status| names(status, 4)).await;
     // Unless node 1 leads, it may learn of node 4 later than node 4 itself.
     until(&cluster, 1, |_| addresses(&cluster, 1).contains_key(&4)).await;
-    change(&cluster, 1, r#"{"do":"remove","id":4}"#).await;
+    let remove = || cluster.client(1).delete("/v1/cluster/members/4");
+    wait_until(remove, |response| response.status == 200).await;
     let status = until(&cluster, 4, |status| status.removed).await;
     assert!(!names(&status, 4), "{status:?}");
     until_forgotten(&cluster).await;
+    until_out(&cluster, 4, "was removed").await;
+    serves_nobody(&cluster, 4, "removed", "start a new node").await;
 
     // Started as ever, it does not ask to be taken in.
     cluster.stop(4).await;
     cluster.start_with(joining(&cluster));
     assert!(cluster.status(4).await.removed, "from the start");
+    until_out(&cluster, 4, "was removed").await;
+    serves_nobody(&cluster, 4, "removed", "start a new node").await;
     assert_eq!(cluster.put(1, "x", b"1").await.status, 200);
     change(&cluster, 2, r#"{"do":"demote","id":3}"#).await;
     let status = cluster.status(1).await;

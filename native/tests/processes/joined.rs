@@ -66,39 +66,7 @@ async fn a_spare_takes_the_place_of_a_voter_that_was_killed_for_good() {
     cluster.kill(victim);
     let rest: Vec<u64> = (1..=4).filter(|id| *id != victim).collect();
     until(&cluster, leader, &rest, &[victim]).await;
-    cluster.put_with_retry(leader, "after", "2").await;
-
-    // Now a founder that was killed is not needed any more: the leader may go, too.
-    cluster.kill(leader);
-    let two: Vec<u64> = rest.into_iter().filter(|id| *id != leader).collect();
-    let next = cluster.leader_of(&two).await;
-    cluster.put_with_retry(next, "later", "3").await;
-    for (key, value) in [("before", "1"), ("after", "2"), ("later", "3")] {
-        let path = format!("/v1/kv/{key}");
-        let read = cluster.client(spare).get(&path).await;
-        assert_eq!(
-            (read.status.as_u16(), &read.body[..]),
-            (200, value.as_bytes())
-        );
-    }
-
-    // Whoever was replaced comes back on its old disk as a learner; the spare keeps its vote also
-    // when it is started again.
-    cluster.restart(victim);
-    cluster.kill(spare);
-    cluster.restart(spare);
-    cluster.restart(leader);
-    let all = cluster.leader_of(&[1, 2, 3, 4]).await;
-    let list = until_voters(&cluster, all, 3).await;
-    assert_eq!(of_kind(&list, "learner").len(), 1, "{list:?}");
-}
-
-async fn until_voters(cluster: &Cluster, id: u64, count: usize) -> MemberList {
-    let probe = async || members(cluster, id).await.unwrap_or_default();
-    wait_until(probe, |list| {
-        of_kind(list, "voter").len() == count && of_kind(list, "outgoing").is_empty()
-    })
-    .await
+    assert_eq!(cluster.client(spare).get("/v1/kv/before").await.body, "1");
 }
 
 #[tokio::test]

@@ -79,6 +79,11 @@ async fn a_change_that_cannot_succeed_is_refused_or_called_off() {
         200,
         "nobody runs there"
     );
+    for id in 1..=3 {
+        let list = until(&cluster, id, &[1, 2, 3], &[8]).await;
+        let member = list.members.iter().find(|member| member.id == 8).unwrap();
+        assert!(!member.connected && member.trouble.is_some(), "{member:?}");
+    }
     let promote = r#"{"do":"promote","id":8}"#;
     let reported = refused(&cluster, 2, promote).await;
     assert_eq!(reported.kind, "silent_member", "{reported:?}");

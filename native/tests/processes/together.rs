@@ -1,6 +1,6 @@
 //! Members learn where the others are, whatever each was told at its start.
 
-use super::joined::{TIMING, change, of_kind, until};
+use super::joined::{TIMING, change, until};
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::wait_for_unread;
 use rustix::process::Signal;
@@ -70,20 +70,5 @@ async fn all_that_move_at_once_find_together() {
     cluster.leader_of(&[1, 2, 3]).await;
     for (id, other) in [(1, 2), (1, 3), (2, 3), (3, 2)] {
         until_connected(&cluster, id, other).await;
-    }
-}
-
-/// A member without a connection is not called connected, by any node.
-#[tokio::test]
-async fn connected_is_said_of_connections_only() {
-    let cluster = Cluster::start(2, &TIMING);
-    cluster.leader_of(&[1, 2]).await;
-    let add = r#"{"do":"add","id":8,"url":"http://127.0.0.1:1"}"#;
-    assert_eq!(change(&cluster, 1, add).await.status, 200);
-    for id in [1, 2] {
-        let list = until(&cluster, id, &[1, 2], &[8]).await;
-        assert_eq!(of_kind(&list, "learner"), [8]);
-        let member = list.members.iter().find(|member| member.id == 8).unwrap();
-        assert!(!member.connected && member.trouble.is_some(), "{member:?}");
     }
 }

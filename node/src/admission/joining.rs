@@ -233,3 +233,25 @@ pub fn has_removed(status: &Status, id: u64) -> bool {
 pub fn is_committed(before: &Status, now: &Status) -> bool {
     (now.node, now.term) == (before.node, before.term) && now.commit >= before.last
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {
+        let search = Search {
+            record: Record::default(),
+            url: String::new(),
+            expect: Some(1),
+            cluster: None,
+        };
+        let decide = |survey: &Survey| search.decide(survey, ClusterId(1));
+        let mut survey = Survey::default();
+        assert!(matches!(decide(&survey), Decision::Plan(Some(_), _)));
+        survey.members.push(Status::default());
+        assert!(matches!(decide(&survey), Decision::Wait(why) if why.contains("no leader")));
+        survey.members[0].leader = Some(1);
+        assert!(matches!(decide(&survey), Decision::AskForId(members) if members == [0]));
+    }
+}

@@ -55,25 +55,6 @@ fn nodes_may_die_and_move_at_every_stage_of_founding() {
 }
 
 #[test]
-fn new_nodes_wait_for_a_cluster_that_has_no_leader() {
-    let Some(mut net) = Network::enter() else {
-        return;
-    };
-    net.list(1..=3);
-    (1..=3).for_each(|n| net.start(n, n, SAME));
-    net.united();
-    (2..=3).for_each(|n| net.kill(n));
-    wait_blocking("no leader", || {
-        status(1).filter(|status| status.leader.is_none())
-    });
-    net.list([1, 4, 5, 6]);
-    (4..=6).for_each(|n| net.start(n, n, SAME));
-    logged("waits for an id", 3);
-    (2..=3).for_each(|n| net.start(n, n, SAME));
-    net.united();
-}
-
-#[test]
 fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
     let Some(mut net) = Network::enter() else {
         return;

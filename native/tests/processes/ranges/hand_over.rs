@@ -1,9 +1,9 @@
 //! Ranges are split, merged and removed, with the keys that they have.
 
-use crate::common::{Cluster, Writers, problem, wait_blocking, wait_for};
+use crate::common::{Cluster, problem, wait_for};
 use axum::http::Method;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
-use raftwerk_wire::ranges::{Phase, RangesView};
+use raftwerk_wire::ranges::RangesView;
 use serde_json::json;
 
 impl Cluster {
@@ -14,49 +14,9 @@ impl Cluster {
     }
 }
 
-/// The writers have the keys from `w1/` to `w3/`.
-#[tokio::test(flavor = "multi_thread")]
-async fn no_write_is_lost_while_ranges_come_and_go_and_a_node_dies() {
-    let mut cluster = Cluster::start(4, &["--snapshot-entries=50"]);
-    cluster.leader().await;
-    let writers = Writers::start(&cluster);
-    writers.wait_for_writes(60).await;
-    for line in ["range add one w..x", "range split one --new two"] {
-        cluster.run(1, line).unwrap();
-        writers.wait_for_writes(30).await;
-    }
-
-    let view = cluster.until(1, |view| view.reports.len() == 2).await;
-    let two = view.map.named("two").unwrap();
-    let source = two
-        .node_of(view.report(two.group).unwrap().replica)
-        .unwrap();
-    let other = source % 4 + 1;
-    cluster
-        .begin(other, r#"{"do":"merge","name":"two","into":"one"}"#)
-        .await;
-    cluster.kill(source);
-    let view = cluster
-        .until(other, |view| view.map.hand_over.is_none())
-        .await;
-    assert!(matches!(&view.map.ranges[..], [one] if one.from == "w" && one.to == "x"));
-    writers.wait_for_writes(30).await;
-
-    cluster.run(other, "range remove one").unwrap();
-    // It returns with replicas of two groups that are gone.
-    cluster.restart(source);
-    writers.wait_for_writes(30).await;
-    writers.finish(&cluster).await;
-    let snapshots = cluster.data(source).join("ranges");
-    wait_blocking("the snapshots of the ranges are removed", || {
-        let left = std::fs::read_dir(&snapshots).map_or(0, Iterator::count);
-        (left == 0).then_some(())
-    });
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
-    let cluster = Cluster::start(1, &[]);
+    let cluster = Cluster::start(1, &["--snapshot-entries=4"]);
     cluster.leader_of(&[1]).await;
     let run = |line: &str| cluster.run(1, line).unwrap();
     let refusal = |line: &str| cluster.run(1, line).unwrap_err();
@@ -126,41 +86,31 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     run("put /skydns/b outside --range all-2");
     assert!(refusal("range merge all-2 all").contains("/skydns/b"));
     run("del /skydns/b --range all-2");
+    let snapshots = || std::fs::read_dir(cluster.data(1).join("ranges")).map_or(0, Iterator::count);
+    wait_for("both ranges have snapshots", async || snapshots() == 2).await;
     run("range merge all all-2");
     run("range remove all-2");
+    wait_for("their snapshots are deleted", async || snapshots() == 0).await;
     assert_eq!(cluster.all_keys(1).await, before);
     run(&format!("lease revoke {lease}"));
     assert_eq!(cluster.all_keys(1).await.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hand_over_that_cannot_go_on_is_aborted() {
+async fn a_recovery_aborts_a_migration_whose_source_is_lost() {
     let mut cluster = Cluster::start(5, &["--ranges=low=b..f", "--autopilot-dead-ms=600000"]);
     let view = cluster.until(1, |view| view.reports.len() == 1).await;
     cluster.run(1, "put c 1").unwrap();
     let replicas = &view.map.ranges[0].replicas;
     let (lost, node) = ([replicas[0].node, replicas[1].node], replicas[2].node);
+    cluster.run(node, "get c --read follower").unwrap();
     lost.into_iter().for_each(|id| cluster.kill(id));
     let left = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
     cluster.leader_of(&left).await;
 
     cluster.begin(node, r#"{"do":"remove","name":"low"}"#).await;
-    let view = cluster.begin(node, r#"{"do":"abort"}"#).await;
-    assert_eq!(view.map.hand_over.unwrap().phase, Phase::Aborting);
-    assert!(
-        cluster
-            .run(node, "range add high m..")
-            .unwrap_err()
-            .contains("migrat")
-    );
-    lost.into_iter().for_each(|id| cluster.restart(id));
-    assert!(cluster.run(node, "range abort").unwrap().starts_with("low"));
-    assert_eq!(cluster.run(node, "get c --read follower").unwrap(), "1");
-
-    // A recovery aborts it, too.
-    lost.into_iter().for_each(|id| cluster.kill(id));
-    cluster.leader_of(&left).await;
-    cluster.begin(node, r#"{"do":"remove","name":"low"}"#).await;
+    let error = cluster.run(node, "range add high m..").unwrap_err();
+    assert!(error.contains("migrat"), "{error}");
     cluster
         .until(node, |view| view.advice(&view.map.ranges[0]).is_some())
         .await;

@@ -182,7 +182,7 @@ async fn a_split_whose_target_is_lost_stops_no_backup_and_names_its_remedy() {
             .detail
             .contains(remedy)
     );
-    cluster.run(node, "range abort").unwrap();
+    assert!(cluster.run(node, "range abort").unwrap().starts_with("low"));
     assert_eq!(cluster.run(node, "get e").unwrap(), "handed");
 }
 

@@ -79,28 +79,16 @@ const SPREAD: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removal_takes_leases_without_keys_along_and_a_revocation_ends_all_copies() {
-    let cluster = Cluster::after(&SPREAD).await;
-    cluster.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
-    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 2);
-    // No key is there, but lease 8 is looked for there.
-    cluster.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
-    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 1);
-
-    let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
-    let revoked = cluster.json_in("high", Method::POST, path, id).await;
-    assert!(revoked["header"].is_object(), "{revoked}");
-    assert_eq!(cluster.all_keys(1).await.len(), 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn copies_are_one_lease_after_a_restore() {
     let old = Cluster::after(&SPREAD).await;
     let file = old.data(9).display().to_string();
     old.run_all(&[&format!("backup {file}")]);
     let new = Cluster::after(&[&format!("restore {file}")]).await;
     new.renewal_reaches("main", "high").await;
-    new.run_all(&["range merge high low", "lease revoke 7"]);
+    new.run_all(&["range merge high low"]);
+    let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
+    let revoked = new.json_in("low", Method::POST, path, id).await;
+    assert!(revoked["header"].is_object(), "{revoked}");
     assert_eq!(new.all_keys(1).await.len(), 0);
 }
 

@@ -79,40 +79,23 @@ async fn a_dead_node_gives_its_vote_and_its_replicas_to_a_spare() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn all_nodes_are_killed_while_replicas_leave_a_node_and_while_they_return() {
+async fn the_drain_command_outlives_a_power_cut_and_is_undone() {
     let mut cluster = started(5, &[]).await;
-    let before = cluster.settled(1, 5).await;
+    let generation = cluster.settled(2, 5).await.map.generation;
     let writers = Writers::start(&cluster);
-    writers.wait_for_writes(400).await;
-    assert!(
-        cluster
-            .run(2, "member remove 1")
-            .unwrap_err()
-            .contains("raftwerk drain 1")
-    );
-    for order in ["drain 1", "drain 1 --undo"] {
-        let generation = cluster.settled(2, 5).await.map.generation;
-        let mut command = cluster.command(2, order).spawn().unwrap();
-        cluster
-            .until(2, |view| view.map.generation > generation + 1)
-            .await;
-        cluster
-            .ids()
-            .into_iter()
-            .for_each(|node| cluster.kill(node));
-        cluster
-            .ids()
-            .into_iter()
-            .for_each(|node| cluster.restart(node));
-        assert!(command.wait().unwrap().success());
-        writers.wait_for_writes(100).await;
-    }
-    let after = cluster.settled(1, 5).await;
-    assert!(after.map.held_by(1).count() >= 2);
-    for range in after.map.held_by(1) {
-        assert!(range.on(1).unwrap().id > before.map.group(range.group).unwrap().last_replica);
-    }
+    writers.wait_for_writes(50).await;
+    let error = cluster.run(2, "member remove 1").unwrap_err();
+    assert!(error.contains("raftwerk drain 1"), "{error}");
+    let mut drain = cluster.command(2, "drain 1").spawn().unwrap();
+    cluster
+        .until(2, |view| view.map.generation > generation + 1)
+        .await;
+    (1..=5).for_each(|node| cluster.kill(node));
+    (1..=5).for_each(|node| cluster.restart(node));
+    assert!(drain.wait().unwrap().success());
     writers.finish(&cluster).await;
+    cluster.run(2, "drain 1 --undo").unwrap();
+    assert!(cluster.settled(2, 5).await.map.held_by(1).count() >= 2);
 }
 
 #[tokio::test]

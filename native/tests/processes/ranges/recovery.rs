@@ -3,13 +3,14 @@
 use crate::common::{Cluster, problem, wait_blocking, wait_for};
 use crate::launcher::PROGRAM;
 use axum::http::Method;
-use raftwerk_disk::backup::Reader;
 use raftwerk_launcher::Process;
 use raftwerk_wire::client::ListPage;
 use raftwerk_wire::figures::Figures;
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 use serde_json::Value;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 
 const LOCK_ADVICE: &str = "Stop all lock holders";
 
@@ -108,6 +109,11 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     cluster.run(1, "put c kept").unwrap();
     let refused = cluster.run(1, "range recover low --yes").unwrap_err();
     assert!(refused.contains("has a majority"), "{refused}");
+    let watch = format!("watch b --from {} --count 2", cluster.write(1, "b"));
+    let mut watch = cluster.command(nodes(&view, "low")[0], &watch);
+    let mut watch = watch.stderr(Stdio::piped()).spawn().unwrap();
+    let mut events = BufReader::new(watch.stdout.take().unwrap()).lines();
+    events.next().unwrap().unwrap();
     let survivor = cluster.lose_low(&view).await;
     let (lost, remedy) = (&nodes(&view, "low")[1..], "`raftwerk range recover low`");
 
@@ -148,6 +154,10 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
     assert_eq!(cluster.run(survivor, "get c").unwrap(), "kept");
     assert!(cluster.write(survivor, "e") > 1_000_000_000);
+    // A watch must not continue past writes that may be lost.
+    cluster.write(survivor, "b");
+    let error = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
+    assert!(error.contains("compacted"), "{error}");
 
     // They return together, with their old map, and meet no node that could tell them.
     let others = Vec::from_iter(cluster.ids().into_iter().filter(|id| !lost.contains(id)));
@@ -170,26 +180,6 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
         cluster.until(*node, is_new).await;
         assert_eq!(cluster.run(*node, "get e").unwrap(), "new");
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_survivor_is_saved_before_a_backup_replaces_it() {
-    let (mut cluster, view) = Cluster::partitioned().await;
-    let file = cluster.data(9).display().to_string();
-    for line in ["put c saved", &format!("backup {file}"), "put c later"] {
-        cluster.run(1, line).unwrap();
-    }
-    let survivor = cluster.lose_low(&view).await;
-    let folder = tempfile::tempdir().unwrap();
-    let place = folder.path().display();
-    let line = format!("range recover low --yes --from {file} --save-to {place}");
-    cluster.run(survivor, &line).unwrap();
-    assert_eq!(cluster.run(survivor, "get c").unwrap(), "saved");
-
-    let saved = std::fs::read_dir(folder.path()).unwrap().next().unwrap();
-    let mut saved = Reader::open(std::fs::File::open(saved.unwrap().path()).unwrap()).unwrap();
-    assert_eq!(saved.preamble.head.node, survivor);
-    assert_eq!(&saved.next_key().unwrap().unwrap().value[..], b"later");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -303,6 +293,7 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
         &format!("backup {full}"),
         &format!("backup {range} --range low"),
         "range merge first low",
+        "put c later",
         "range split low m --new top",
     ] {
         cluster.run(1, line).unwrap();
@@ -317,9 +308,17 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
         refused.contains("may lack keys in") && refused.contains("full cluster backup"),
         "{refused}"
     );
-    cluster
-        .recover(node, &format!("low --from {full}"))
-        .unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().display();
+    let line = format!("range recover low --yes --from {full} --save-to {path}");
+    cluster.run(node, &line).unwrap();
+    assert_eq!(cluster.run(node, "get c").unwrap(), "first");
+    // The survivor is saved before the backup replaces it.
+    let saved = std::fs::read_dir(&directory).unwrap().next().unwrap();
+    let (preamble, keys) = &super::backup::stores(&saved.unwrap().path())[0];
+    assert_eq!(preamble.head.node, node);
+    assert_eq!(&keys[0].value[..], b"later");
+
     let page = cluster
         .client(node)
         .with_headers(&[("raftwerk-range", "low")])

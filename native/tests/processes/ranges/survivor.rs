@@ -2,6 +2,7 @@
 
 use crate::common::{Cluster, wait_until};
 use raftwerk_disk::backup::Reader;
+use raftwerk_disk::inspect::inspect;
 use raftwerk_wire::client::ListPage;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -83,44 +84,6 @@ async fn a_survivor_shows_after_a_restart_what_it_showed_before() {
     }
 }
 
-/// A deposed leader has the longer log and the higher revision, but lacks an acknowledged write.
-#[tokio::test]
-async fn the_advised_choice_among_survivors_has_the_acknowledged_writes() {
-    let mut cluster = Cluster::with_users().await;
-    cluster.write_to_both(0..1).await;
-    let deposed = cluster.leader().await;
-    let mut others = cluster.ids();
-    others.retain(|node| *node != deposed);
-    others.iter().for_each(|node| cluster.kill(*node));
-    let paths: Vec<String> = (1..9).map(|key| format!("/v1/kv/a{key}")).collect();
-    let put = |path| cluster.client(deposed).try_put(path, "v");
-    for write in futures_util::future::join_all(paths.iter().map(String::as_str).map(put)).await {
-        assert_ne!(write.unwrap().status, 200);
-    }
-    cluster.kill(deposed);
-    others.iter().for_each(|node| cluster.restart(*node));
-    let leader = cluster.leader_of(&others).await;
-    cluster.run(leader, "put acknowledged v").unwrap();
-    others.iter().for_each(|node| cluster.kill(*node));
-
-    let mut saved = Vec::new();
-    for node in [deposed, leader] {
-        cluster.restart(node);
-        cluster.listed(node, "a").await;
-        let file = cluster.data(9).display().to_string();
-        let line = format!("backup {file} --force --read stale --uncommitted --range main");
-        let said = cluster.run(node, &line).unwrap();
-        cluster.kill(node);
-        let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
-        let head = &reader.preamble.head;
-        let (term, index) = (head.last_term.unwrap(), head.last_index.unwrap());
-        assert!(said.contains(&format!("in term {term} at index {index}")));
-        saved.push(((term, index), head.keys));
-    }
-    let [(old_end, old_keys), (new_end, new_keys)] = [saved[0], saved[1]];
-    assert!(old_keys > new_keys && new_end > old_end, "{saved:?}");
-}
-
 /// A leader that is left alone cannot tell its last entry from one that was acknowledged.
 #[tokio::test]
 async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request() {
@@ -156,6 +119,19 @@ async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request()
         let said = warning(&cluster, leader, &line);
         assert!(said.contains("omits 1 entry") && said.contains("--uncommitted"));
     }
+    // Operators choose among survivors by the end of the log, which includes the uncommitted entry.
+    let log = inspect(&cluster.data(leader), None)
+        .unwrap()
+        .shared
+        .unwrap();
+    let (term, index) = (log.replicas[0].term, log.replicas[0].last);
+    let copy = cluster.data(8).display().to_string();
+    let line = format!("backup {copy} --read stale --uncommitted --range users");
+    let output = cluster.run(leader, &line).unwrap();
+    assert!(
+        output.contains(&format!("in term {term} at index {index}")),
+        "{output}"
+    );
     let fresh = cluster.run(leader, "backup - --range users --uncommitted");
     assert!(fresh.unwrap_err().contains("read=stale"));
     let new = Cluster::start(1, &[]);
