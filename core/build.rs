@@ -1,7 +1,7 @@
 //! The build script of every crate that has mutants. With the `sabotage` feature, it applies the crate's
-//! diffs to a copy of its source (see `sabotage/weave.rs`). Otherwise it does nothing.
+//! diffs to a copy of its source (see `sabotage/weave/mod.rs`). Otherwise it does nothing.
 
-#[path = "sabotage/weave.rs"]
+#[path = "sabotage/weave/mod.rs"]
 mod weave;
 
 use std::{env, path::PathBuf, process::exit};

@@ -1,7 +1,7 @@
-//! How rules are taken away: `core/sabotage/weave.rs` makes branches of the differences beside it.
+//! The weaver in `core/sabotage/weave`, which turns diffs into run-time branches.
 
 #[allow(dead_code)]
-#[path = "../sabotage/weave.rs"]
+#[path = "../sabotage/weave/mod.rs"]
 mod weave;
 
 const SOURCE: &str = "\
@@ -20,7 +20,11 @@ impl Raft {
 /// The source with a rule that can be broken, without blanks.
 fn woven(difference: &str) -> Result<String, String> {
     let diff = format!("# a-rule (P5): It is gone.\n--- x.rs\n{difference}");
-    let text = weave::weave("x.rs", SOURCE, &weave::read(&diff, |_| "BROKEN".into())?)?;
+    let text = weave::branches::weave(
+        "x.rs",
+        SOURCE,
+        &weave::diff::read(&diff, |_| "BROKEN".into())?,
+    )?;
     Ok(text.split_whitespace().collect())
 }
 

@@ -11,7 +11,7 @@ use crate::GroupProfile;
 use crate::group_run::{CheckOptions, replay};
 use crate::runner::catch_panic;
 pub use lessons::{Lesson, lessons};
-use raftwerk_core::{Rule, Switches};
+use raftwerk_core::Rule;
 use raftwerk_kv::sabotage::{Guard, Patch, activate};
 use raftwerk_sim::{HARM, HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};
 
@@ -45,45 +45,13 @@ pub enum Target {
     Core(Rule),
     /// The crates above the core, by a diff.
     Patch(&'static Patch),
-    /// No code: the cluster is configured or operated unsafely.
-    Setting(&'static Setting),
 }
 
-/// An unsafe way to configure or operate a cluster.
-#[derive(Debug)]
-pub struct Setting {
-    name: &'static str,
-    section: &'static str,
-    behavior: &'static str,
-    /// `None` for an operator error, which is a [`HostRule`].
-    disable: Option<fn(&mut Switches)>,
-}
-
-static SETTINGS: [Setting; 4] = [
-    Setting {
-        name: "pre-vote",
-        section: "T9.6",
-        behavior: "A candidate increments its term without a pre-vote.",
-        disable: Some(|switches| switches.pre_vote = false),
-    },
-    Setting {
-        name: "check-quorum",
-        section: "T6.2",
-        behavior: "A leader that loses contact with its quorum does not step down.",
-        disable: Some(|switches| switches.check_quorum = false),
-    },
-    Setting {
-        name: "stickiness",
-        section: "T4.2.3",
-        behavior: "A node votes although it hears from a leader.",
-        disable: Some(|switches| switches.stickiness = false),
-    },
-    Setting {
-        name: HostRule::NewId.name_and_effect().0,
-        section: "T3.8",
-        behavior: HostRule::NewId.name_and_effect().1,
-        disable: None,
-    },
+/// Former mutant names, and the mutants that now inject their bugs.
+const ALIASES: [(&str, &str); 3] = [
+    ("d9-old-id", "join-new-disk"),
+    ("move-ends-leases", "lease-from-snapshot"),
+    ("move-wakes-no-watch", "watch-misses-snapshot"),
 ];
 
 /// A violation that the model checker finds.
@@ -114,13 +82,14 @@ fn targets() -> impl Iterator<Item = (&'static str, Target)> {
         .iter()
         .map(|rule| (rule.name(), Target::Core(*rule)));
     core.chain(patches().map(|patch| (patch.name, Target::Patch(patch))))
-        .chain(SETTINGS.iter().map(|it| (it.name, Target::Setting(it))))
 }
 
 impl Mutant {
-    /// The manifest's first row with this name.
+    /// The manifest's first row with this name or alias.
     #[must_use]
     pub fn named(name: &str) -> Option<Mutant> {
+        let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
+        let name = alias.map_or(name, |(_, current)| current);
         manifest::rows().iter().find(|it| it.name == name).copied()
     }
 
@@ -130,7 +99,6 @@ impl Mutant {
         match self.target {
             Target::Core(rule) => rule.section(),
             Target::Patch(patch) => patch.section,
-            Target::Setting(setting) => setting.section,
         }
     }
 
@@ -140,7 +108,6 @@ impl Mutant {
         match self.target {
             Target::Core(rule) => rule.what(),
             Target::Patch(patch) => patch.behavior,
-            Target::Setting(setting) => setting.behavior,
         }
     }
 
@@ -159,17 +126,10 @@ impl Mutant {
             .collect()
     }
 
-    /// Whether it changes the core or the core's configuration.
+    /// Whether it changes the core.
     #[must_use]
     pub fn is_in_core(&self) -> bool {
-        matches!(
-            self.target,
-            Target::Core(_)
-                | Target::Setting(Setting {
-                    disable: Some(_),
-                    ..
-                })
-        )
+        matches!(self.target, Target::Core(_))
     }
 
     /// Whether [`Mutant::setup`] holds the mutant, so that a link can carry it.
@@ -195,11 +155,7 @@ impl Mutant {
         };
         match self.target {
             Target::Core(rule) => setup.sabotage = Some(Sabotage { rule, nodes }),
-            Target::Setting(Setting {
-                disable: Some(disable),
-                ..
-            }) => disable(&mut setup.switches),
-            _ => setup.careless = HostRule::named(self.name),
+            Target::Patch(_) => setup.careless = HostRule::named(self.name),
         }
         Some((profile, setup))
     }
@@ -262,6 +218,13 @@ impl Mutant {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn former_names_select_existing_mutants() {
+        for (alias, name) in ALIASES {
+            assert_eq!(Mutant::named(alias).unwrap().name, name);
+        }
+    }
 
     #[test]
     fn every_guarantee_is_a_check() {

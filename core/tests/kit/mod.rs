@@ -83,27 +83,10 @@ pub fn config(id: u64) -> Config {
     #[cfg(feature = "sabotage")]
     if let Ok(name) = std::env::var("RAFTWERK_SABOTAGE") {
         let rule = Rule::named(&name);
-        assert!(rule.is_some() || is_optional(&name), "a rule of that name");
+        assert!(rule.is_some(), "a rule of that name");
         config.sabotage.0 = rule;
     }
     config
-}
-
-/// Whether it is a rule that the configuration can switch off.
-#[cfg(feature = "sabotage")]
-fn is_optional(name: &str) -> bool {
-    ["pre-vote", "check-quorum", "stickiness"].contains(&name)
-}
-
-/// The same for the rules that a test may switch on: whatever it says, they are off.
-fn switch_off(#[allow(unused_variables)] switches: &mut Switches) {
-    #[cfg(feature = "sabotage")]
-    match std::env::var("RAFTWERK_SABOTAGE").as_deref() {
-        Ok("pre-vote") => switches.pre_vote = false,
-        Ok("check-quorum") => switches.check_quorum = false,
-        Ok("stickiness") => switches.stickiness = false,
-        _ => {}
-    }
 }
 
 impl Node {
@@ -175,8 +158,7 @@ impl Cluster {
     }
 
     /// Starts a node, or starts it again, from a disk and its snapshot files.
-    pub fn boot(&mut self, mut config: Config, disk: Durable, files: Files) {
-        switch_off(&mut config.switches);
+    pub fn boot(&mut self, config: Config, disk: Durable, files: Files) {
         let id = config.id.0;
         let diary = Diary::new(config.clone(), disk.clone(), self.now);
         let snapshot = disk.snapshot.as_ref();

@@ -1,15 +1,11 @@
-//! The rules that a learner can switch off in the page. Each has a scenario in `static/rules`, the
-//! check that it is about, and the event at which that check fails.
+//! The rules that a learner can switch off in the web UI. Each has a scenario in `static/rules`, a target
+//! check, and the event at which that check fails.
 //!
-//! A scenario is scripted message by message, with one delay for all messages and one for all
-//! writes. It meets what a run may meet, and nothing else, so all checks that fail in it are
-//! known. Some fail besides the named one, and the row says why: either they check how a promise is
-//! kept, and so notice the cause earlier, or they see the same harm in another form. With the rule
-//! kept no check fails; most scenarios cannot reach their end then.
+//! A scenario is scripted message by message, so all of its failing checks are known. Checks other than the
+//! target may fail too, because they detect the cause earlier or the same safety violation in another form.
+//! With the rule in force, no check fails, and most scenarios cannot reach their end.
 //!
-//! The scenario is watched by all checks that follow a world event by event. At the end the answers
-//! of the clients are checked for linearizability. The reference machine, which reads whole traces,
-//! is not used.
+//! All per-event checks run, followed by a linearizability check. Trace validation is not used.
 
 mod rows;
 
@@ -30,7 +26,7 @@ pub struct Lesson {
     pub number: u32,
     /// The mutant, which a lesson applies to every node.
     pub mutant: Mutant,
-    /// The checks that it is about, in the order in which they fail.
+    /// The target checks, in the order in which they fail.
     pub about: &'static [&'static str],
     /// Every check that fails, with its event, in order.
     pub fails: &'static [(&'static str, u64)],
@@ -48,7 +44,7 @@ pub struct Run {
     pub stopped: Option<String>,
 }
 
-/// All of them.
+/// All lessons.
 ///
 /// # Panics
 /// If a row names an unknown rule; a test checks every row.
@@ -66,19 +62,19 @@ pub fn lessons() -> Vec<Lesson> {
 }
 
 impl Lesson {
-    /// The checks that it is about, with their events.
+    /// The target checks, with their events.
     #[must_use]
     pub fn main_checks(&self) -> Vec<(&'static str, u64)> {
         self.failures(|check| self.about.contains(&check))
     }
 
-    /// The checks of how the promise is kept.
+    /// The checks that detect the cause.
     #[must_use]
     pub fn earlier_checks(&self) -> Vec<(&'static str, u64)> {
         self.failures(|check| !self.about.contains(&check) && !is_guarantee(check))
     }
 
-    /// The checks that see the same harm in another form.
+    /// The checks that see the same safety violation in another form.
     #[must_use]
     pub fn related_checks(&self) -> Vec<(&'static str, u64)> {
         self.failures(|check| !self.about.contains(&check) && is_guarantee(check))

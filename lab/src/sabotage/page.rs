@@ -14,8 +14,8 @@ const INTRODUCTION: &str = "\
 # Mutation testing results
 
 Mutation testing shows that the simulator's checks can fail. Each mutant injects one bug, and a named check must catch it.
-Mutants are diffs in the `sabotage` directories of `core`, `kv`, `wire`, `node` and `native/disk`, except for four that only
-misconfigure a cluster. The `sabotage` feature applies the diffs to a copy of the source. The server cannot be built with that feature.
+Mutants are diffs in the `sabotage` directories of `core`, `kv`, `wire`, `node` and `native/disk`.
+The `sabotage` feature applies the diffs to a copy of the source. The server cannot be built with that feature.
 
 This page is generated from the manifest, `lab/mutants.txt`. To add a mutant, write its diff, add a row with its profile and
 expected check, and run:

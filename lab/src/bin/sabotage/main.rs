@@ -93,7 +93,7 @@ impl Options {
 
 fn mutant_name(name: &str) -> Result<String, &'static str> {
     Mutant::named(name)
-        .map(|_| name.into())
+        .map(|mutant| mutant.name.into())
         .ok_or("no such mutant; see lab/mutants.txt")
 }
 

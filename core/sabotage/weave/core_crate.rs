@@ -1,0 +1,132 @@
+//! Generates the code with which the core selects a mutant per node.
+
+use super::diff::{Edit, Mutant};
+use std::fmt::Write as _;
+
+/// The switch of a core mutant.
+pub fn core_switch(rule: &str) -> String {
+    match rule {
+        "any-rule" => "crate::sabotage::breaks_any()".to_string(),
+        _ => format!("crate::sabotage::breaks(crate::Rule::{})", ident(rule)),
+    }
+}
+
+/// Makes each public method of `Raft` activate its node's mutant. Invariant checks run unmutated.
+pub fn select_mutant_on_entry(file: &str, text: &str) -> String {
+    let (mut woven, mut signature) = (String::new(), String::new());
+    let mut is_node = false;
+    for line in text.lines() {
+        woven += line;
+        woven.push('\n');
+        match line {
+            "impl Raft {" => is_node = file != "invariants.rs",
+            "}" => is_node = false,
+            _ => {}
+        }
+        if is_node && (line.starts_with("    pub fn ") || !signature.is_empty()) {
+            signature += line;
+        }
+        if !signature.is_empty() && line.ends_with('{') {
+            let node = if signature.contains("self") {
+                "self."
+            } else {
+                ""
+            };
+            let breaking = "let _breaking = crate::sabotage::breaking";
+            // Writing to a string cannot fail.
+            let _ = writeln!(woven, "        {breaking}(&{node}config);");
+            signature.clear();
+        }
+    }
+    woven
+}
+
+/// Declares the modules of `lib.rs`, and the `sabotage` module.
+pub fn root(lib: &str) -> Result<String, String> {
+    let (_, modules) = lib
+        .split_once("\n    _ => {\n")
+        .ok_or("src/lib.rs: no modules")?;
+    let (modules, _) = modules
+        .split_once("\n    }\n")
+        .ok_or("src/lib.rs: no end of modules")?;
+    let mut root = String::new();
+    for line in modules.lines().map(str::trim) {
+        if line.starts_with("mod ") || line.starts_with("pub mod ") {
+            root += "#[allow(warnings, clippy::all)]\n";
+        }
+        root += line;
+        root.push('\n');
+    }
+    Ok(root + "#[allow(missing_docs)]\nmod sabotage;\npub use sabotage::{Broken, Edit, Rule};\n")
+}
+
+/// `e5-length` as `E5Length`.
+fn ident(name: &str) -> String {
+    let words = name
+        .split('-')
+        .map(|word| word[..1].to_uppercase() + &word[1..]);
+    words.collect()
+}
+
+/// Generates the `Rule` enum.
+pub fn table(rules: &[Mutant]) -> String {
+    let rules: Vec<&Mutant> = rules
+        .iter()
+        .filter(|rule| !rule.section.is_empty())
+        .collect();
+    let list =
+        |part: &dyn Fn(&Mutant) -> String| rules.iter().map(|rule| part(rule)).collect::<String>();
+    let kinds = list(&|rule| {
+        let (name, ident) = (&rule.name, ident(&rule.name));
+        format!("#[cfg_attr(feature = \"serde\", serde(rename = {name:?}))] {ident},\n")
+    });
+    let all = list(&|rule| format!("Rule::{}, ", ident(&rule.name)));
+    let names = list(&|rule| format!("{:?}, ", rule.name));
+    let sections = list(&|rule| format!("{:?}, ", rule.section));
+    let whats = list(&|rule| format!("{:?}, ", rule.what));
+    let edits = list(&|rule| {
+        let edit = |edit: &Edit| {
+            format!(
+                "Edit {{ file: {:?}, lines: &{:?} }}, ",
+                edit.file, edit.lines
+            )
+        };
+        format!("&[{}], ", rule.edits.iter().map(edit).collect::<String>())
+    });
+    format!(
+        "
+/// A rule that a node can break, by the id of its trap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = \"serde\", derive(serde::Serialize, serde::Deserialize))]
+pub enum Rule {{ {kinds} }}
+
+/// A place in the source of the core; each line begins with ` `, `-` or `+`.
+#[derive(Clone, Copy, Debug)]
+pub struct Edit {{ pub file: &'static str, pub lines: &'static [&'static str] }}
+
+impl Rule {{
+    /// Every rule, in the order of the table.
+    pub const ALL: &[Rule] = &[{all}];
+
+    /// Its name, which never changes.
+    #[must_use]
+    pub const fn name(self) -> &'static str {{ [{names}][self as usize] }}
+
+    /// Where it is written: \"P\" the extended Raft paper, \"T\" the thesis, or another paper by its name.
+    #[must_use]
+    pub const fn section(self) -> &'static str {{ [{sections}][self as usize] }}
+
+    /// What happens without it, in one sentence.
+    #[must_use]
+    pub const fn what(self) -> &'static str {{ [{whats}][self as usize] }}
+
+    /// The diff that removes the rule.
+    #[must_use]
+    pub const fn edits(self) -> &'static [Edit] {{
+        const EDITS: &[&[Edit]] = &[{edits}];
+        EDITS[self as usize]
+    }}
+}}
+"
+    )
+}

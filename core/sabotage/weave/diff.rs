@@ -1,0 +1,87 @@
+//! Parses diff files, and locates their edits in the source.
+
+use std::ops::Range;
+
+/// A mutant.
+#[derive(Debug)]
+pub struct Mutant {
+    pub name: String,
+    pub section: String,
+    pub what: String,
+    /// An expression that is true while the mutant is active.
+    pub switch: String,
+    pub edits: Vec<Edit>,
+}
+
+/// A hunk. Each line begins with ` `, `-` or `+`.
+#[derive(Debug)]
+pub struct Edit {
+    pub file: String,
+    pub lines: Vec<String>,
+}
+
+/// Parses a diff file. `switch` turns a mutant's name into the condition of its branches.
+pub fn read(text: &str, switch: fn(&str) -> String) -> Result<Vec<Mutant>, String> {
+    let mut rules: Vec<Mutant> = Vec::new();
+    for line in text.lines().filter(|line| !line.is_empty()) {
+        if let Some(title) = line.strip_prefix("# ") {
+            let (name, what) = title
+                .split_once(": ")
+                .ok_or(format!("no sentence: {line}"))?;
+            let (name, section) = name.split_once(" (").unwrap_or((name, ")"));
+            rules.push(Mutant {
+                name: name.to_string(),
+                section: section.trim_end_matches(')').to_string(),
+                what: what.to_string(),
+                switch: switch(name),
+                edits: Vec::new(),
+            });
+            continue;
+        }
+        let edits = &mut rules
+            .last_mut()
+            .ok_or(format!("no rule before {line:?}"))?
+            .edits;
+        if let Some(file) = line.strip_prefix("--- ") {
+            let (file, lines) = (file.to_string(), Vec::new());
+            edits.push(Edit { file, lines });
+        } else {
+            let edit = edits.last_mut().ok_or(format!("no file before {line:?}"))?;
+            edit.lines.push(line.to_string());
+        }
+    }
+    Ok(rules)
+}
+
+impl Edit {
+    /// The trimmed lines that do not start with `other`: the old text for `+`, the new text for `-`.
+    fn side(&self, other: char) -> Vec<&str> {
+        let lines = self.lines.iter().filter(|line| !line.starts_with(other));
+        lines.map(|line| line[1..].trim()).collect()
+    }
+
+    /// Where the edit applies: the lines that change, and the new ones.
+    pub fn find(&self, lines: &[&str]) -> Result<(Range<usize>, Vec<&str>), String> {
+        let (old, new) = (self.side('+'), self.side('-'));
+        let is_here = |window: &[&str]| {
+            window
+                .iter()
+                .zip(&old)
+                .all(|(line, old)| line.trim() == *old)
+        };
+        let mut places = lines.windows(old.len()).enumerate();
+        let mut places = places.by_ref().filter(|(_, window)| is_here(window));
+        let (Some((at, _)), None) = (places.next(), places.next()) else {
+            return Err(format!(
+                "update the diff in `sabotage/`; this text must occur exactly once:\n{}",
+                old.join("\n")
+            ));
+        };
+        let same = |(old, new): &(&&str, &&str)| old == new;
+        let head = old.iter().zip(&new).take_while(same).count();
+        let tails = old[head..].iter().rev().zip(new[head..].iter().rev());
+        let tail = tails.take_while(same).count();
+        let changed = at + head..at + old.len() - tail;
+        Ok((changed, new[head..new.len() - tail].to_vec()))
+    }
+}
