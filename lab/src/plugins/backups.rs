@@ -5,8 +5,9 @@
 use super::{BACKUP_CLIENT, ledger::all_items};
 use crate::runner::{Context, Phase, Plugin};
 use raftwerk_core::{Span, Time};
-use raftwerk_disk::backup::{Head, SavedRange, keep_owned_keys, least_revision};
-use raftwerk_kv::{KeyValue, Payload, Store};
+use raftwerk_disk::backup::{Bad, Head, SavedRange, keep_owned_keys, least_revision};
+use raftwerk_disk::recover::plan::{SavedStore, Visitor};
+use raftwerk_kv::{KeyValue, Lease, Payload, Store};
 use raftwerk_node::backup::{Next, Rounds};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Ending, Op, Purpose, Stream};
@@ -22,12 +23,37 @@ const LIMIT: u64 = 1_500_000;
 /// The number of backups kept for recoveries.
 const KEPT: usize = 4;
 
-/// A backup that is complete.
+/// A backup file.
+#[derive(Clone)]
 pub struct Backup {
     pub head: Head,
     pub store: Store,
-    /// The stores of the ranges that the header lists.
-    pub ranges: Vec<Store>,
+    /// The ranges that the header lists.
+    pub ranges: Vec<Backup>,
+}
+
+impl Backup {
+    pub fn new(head: Head, store: Store) -> Backup {
+        Backup {
+            head,
+            store,
+            ranges: Vec::new(),
+        }
+    }
+}
+
+impl SavedStore for Backup {
+    fn revision(&self) -> u64 {
+        self.store.revision()
+    }
+
+    fn leases(&self) -> Vec<Lease> {
+        self.store.leases().collect()
+    }
+
+    fn scan(&self, visit: Visitor) -> Result<(), Bad> {
+        SavedStore::scan(&self.store, visit)
+    }
 }
 
 /// The client that takes one backup after the other.
@@ -37,12 +63,12 @@ pub struct Backups {
 }
 
 struct Running {
-    /// The node that takes it.
+    /// The coordinating node.
     node: u64,
     map: RangeMap,
     rounds: Rounds,
     next: Next,
-    /// When that step begins, and when the backup is given up.
+    /// The start of the next step, and the backup's deadline.
     due: u64,
     until: u64,
     held_until: u64,
@@ -132,21 +158,13 @@ impl Backups {
         if cx.backups.len() == KEPT {
             cx.backups.remove(0);
         }
-        let mut ranges = Vec::from_iter(stores.into_iter().map(|(_, store)| store));
-        let (store, mut head) = (ranges.remove(0), Head::default());
-        for (range, store) in map.ranges.iter().zip(&ranges) {
-            head.ranges.push(SavedRange::new(
-                &map,
-                range,
-                store.revision(),
-                store.keys() as u64,
-            ));
+        let mut backup = Backup::new(Head::default(), stores.remove(0).1);
+        for (range, (_, store)) in map.ranges.iter().zip(stores) {
+            let saved = SavedRange::new(&map, range, store.revision(), store.keys() as u64);
+            backup.head.ranges.push(saved);
+            backup.ranges.push(Backup::new(Head::default(), store));
         }
-        cx.backups.push(Backup {
-            head,
-            store,
-            ranges,
-        });
+        cx.backups.push(backup);
         Ok(())
     }
 }
@@ -204,13 +222,13 @@ impl Running {
 }
 
 impl Read {
-    /// Asks until a leader has answered.
+    /// Retries until a leader responds.
     fn advance(&mut self, cluster: &mut Cluster, node: u64, client: u64) {
         if self.copy.is_some() || !cluster.world(self.group).is_idle(client) {
             return;
         }
         if self.is_sent {
-            self.copy = self.answer(cluster, client);
+            self.copy = self.served_store(cluster, client);
         }
         if self.copy.is_none() {
             let leader = cluster.world(self.group).newest_leader().unwrap_or(1);
@@ -224,9 +242,9 @@ impl Read {
         }
     }
 
-    /// The store of the replica that has answered. It may have gone on since, but every state that it has had
+    /// The store of the replica that responded. It may have advanced since, but every state that it has had
     /// meanwhile is the result of a linearizable read, too.
-    fn answer(&self, cluster: &Cluster, client: u64) -> Option<Store> {
+    fn served_store(&self, cluster: &Cluster, client: u64) -> Option<Store> {
         let world = cluster.world(self.group);
         let (last, index) = (world.last_operation(client)?, world.read_at(client));
         let Ending::Read { .. } = last.ending else {

@@ -26,6 +26,7 @@
 //! at a time.
 
 pub mod bolt;
+mod chunks;
 mod partial;
 mod revisions;
 mod source;
@@ -33,6 +34,7 @@ mod source;
 mod tests;
 mod write;
 
+pub use chunks::import_chunks;
 pub use partial::{Partial, SaveError};
 pub use revisions::{LOST_REVISIONS, RevisionClock};
 pub use source::{Source, keep_owned_keys, least_revision};

@@ -17,6 +17,7 @@ mod leases;
 pub mod plan;
 #[cfg(test)]
 mod plan_tests;
+pub mod range;
 pub mod switch;
 #[cfg(test)]
 mod tests;

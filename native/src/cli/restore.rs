@@ -13,6 +13,7 @@ use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
 use super::{older_versions, range, words};
 use clap::Args;
+use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_wire::ranges::MAIN;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -199,7 +200,8 @@ async fn relinked(
                     .leases
                     .extend(leases::shared_in(to, name).await);
             }
-            let copies = leases::copies_for(to, &view, range.group).await;
+            let leases_of = async |group| leases::shared_in(to, view.map.name_of(group)).await;
+            let copies = LeaseCopies::collect(&view, range.group, leases_of).await;
             file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
         }
     }

@@ -1,4 +1,4 @@
-//! Ranges that are recovered. Only storms of hand-overs have any.
+//! Checks the groups that recoveries have replaced.
 //!
 //! A lost group lives on for as long as some node keeps a replica of it. Those replicas must pause when
 //! their last map confirmation expires.
@@ -12,11 +12,11 @@ use raftwerk_kv::Answer;
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
 
-/// The client that goes on writing to a lost group.
-const UNAWARE: u64 = 1;
+/// The client that keeps writing to a lost group.
+const STALE_CLIENT: u64 = 1;
 
 impl Cluster {
-    /// A node that runs proposes a map, as it does for an operator's recovery.
+    /// Makes a running node propose a map, as it does for an operator's recovery.
     pub fn propose(&mut self, node: u64, map: RangeMap) {
         self.world
             .tell(node, Input::ProposeMap(map.into(), Caller::Nobody));
@@ -37,11 +37,11 @@ impl Cluster {
             .filter(|it| it.lost_at.is_some())
     }
 
-    /// A client that knows nothing of the recoveries goes on.
+    /// Writes to each lost group, as a client with a stale map would.
     pub(super) fn write_to_lost_groups(&mut self) {
         for index in Vec::from_iter(
             self.lost()
-                .filter(|it| it.is_idle(UNAWARE))
+                .filter(|it| it.is_idle(STALE_CLIENT))
                 .map(|it| it.index),
         ) {
             self.world.in_group(index, |world| {
@@ -49,7 +49,7 @@ impl Cluster {
                 let node = leader
                     .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;
                 let (key, value) = ("#lost".to_string(), world.now.to_string());
-                let (client, op) = (UNAWARE, Op::Put { key, value });
+                let (client, op) = (STALE_CLIENT, Op::Put { key, value });
                 world.act(&Intervention::Ask { client, node, op }).ok()
             });
         }
@@ -89,7 +89,7 @@ impl Cluster {
 }
 
 fn check_writes(lost: &Group) -> Result<(), String> {
-    let Some(last) = lost.last_operation(UNAWARE) else {
+    let Some(last) = lost.last_operation(STALE_CLIENT) else {
         return Ok(());
     };
     // A slow clock stretches the confirmation.

@@ -1,34 +1,18 @@
-//! Checks the content that a recovery restores from the surviving replicas.
+//! Checks what a recovery restores.
 //!
 //! It must have every committed write in a survivor's log. No key that is migrating into the range may be
-//! missing unless the operator is warned.
+//! missing unless the operator is warned. The new group must keep the range's fence, and continue above
+//! every revision of its lost groups.
 
-use super::content::{Content, survivors};
+use super::driver::{Content, replica_on};
 use crate::plugins::ledger::Ledger;
 use raftwerk_core::{Index, Raft};
-use raftwerk_kv::{KeyValue, Store};
+use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
 use raftwerk_sim::GroupView;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_wire::ranges::{HandOver, KeyRange, without};
+use raftwerk_wire::ranges::{HandOver, RangesView, without};
 
 impl Content {
-    pub fn check(
-        &self,
-        cluster: &Cluster,
-        ledger: &Ledger,
-        range: &KeyRange,
-        survivor: Option<&Store>,
-    ) -> Result<(), String> {
-        self.check_survived(cluster, range, survivor)?;
-        // Until the survivor has received the keys, it cannot have deleted any of them.
-        self.check_arriving(
-            cluster,
-            ledger,
-            range,
-            survivor.filter(|_| !self.needs_source),
-        )
-    }
-
     /// Whether this write or a later one is restored. A leased key may be missing only if the survivor's
     /// log has deleted it since. Workloads delete no other keys.
     fn has(&self, item: &KeyValue, survivor: Option<&Store>) -> bool {
@@ -40,14 +24,18 @@ impl Content {
         }
     }
 
-    fn check_survived(
+    pub fn check_survived(
         &self,
         cluster: &Cluster,
-        range: &KeyRange,
+        view: &RangesView,
         survivor: Option<&Store>,
     ) -> Result<(), String> {
-        let (group, world) = (range.group, cluster.world(range.group));
-        let held = survivors(cluster, group).map(|(raft, _)| committed_in(world, raft));
+        let (group, world) = (self.range.group, cluster.world(self.range.group));
+        let nodes = self.range.replicas.iter().map(|it| it.node);
+        let held = nodes
+            .filter(|node| view.health(*node).is_alive())
+            .filter_map(|node| replica_on(cluster, group, node))
+            .map(|(raft, _)| committed_in(world, raft));
         // An older key may have left the range and come back since.
         let last_step = cluster.store_at(group, u64::MAX).map_or(0, Store::applied);
         let indexes = last_step + 1..=held.max().unwrap_or(0);
@@ -63,21 +51,23 @@ impl Content {
         }
     }
 
-    fn check_arriving(
+    pub fn check_arriving(
         &self,
         cluster: &Cluster,
         ledger: &Ledger,
-        range: &KeyRange,
         survivor: Option<&Store>,
     ) -> Result<(), String> {
-        let parts = cluster.map().arriving_at(range.group).map(HandOver::parts);
+        let parts = cluster
+            .map()
+            .arriving_at(self.range.group)
+            .map(HandOver::parts);
         let promised = without(&parts.unwrap_or_default(), &self.missing);
         let is_promised = |item: &KeyValue| promised.iter().any(|keys| keys.contains(&item.key));
         match ledger
             .travelling()
             .find(|item| is_promised(item) && !self.has(item, survivor))
         {
-            Some(item) => Err(format!("a recovery loses a key of its hand-over: {item:?}")),
+            Some(item) => Err(format!("a recovery loses a key of its migration: {item:?}")),
             None => Ok(()),
         }
     }
@@ -90,4 +80,39 @@ fn committed_in(world: GroupView, raft: &Raft) -> u64 {
     let mut unknown = view.commit().0 + 1..=view.last().index.0;
     let last = unknown.rfind(|index| term_at(*index) == world.committed_term(*index));
     last.unwrap_or(view.commit().0)
+}
+
+pub fn rejection(cluster: &Cluster, group: u32, key: &str) -> Option<StoreError> {
+    let store = cluster.store_at(group, u64::MAX)?;
+    store.check_keys(&Keys::One(key.as_bytes().into())).err()
+}
+
+/// A node with a stale range map may still send these keys to the group.
+pub fn check_fence(cluster: &Cluster, group: u32, fenced: &[&str]) -> Result<(), String> {
+    for key in fenced {
+        if cluster.map().group_of(key.as_bytes()) != group
+            && rejection(cluster, group, key).is_none()
+        {
+            return Err(format!(
+                "a recovery drops a fence: group {group} accepts {key}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+pub fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
+    let changes = |group: GroupView| {
+        (0..)
+            .map_while(|at| Some(group.model_change(at)?.revision))
+            .max()
+    };
+    let lost = cluster.lost_worlds(group).flat_map(changes);
+    let seen = lost.max().unwrap_or(0);
+    match cluster.store_at(group, u64::MAX).map_or(0, Store::revision) {
+        new if new <= seen => Err(format!(
+            "group {group} continues at revision {new}, but clients have seen {seen}"
+        )),
+        _ => Ok(()),
+    }
 }

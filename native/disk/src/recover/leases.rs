@@ -19,11 +19,16 @@ pub struct LeaseCopies {
 }
 
 impl LeaseCopies {
-    /// Starts the collection for a recovery of `group`. Also returns the groups whose shared leases the
-    /// caller must add.
-    #[must_use]
-    pub fn begin(view: &RangesView, group: u32) -> (LeaseCopies, Vec<u32>) {
-        let (mut copies, mut unread) = (LeaseCopies::default(), Vec::new());
+    /// Collects the shared leases of all groups but `group`.
+    ///
+    /// A group that cannot be read but has a quorum is not `unavailable`. It keeps its leases and their
+    /// marks, so an inferred link would find no copy there, and make the lease impossible to renew.
+    pub async fn collect(
+        view: &RangesView,
+        group: u32,
+        mut leases_of: impl AsyncFnMut(u32) -> Vec<Lease>,
+    ) -> LeaseCopies {
+        let mut copies = LeaseCopies::default();
         let groups = view.map.ranges.iter().map(|range| range.group).chain([0]);
         for other in groups.filter(|other| *other != group) {
             let range = view.map.group(other);
@@ -32,10 +37,10 @@ impl LeaseCopies {
                 copies.unavailable.push(other);
             }
             if !is_empty {
-                unread.push(other);
+                copies.leases.extend(leases_of(other).await);
             }
         }
-        (copies, unread)
+        copies
     }
 
     /// Links the saved leases of a group with their copies.

@@ -1,7 +1,6 @@
 //! `range recover`: gives a range that has lost its majority a new group, and restores its keys there.
 //!
-//! Guarantees: the new group replaces the surviving replicas, so their data is first saved to a file. If the
-//! command ends early, it is run again with that file.
+//! The procedure is `raftwerk_disk::recover::range`. This file supplies its requests, files and messages.
 
 use super::list::figures;
 use super::{look, naming};
@@ -11,18 +10,20 @@ use crate::cli::endpoints::{Endpoints, read};
 use crate::cli::older_versions;
 use crate::cli::output::{Failure, Output, complain, warn};
 use crate::cli::recover::{LOST_LOCKS, confirm};
-use crate::cli::restore::leases::copies_for;
+use crate::cli::restore::leases::shared_in;
 use crate::cli::restore::whole::{NextRevision, Restore};
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
-use raftwerk_disk::backup::{Bad, Head, best_survivor};
-use raftwerk_disk::recover::plan::{Planner, Role};
-use raftwerk_kv::Keys;
+use raftwerk_disk::backup::{Bad, Head};
+use raftwerk_disk::recover::LeaseCopies;
+use raftwerk_disk::recover::plan::{Plan, Planner, Role};
+use raftwerk_disk::recover::range::{self, Data, Driver, Error, Loss, Saved};
+use raftwerk_kv::{Keys, Lease};
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::counted;
-use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangesView, range_keys};
+use raftwerk_wire::ranges::{HandOver, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -80,57 +81,215 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
             "main is recovered offline with `raftwerk recover DIR`; see `raftwerk help recover`";
         return Err(refused(why.to_string()));
     }
-    let given = flags.from.as_deref().map(BackupFile::open).transpose()?;
+    let data = match &flags.from {
+        Some(path) => Data::Backup(BackupFile::open(path)?),
+        None if flags.empty => Data::Empty,
+        None => Data::Survivors,
+    };
     let view = look(to).await?;
     let range = range_of(&view, name)?;
-    let survivors = survivors(to, &view, range).await?;
-    let mut planner = Planner::new(&view.map, range.group);
-    match &given {
-        Some(file) => add_stores(&mut planner, file, range)?,
-        None if flags.empty => planner.discard_own(),
-        None => {}
-    }
-    let source = match &given {
-        Some(file) => format!("its keys in {}; later writes are lost", file.name),
-        None if flags.empty => "no data: its keys are discarded".to_string(),
-        None if survivors.is_empty() => return Err(no_survivor(name)),
-        None => {
-            "the surviving data; writes that reached only the failed nodes are lost".to_string()
+    let mut recovery = Recovery {
+        to,
+        named: naming(to, name)?,
+        flags,
+        view: &view,
+        range,
+        data: &data,
+        cluster: Status::default(),
+        file: None,
+    };
+    let result = range::recover(&mut recovery, &view, range, &data).await;
+    let mut output = result.map_err(|error| match error {
+        Error::Rejected(why) => refused(why),
+        Error::BoundsChanged => {
+            recovery.interrupted("a concurrent key migration changed the range's bounds")
         }
-    };
-    complain(&format!("Range {name} will be recreated with {source}."));
-    if let Some(file) = &given {
-        compare_backup(to, name, file, &planner, !survivors.is_empty()).await?;
-    }
-    let copies = copies_for(to, &view, range.group).await;
-    warn(LOST_LOCKS);
-    if !flags.yes {
-        confirm("Are its failed nodes permanently lost?")?;
-    }
-    let saved = save_all(&naming(to, name)?, &survivors, flags).await?;
-    let survived = match given.is_none() && !flags.empty {
-        true => Some(best(&saved, flags)?.ok_or_else(|| no_survivor(name))?),
-        false => None,
-    };
-    if let Some(file) = &survived {
-        add_stores(&mut planner, file, range)?;
-    }
-    let donor;
-    if let Some(state) = planner.pending_migration()
-        && let Some(file) = save_source(to, &view, state, flags).await?
-    {
-        donor = file;
-        planner.add_migration_source(state, &donor.preamble.head, &donor);
-    }
-    let (plan, arriving) = (planner.plan(), view.map.arriving_at(range.group));
-    if !plan.missing.is_empty() {
-        accept(&lacking(name, &plan.missing, given.as_ref()), flags)?;
-    }
-    let store = BackupFile::of_plan(name, &plan, &copies).map_err(|why| unreadable(&why))?;
-    let file = given.as_ref().or(survived.as_ref()).map(|file| &*file.name);
-    let mut output = replace(to, range, arriving, &store, file).await?;
-    output.json["file"] = file.into();
+        Error::Driver(failure) => failure,
+    })?;
+    output.json["file"] = recovery.file.into();
     Ok(output)
+}
+
+struct Recovery<'a> {
+    to: &'a Endpoints,
+    /// The same endpoints, with the range selected.
+    named: Endpoints,
+    flags: &'a RecoverFlags,
+    view: &'a RangesView,
+    range: &'a KeyRange,
+    data: &'a Data<BackupFile>,
+    /// The response to the last [`Driver::members`].
+    cluster: Status,
+    /// The file to name in a rerun.
+    file: Option<String>,
+}
+
+impl Recovery<'_> {
+    fn url(&self, node: u64) -> &str {
+        let member = self.cluster.members.iter().find(|it| it.id == node);
+        member.expect("it was listed").url.trim_end_matches('/')
+    }
+
+    fn interrupted(&self, why: &str) -> Failure {
+        let (why, name) = (why.lines().next().unwrap_or_default(), &self.range.name);
+        let file = self.file.as_ref();
+        let keys = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
+        Failure::unknown(format!(
+            "{why}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {keys}`"
+        ))
+    }
+}
+
+impl Driver for Recovery<'_> {
+    type File = PathBuf;
+    type Backup = BackupFile;
+    type Staged = BackupFile;
+    type Output = Output;
+    type Error = Failure;
+
+    async fn members(&mut self) -> Result<Vec<u64>, Failure> {
+        self.cluster = status(self.to).await?;
+        Ok(self.cluster.members.iter().map(|it| it.id).collect())
+    }
+
+    async fn is_running(&mut self, node: u64) -> bool {
+        let url = format!("{}/v1/cluster", self.url(node));
+        let response = self.to.ask_one(&url, PROBE).await;
+        let status = response.ok().and_then(|it| read::<Status>(&it).ok());
+        status.is_some_and(|it| {
+            it.node == node && it.cluster == self.cluster.cluster && it.outside.is_none()
+        })
+    }
+
+    async fn announce(
+        &mut self,
+        planner: &Planner<'_, BackupFile>,
+        has_survivor: bool,
+    ) -> Result<(), Failure> {
+        let name = &self.range.name;
+        let source: &str = match self.data {
+            Data::Backup(file) => &format!("its keys in {}; later writes are lost", file.name),
+            Data::Empty => "no data: its keys are discarded",
+            Data::Survivors => {
+                "the surviving data; writes that reached only the failed nodes are lost"
+            }
+        };
+        complain(&format!("Range {name} will be recreated with {source}."));
+        if let Data::Backup(file) = self.data {
+            compare_backup(self.to, name, file, planner, has_survivor).await?;
+        }
+        Ok(())
+    }
+
+    async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
+        shared_in(self.to, self.view.map.name_of(group)).await
+    }
+
+    async fn confirm(&mut self) -> Result<(), Failure> {
+        warn(LOST_LOCKS);
+        if !self.flags.yes {
+            confirm("Are its failed nodes permanently lost?")?;
+        }
+        Ok(())
+    }
+
+    fn accept(&mut self, loss: Loss) -> Result<(), Failure> {
+        let loss = match loss {
+            Loss::Unsaved(node, why) => {
+                format!("the replica on node {node} cannot be saved: {why}")
+            }
+            Loss::Damaged(node, lost) => format!("the log of node {node} is damaged: {lost}"),
+            Loss::Missing(keys) => lacking(&self.range.name, keys, self.data),
+        };
+        if !self.flags.accept_loss {
+            let why = format!(
+                "{loss}. Nothing was changed; add --accept-loss to continue with the remaining data"
+            );
+            return Err(Failure::new("damaged", why));
+        }
+        complain(&format!("LOST: {loss}."));
+        Ok(())
+    }
+
+    async fn save(
+        &mut self,
+        node: u64,
+        source_of: Option<&HandOver>,
+    ) -> Result<Saved<PathBuf>, Failure> {
+        let at_node = |to: &Endpoints| to.only(self.url(node), to.patience());
+        let Some(migration) = source_of else {
+            let file = file_for(&self.range.name, node, self.flags)?;
+            return Ok(save_one(&at_node(&self.named), node, "", file).await);
+        };
+        let name = self.view.map.name_of(migration.source);
+        let file = file_for(name, node, self.flags)?;
+        let query = format!("&hand_over={}", migration.id);
+        let saved = save_one(&at_node(self.to), node, &query, file).await;
+        match &saved {
+            Ok((head, _)) if head.is_sealed() => complain(&format!(
+                "The keys in {}..{} come from {name}, which has sealed {}.",
+                migration.from,
+                migration.to,
+                counted(migration.keys, "key")
+            )),
+            Ok(_) => {}
+            Err(why) => complain(&format!(
+                "The replica of {name} on node {node} cannot be saved: {why}"
+            )),
+        }
+        Ok(saved)
+    }
+
+    fn open(&mut self, file: &PathBuf) -> Result<BackupFile, Failure> {
+        BackupFile::open(file)
+    }
+
+    fn add_stores<'a>(
+        &mut self,
+        planner: &mut Planner<'a, BackupFile>,
+        file: &'a BackupFile,
+    ) -> Result<(), Failure> {
+        self.file = Some(file.name.clone());
+        add_stores(planner, file, self.range)
+    }
+
+    async fn stage(
+        &mut self,
+        plan: &Plan<'_, BackupFile>,
+        copies: &LeaseCopies,
+    ) -> Result<BackupFile, Failure> {
+        BackupFile::of_plan(&self.range.name, plan, copies).map_err(|why| unreadable(&why))
+    }
+
+    async fn replace_group(&mut self) -> Result<RangeMap, Failure> {
+        let interrupted = |failure: Failure| self.interrupted(&failure.detail);
+        let (named, path) = (self.named.repeating(), "/v1/restore?do=recover");
+        let (url, _) = match named.ask(Method::POST, path, Bytes::new()).await {
+            Err(failure) if failure.answer.is_some_and(|kind| kind.status() < 500) => {
+                return Err(failure);
+            }
+            response => response.map_err(interrupted)?,
+        };
+        let view = look(&self.to.only(url, self.to.patience())).await;
+        Ok(view.map_err(interrupted)?.map)
+    }
+
+    async fn import(
+        &mut self,
+        store: BackupFile,
+        migration: Option<u64>,
+    ) -> Result<Output, Failure> {
+        let interrupted = |failure: Failure| self.interrupted(&failure.detail);
+        let begun = Restore::begin(&self.named, &store, migration).await;
+        let Ok(restore) = begun.map_err(interrupted)? else {
+            let name = &self.range.name;
+            let why =
+                format!("another client has already written keys to range {name}; they were kept");
+            return Err(Failure::new("not_empty", why));
+        };
+        let completed = restore.complete(&store, NextRevision::Clock).await;
+        completed.map_err(interrupted)
+    }
 }
 
 /// Shows what would reveal a wrong backup: its key count next to the survivor's, and its cluster.
@@ -167,51 +326,6 @@ async fn compare_backup(
     Ok(())
 }
 
-/// Gives the range a new group, and restores this store there. `file` is the one to name in another attempt.
-async fn replace(
-    to: &Endpoints,
-    range: &KeyRange,
-    arriving: Option<&HandOver>,
-    store: &BackupFile,
-    file: Option<&str>,
-) -> Result<Output, Failure> {
-    let (name, named) = (&range.name, naming(to, &range.name)?.repeating());
-    let keys = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
-    let interrupted = |failure: Failure| {
-        let why = failure.detail.lines().next().unwrap_or_default();
-        Failure::unknown(format!(
-            "{why}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {keys}`"
-        ))
-    };
-    let (url, _) = match named
-        .ask(Method::POST, "/v1/restore?do=recover", Bytes::new())
-        .await
-    {
-        Err(failure) if failure.answer.is_some_and(|kind| kind.status() < 500) => {
-            return Err(failure);
-        }
-        answer => answer.map_err(interrupted)?,
-    };
-    // Only from now on can no hand-over change the bounds for which the keys were chosen.
-    let now = look(&to.only(url, to.patience()))
-        .await
-        .map_err(interrupted)?;
-    if now.map.named(name).map(KeyRange::keys) != Some(range.keys()) {
-        let why = "a concurrent key migration changed the range's bounds";
-        return Err(interrupted(Failure::new("old_map", why)));
-    }
-    let begun = Restore::begin(&named, store, arriving.map(|state| state.id));
-    let Ok(restore) = begun.await.map_err(interrupted)? else {
-        let why =
-            format!("another client has already written keys to range {name}; they were kept");
-        return Err(Failure::new("not_empty", why));
-    };
-    restore
-        .complete(store, NextRevision::Clock)
-        .await
-        .map_err(interrupted)
-}
-
 /// The range with this name. One that has no interval is never recovered.
 fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failure> {
     view.map.named(name).ok_or_else(|| {
@@ -219,104 +333,6 @@ fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failur
         let advice = spare.and_then(|spare| view.advice(spare));
         refused(advice.unwrap_or_else(|| format!("there is no range {name}")))
     })
-}
-
-/// The nodes that have a replica from before the loss, with their URLs.
-///
-/// # Errors
-/// The range need not be recovered.
-async fn survivors(
-    to: &Endpoints,
-    view: &RangesView,
-    range: &KeyRange,
-) -> Result<Vec<(u64, String)>, Failure> {
-    let name = &range.name;
-    if view.awaits_keys(range) {
-        return Ok(Vec::new());
-    }
-    if !view.has_lost_majority(range) {
-        return Err(refused(format!("range {name} has a majority")));
-    }
-    if view.leader.is_none() {
-        let why = "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
-        return Err(refused(why.to_string()));
-    }
-    view.recover(range).map_err(refused)?;
-    let cluster = status(to).await?;
-    let mut survivors = Vec::new();
-    for member in cluster.members {
-        let (node, url) = (member.id, member.url.trim_end_matches('/'));
-        if range.on(node).is_none() {
-            continue;
-        }
-        if view.health(node).is_alive() {
-            survivors.push((node, url.to_string()));
-            continue;
-        }
-        // The node that was asked may be the one that is cut off.
-        let answer = to.ask_one(&format!("{url}/v1/cluster"), PROBE).await;
-        let status = answer.ok().and_then(|answer| read::<Status>(&answer).ok());
-        let is_same = |status: &Status| status.node == node && status.cluster == cluster.cluster;
-        if status.is_some_and(|status| is_same(&status) && status.outside.is_none()) {
-            return Err(refused(format!(
-                "node {node} is running, but some nodes cannot reach it; repair the network or \
-                 stop the node"
-            )));
-        }
-    }
-    Ok(survivors)
-}
-
-/// Saves the whole log of each survivor.
-async fn save_all(
-    to: &Endpoints,
-    survivors: &[(u64, String)],
-    flags: &RecoverFlags,
-) -> Result<Vec<(Head, PathBuf)>, Failure> {
-    let mut saved = Vec::new();
-    for (node, url) in survivors {
-        let file = file_for(&flags.name, *node, flags)?;
-        match save_one(&to.only(url, to.patience()), *node, "", file).await {
-            Ok(one) => saved.push(one),
-            Err(why) => {
-                let loss = format!("the replica on node {node} cannot be saved: {why}");
-                accept(&loss, flags)?;
-            }
-        }
-    }
-    Ok(saved)
-}
-
-/// Saves a replica of the source of a hand-over: one that has sealed the keys, or else the best one.
-async fn save_source(
-    to: &Endpoints,
-    view: &RangesView,
-    state: &HandOver,
-    flags: &RecoverFlags,
-) -> Result<Option<BackupFile>, Failure> {
-    let (source, name) = (view.map.group(state.source), view.map.name_of(state.source));
-    let (query, mut saved) = (format!("&hand_over={}", state.id), Vec::new());
-    for member in status(to).await?.members {
-        let (node, url) = (member.id, member.url.trim_end_matches('/'));
-        if !view.health(node).is_alive() || source.is_some_and(|it| it.on(node).is_none()) {
-            continue;
-        }
-        let file = file_for(name, node, flags)?;
-        match save_one(&to.only(url, to.patience()), node, &query, file).await {
-            Ok((head, file)) if head.is_sealed() => {
-                let (keys, from, to) = (counted(state.keys, "key"), &state.from, &state.to);
-                complain(&format!(
-                    "The keys in {from}..{to} come from {name}, which has sealed {keys}."
-                ));
-                return BackupFile::open(&file).map(Some);
-            }
-            Ok(one) => saved.push(one),
-            Err(why) => complain(&format!(
-                "The replica of {name} on node {node} cannot be saved: {why}"
-            )),
-        }
-    }
-    best(&saved, flags)
 }
 
 /// A new file for the replica of a range on a node.
@@ -357,49 +373,17 @@ async fn status(to: &Endpoints) -> Result<Status, Failure> {
     read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)
 }
 
-/// The file of the best survivor.
-fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<Option<BackupFile>, Failure> {
-    // A damaged log may have been the best one.
-    for (Head { node, suspect, .. }, _) in saved {
-        if let Some(lost) = suspect {
-            let loss = format!("the log of node {node} is damaged: {lost}");
-            accept(&loss, flags)?;
-        }
-    }
-    let best = best_survivor(saved);
-    best.map(|(_, file)| BackupFile::open(file)).transpose()
-}
-
 /// Why keys may be missing in these intervals, and how to get them.
-fn lacking(name: &str, missing: &[Keys], given: Option<&BackupFile>) -> String {
+fn lacking(name: &str, missing: &[Keys], data: &Data<BackupFile>) -> String {
     let missing = Vec::from_iter(missing.iter().map(Keys::to_string)).join(" and ");
-    let why = match given {
-        Some(file) => format!("{} is not known to hold them", file.name),
-        None => "no reachable replica is known to hold them all".to_string(),
+    let why = match data {
+        Data::Backup(file) => format!("{} is not known to hold them", file.name),
+        _ => "no reachable replica is known to hold them all".to_string(),
     };
     format!(
         "range {name} may lack keys in {missing}: they were migrated to it, and {why}. To keep \
          them, start a failed node, or pass a full cluster backup with --from"
     )
-}
-
-/// Goes on after a loss only with `--accept-loss`.
-fn accept(loss: &str, flags: &RecoverFlags) -> Result<(), Failure> {
-    if !flags.accept_loss {
-        let why = format!(
-            "{loss}. Nothing was changed; add --accept-loss to continue with the remaining data"
-        );
-        return Err(Failure::new("damaged", why));
-    }
-    complain(&format!("LOST: {loss}."));
-    Ok(())
-}
-
-fn no_survivor(name: &str) -> Failure {
-    refused(format!(
-        "no replica of range {name} has survived; specify a backup with --from FILE, or discard \
-         its keys with --empty"
-    ))
 }
 
 /// Adds the stores of a backup, each with the intervals that it held.

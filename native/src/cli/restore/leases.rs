@@ -5,21 +5,10 @@ use crate::cli::endpoints::Endpoints;
 use crate::cli::output::{Failure, complain};
 use crate::cli::range::naming;
 use raftwerk_disk::backup::Reader;
-use raftwerk_disk::recover::LeaseCopies;
 use raftwerk_kv::Lease;
-use raftwerk_wire::ranges::RangesView;
 
-/// Any replica of a group will do. A group that has none left must not block the recovery.
-pub async fn copies_for(to: &Endpoints, view: &RangesView, group: u32) -> LeaseCopies {
-    let (mut copies, unread) = LeaseCopies::begin(view, group);
-    for other in unread {
-        let name = view.map.name_of(other);
-        copies.leases.extend(shared_in(to, name).await);
-    }
-    copies
-}
-
-/// The shared leases of a group. Warns and returns none if they cannot be read.
+/// The shared leases on any replica of a group. A group that cannot be read must not block a recovery,
+/// so this only warns.
 pub async fn shared_in(to: &Endpoints, name: &str) -> Vec<Lease> {
     let mut leases = leases_in(to, name)
         .await

@@ -12,9 +12,8 @@ use crate::cli::{older_versions, range};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_api::{BackupSchedule, HEADER_REVISION_LEAD};
-use raftwerk_disk::backup::{self, Bad, Head, Preamble, RevisionClock, SavedRange};
+use raftwerk_disk::backup::{Bad, Head, Preamble, RevisionClock, SavedRange, import_chunks};
 use raftwerk_disk::identity::new_id;
-use raftwerk_kv::Lease;
 use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage, Status};
 use raftwerk_wire::figures::counted;
 use raftwerk_wire::problem::ErrorKind;
@@ -220,30 +219,17 @@ impl Restore {
 
     /// Sends the leases and the keys. Each piece is a small backup.
     async fn add(&mut self, file: &BackupFile) -> Result<(), Failure> {
-        let longest = file.preamble.leases.iter().map(Lease::bytes).max();
-        let count = PIECE_BYTES.div_ceil(longest.unwrap_or(1));
-        for leases in file.preamble.leases.chunks(count as usize) {
-            let piece = Preamble {
-                leases: leases.to_vec(),
-                ..Preamble::default()
-            };
-            self.step("add", piece.with_keys(&[])).await?;
-        }
         let changed = |why: Bad| Failure::new("backup", format!("{}: {why}", file.name));
         let mut progress = Progress::new("restore", "keys", file.preamble.head.keys);
         let (mut reader, mut sent) = (file.read().map_err(changed)?, 0);
-        let mut next = reader.next_key().map_err(changed)?;
-        while next.is_some() {
-            let (mut items, mut bytes) = (Vec::new(), 0);
-            while let Some(item) =
-                next.take_if(|item| bytes == 0 || bytes + backup::bytes(item) <= PIECE_BYTES)
-            {
-                bytes += backup::bytes(&item);
-                items.push(item);
-                next = reader.next_key().map_err(changed)?;
-            }
-            let piece = Preamble::default().with_keys(&items);
-            self.step("add", piece).await?;
+        let items = std::iter::from_fn(|| reader.next_key().transpose());
+        for chunk in import_chunks(&file.preamble.leases, items, PIECE_BYTES) {
+            let (leases, items) = chunk.map_err(changed)?;
+            let preamble = Preamble {
+                leases,
+                ..Preamble::default()
+            };
+            self.step("add", preamble.with_keys(&items)).await?;
             sent += items.len() as u64;
             progress.at(sent);
         }

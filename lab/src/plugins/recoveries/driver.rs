@@ -1,0 +1,345 @@
+//! Connects the recovery procedure to simulated replicas, in place of HTTP, files and a terminal.
+
+use super::checks::rejection;
+use super::may_replace;
+use super::task::{Handle, Task};
+use crate::plugins::RECOVERY_CLIENT;
+use crate::plugins::backups::Backup;
+use raftwerk_core::Raft;
+use raftwerk_disk::backup::{Head, RevisionClock, Source, import_chunks};
+use raftwerk_disk::recover::LeaseCopies;
+use raftwerk_disk::recover::plan::{Plan, Planner};
+use raftwerk_disk::recover::range::{Data, Driver, Error, Loss, Saved, recover};
+use raftwerk_kv::{Answer, Command, ImportStep, KeyValue, Keys, Lease, Store, StoreError};
+use raftwerk_node::node::MAIN;
+use raftwerk_node::unapplied::Unapplied;
+use raftwerk_sim::ranges::Cluster;
+use raftwerk_sim::{Ending, Purpose, Stream};
+use raftwerk_wire::ranges::{HandOver, KeyRange, RangeMap, RangesView};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The Unix time at the start of a run.
+const START: Duration = Duration::from_secs(1_800_000_000);
+/// About four keys.
+const CHUNK_BYTES: u64 = 200;
+/// The longest wait at the confirmation prompt, and the timeout for a new map, in microseconds.
+const MAX_PROMPT: u64 = 500_000;
+const PROPOSAL_TIMEOUT: u64 = 500_000;
+
+/// The planned store of a recovered range.
+#[derive(Clone)]
+pub struct Content {
+    /// The range and its incoming migration, as the command saw them.
+    pub range: KeyRange,
+    migration: Option<u64>,
+    leases: Vec<Lease>,
+    pub items: Vec<KeyValue>,
+    revision: u64,
+    /// The intervals that the operator is warned about.
+    pub missing: Vec<Keys>,
+}
+
+impl Content {
+    /// Whether it was planned for the keys that the range has in this map.
+    pub fn fits(&self, map: &RangeMap) -> bool {
+        let group = self.range.group;
+        map.group(group).map(KeyRange::keys) == Some(self.range.keys())
+            && brings_keys(map, group, self.migration)
+    }
+}
+
+fn brings_keys(map: &RangeMap, group: u32, migration: Option<u64>) -> bool {
+    map.arriving_at(group)
+        .is_none_or(|it| Some(it.id) == migration)
+}
+
+enum Stop {
+    Interrupted,
+    Violation(String),
+}
+
+/// Starts one run of the command, with `--accept-loss`.
+pub(super) fn start(view: RangesView, range: KeyRange, data: Data<Backup>, seed: u64) -> Task {
+    let (handle, view, data) = (Handle::default(), Rc::new(view), Rc::new(data));
+    let mut recovery = Recovery {
+        sim: handle.clone(),
+        view: Rc::clone(&view),
+        range: range.clone(),
+        data: Rc::clone(&data),
+        file: None,
+        needs_source: false,
+        rng: Stream::new(seed, Purpose::Ranges, 8),
+    };
+    let future = Box::pin(async move {
+        match recover(&mut recovery, &view, &range, &data).await {
+            Err(Error::Driver(Stop::Violation(violation))) => Err(violation),
+            _ => Ok(()),
+        }
+    });
+    Task { handle, future }
+}
+
+struct Recovery {
+    sim: Handle,
+    view: Rc<RangesView>,
+    range: KeyRange,
+    data: Rc<Data<Backup>>,
+    file: Option<Backup>,
+    /// Whether the file lacks the keys of a migration in progress.
+    needs_source: bool,
+    rng: Stream,
+}
+
+impl Driver for Recovery {
+    type File = Backup;
+    type Backup = Backup;
+    type Staged = Content;
+    type Output = ();
+    type Error = Stop;
+
+    async fn members(&mut self) -> Result<Vec<u64>, Stop> {
+        let nodes = self
+            .sim
+            .with(|cx, _| cx.cluster.nodes().map(|it| it.0).collect());
+        Ok(nodes.await)
+    }
+
+    /// The operator is on the same side of a partition as `main`.
+    async fn is_running(&mut self, _: u64) -> bool {
+        false
+    }
+
+    async fn shared_leases(&mut self, group: u32) -> Vec<Lease> {
+        let choice = self.rng.bits() as usize;
+        let store = self.sim.with(move |cx, _| {
+            let (cluster, nodes) = (&cx.cluster, cx.cluster.nodes().map(|it| it.0));
+            let alive = nodes.filter(|node| cluster.view().health(*node).is_alive());
+            let replicas =
+                Vec::from_iter(alive.filter_map(|node| replica_on(cluster, group, node)));
+            let (_, store) = replicas[choice.checked_rem(replicas.len())?];
+            let source = Source::new(store.clone(), Unapplied::default());
+            Some(source.finish(cluster.map(), group, Head::default()).1)
+        });
+        let store = store.await;
+        let leases = store.iter().flat_map(|it| it.leases());
+        leases.filter(|it| it.copies.is_some()).collect()
+    }
+
+    /// Half of the commands have `--yes`. Otherwise the view and the leases go stale at the prompt.
+    async fn confirm(&mut self) -> Result<(), Stop> {
+        let wait = self.rng.below(2) * self.rng.below(MAX_PROMPT);
+        let end = self.now().await + wait;
+        self.sim
+            .until(move |cx, _| (cx.cluster.now() >= end).then_some(Ok(())))
+            .await
+    }
+
+    fn accept(&mut self, _: Loss) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    async fn save(
+        &mut self,
+        node: u64,
+        source_of: Option<&HandOver>,
+    ) -> Result<Saved<Backup>, Stop> {
+        let group = source_of.map_or(self.range.group, |it| it.source);
+        let migration = source_of.map(|it| it.id);
+        self.sim
+            .with(move |cx, _| save(&cx.cluster, group, node, migration))
+            .await
+    }
+
+    fn open(&mut self, file: &Backup) -> Result<Backup, Stop> {
+        Ok(file.clone())
+    }
+
+    fn add_stores<'a>(
+        &mut self,
+        planner: &mut Planner<'a, Backup>,
+        file: &'a Backup,
+    ) -> Result<(), Stop> {
+        planner.add_backup(&file.head, file, &file.ranges);
+        self.file = Some(file.clone());
+        self.needs_source = planner.pending_migration().is_some();
+        Ok(())
+    }
+
+    async fn stage(
+        &mut self,
+        plan: &Plan<'_, Backup>,
+        copies: &LeaseCopies,
+    ) -> Result<Content, Stop> {
+        let (group, mut items) = (self.range.group, Vec::new());
+        let scanned = plan.scan(&mut |item| {
+            items.push(item.clone());
+            Ok(())
+        });
+        let leases = scanned.and_then(|()| plan.leases(copies));
+        let content = Content {
+            range: self.range.clone(),
+            migration: self.view.map.arriving_at(group).map(|it| it.id),
+            leases: leases.expect("the stores are in memory"),
+            items,
+            revision: plan.revision(),
+            missing: plan.missing.clone(),
+        };
+        let (view, data) = (Rc::clone(&self.view), Rc::clone(&self.data));
+        let (file, needs_source) = (self.file.take(), self.needs_source);
+        let checked = self.sim.with(move |cx, state| {
+            let (cluster, store) = (&cx.cluster, file.as_ref().map(|it| &it.store));
+            if content.fits(cluster.map()) && !matches!(*data, Data::Backup(_)) {
+                if store.is_some() {
+                    content.check_survived(cluster, &view, store)?;
+                }
+                // Until the survivor has received the keys, it cannot have deleted any of them.
+                content.check_arriving(cluster, &cx.ledger, store.filter(|_| !needs_source))?;
+            }
+            if !state.awaits_keys {
+                let is_fenced =
+                    |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
+                state.fenced = cluster.storm_keys().to_vec();
+                state.fenced.retain(is_fenced);
+                state.counter = match *data {
+                    Data::Survivors => "recoveries.from_survivors",
+                    Data::Backup(_) => "recoveries.from_backup",
+                    Data::Empty => "recoveries.empty",
+                };
+            }
+            cx.count("recoveries.reruns", state.awaits_keys.into());
+            (state.content, state.file) = (Some(content.clone()), file.clone());
+            Ok(content.clone())
+        });
+        checked.await.map_err(Stop::Violation)
+    }
+
+    async fn replace_group(&mut self) -> Result<RangeMap, Stop> {
+        let (group, deadline) = (self.range.group, self.now().await + PROPOSAL_TIMEOUT);
+        let proposed = self.sim.with(move |cx, state| {
+            let view = cx.cluster.view();
+            let range = view.map.group(group)?;
+            if !may_replace(cx, range) {
+                return state.awaits_keys.then_some(state.recoveries);
+            }
+            let (leader, map) = (view.leader?, view.recover(range).ok()?);
+            cx.cluster.propose(leader, map);
+            Some(state.recoveries + 1)
+        });
+        let recoveries = proposed.await.ok_or(Stop::Interrupted)?;
+        let committed = self.sim.until(move |cx, state| {
+            if state.recoveries >= recoveries {
+                return Some(Ok(cx.cluster.map().clone()));
+            }
+            (cx.cluster.now() > deadline).then_some(Err(Stop::Interrupted))
+        });
+        committed.await
+    }
+
+    async fn import(&mut self, store: Content, migration: Option<u64>) -> Result<(), Stop> {
+        let (group, id) = (self.range.group, self.rng.within(1, 1 << 62));
+        let map = self.sim.with(|cx, _| cx.cluster.map().clone()).await;
+        let range = map
+            .group(group)
+            .filter(|_| brings_keys(&map, group, migration));
+        let range = range.ok_or(Stop::Interrupted)?;
+        if let Some(fence) = map.after_recovery(range) {
+            self.execute(range, fence).await?;
+        }
+        let import = |step| self.execute(range, Command::Import { id, step });
+        import(ImportStep::Begin).await?;
+        // From here on, the import of an interrupted command cannot finish.
+        let items = store.items.clone();
+        self.sim
+            .with(move |cx, _| cx.ledger.recover(&cx.cluster, group, items.clone()))
+            .await;
+        let keys = store.items.len() as u64;
+        for chunk in
+            import_chunks::<Stop>(&store.leases, store.items.into_iter().map(Ok), CHUNK_BYTES)
+        {
+            let (leases, items) = chunk?;
+            import(ImportStep::Add { leases, items }).await?;
+        }
+        let now = START + Duration::from_micros(self.now().await);
+        let clock = RevisionClock::covering(store.revision);
+        let revision = clock.after_restore(&Head::default(), store.revision, now);
+        import(ImportStep::Finish { keys, revision }).await
+    }
+}
+
+impl Recovery {
+    async fn now(&self) -> u64 {
+        self.sim.with(|cx, _| cx.cluster.now()).await
+    }
+
+    /// Retries a command until it succeeds, the import ends, or the new group is lost too.
+    async fn execute(&self, range: &KeyRange, command: Command) -> Result<(), Stop> {
+        let (range, mut is_sent) = (range.clone(), false);
+        let result = self.sim.until(move |cx, state| {
+            if !state.awaits_keys || state.recoveries > range.recoveries || may_replace(cx, &range)
+            {
+                return Some(Err(Stop::Interrupted));
+            }
+            cx.cluster.in_world(range.group, |world| {
+                if !world.is_idle(RECOVERY_CLIENT) {
+                    return None;
+                }
+                let last = world.last_operation(RECOVERY_CLIENT).filter(|_| is_sent);
+                if let Some(Ending::Written(result)) = last.map(|it| &it.ending) {
+                    return Some(match result {
+                        Answer::Imported { .. } => Ok(()),
+                        // A delayed `Begin` of an interrupted command has displaced this import.
+                        Answer::Refused(StoreError::NoSuchImport) => Err(Stop::Interrupted),
+                        other => Err(Stop::Violation(format!("a recovery gets {other:?}"))),
+                    });
+                }
+                let leader = world.leaders().next()?;
+                world.submit(RECOVERY_CLIENT, leader.0, "#import", command.clone());
+                is_sent = true;
+                None
+            })
+        });
+        result.await
+    }
+}
+
+/// A node's replica of a group, if it can serve a stale backup.
+pub fn replica_on(cluster: &Cluster, group: u32, node: u64) -> Option<(&Raft, &Store)> {
+    let id = match group {
+        MAIN => node,
+        _ => cluster.map().group(group)?.on(node)?.id,
+    };
+    let world = cluster.world(group);
+    Unapplied::of(world.raft(id)?.view())?;
+    world.raft(id).zip(world.store(id))
+}
+
+/// `GET /v1/backup?read=stale&uncommitted=true`.
+fn save(
+    cluster: &Cluster,
+    group: u32,
+    node: u64,
+    migration: Option<u64>,
+) -> Result<Saved<Backup>, Stop> {
+    let map = cluster.map();
+    if migration.is_some() && migration != map.hand_over.as_ref().map(|it| it.id) {
+        return Ok(Err("the migration has ended".into()));
+    }
+    let Some((raft, store)) = replica_on(cluster, group, node) else {
+        return Ok(Err("it is not running".into()));
+    };
+    let unapplied = Unapplied::of(raft.view()).unwrap_or_default();
+    let mut source = Source::new(store.clone(), unapplied);
+    if let Some(id) = migration {
+        source.include_migration(id);
+    }
+    source.apply_log(group == MAIN).map_err(Stop::Violation)?;
+    let head = Head {
+        range: map.name_of(group).to_string(),
+        ..Head::default()
+    };
+    Ok(match source.finish(map, group, head) {
+        (_, store) if store.is_importing() => Err("it is importing".into()),
+        (head, store) => Ok((head.clone(), Backup::new(head, store))),
+    })
+}

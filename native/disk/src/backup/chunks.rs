@@ -1,0 +1,28 @@
+//! Splits a store into the chunks that an import adds.
+
+use raftwerk_kv::{KeyValue, Lease};
+
+/// Chunks of about `max_bytes`, unless a single key is larger. Leases come before the keys that use them.
+pub fn import_chunks<E>(
+    leases: &[Lease],
+    items: impl Iterator<Item = Result<KeyValue, E>>,
+    max_bytes: u64,
+) -> impl Iterator<Item = Result<(Vec<Lease>, Vec<KeyValue>), E>> {
+    let largest = leases.iter().map(Lease::bytes).max().unwrap_or(1);
+    let leases = leases.chunks(max_bytes.div_ceil(largest) as usize);
+    let mut items = items.fuse().peekable();
+    let keys = std::iter::from_fn(move || {
+        items.peek()?;
+        let mut bytes = 0_u64;
+        let chunk = std::iter::from_fn(|| {
+            items.next_if(|item| {
+                let is_first = bytes == 0;
+                bytes += item.as_ref().map_or(0, super::bytes);
+                is_first || bytes <= max_bytes
+            })
+        });
+        let chunk: Result<Vec<_>, E> = chunk.collect();
+        Some(chunk.map(|items| (Vec::new(), items)))
+    });
+    leases.map(|it| Ok((it.to_vec(), Vec::new()))).chain(keys)
+}

@@ -1,0 +1,257 @@
+//! The procedure of `raftwerk range recover`, without I/O. The command and the simulator each supply a
+//! [`Driver`].
+//!
+//! The new group replaces the surviving replicas, so their data is saved first. An interrupted recovery is
+//! run again from the saved file.
+
+use super::LeaseCopies;
+use super::plan::{Plan, Planner, SavedStore};
+use crate::backup::{Head, best_survivor};
+use raftwerk_kv::{Keys, Lease};
+use raftwerk_wire::ranges::{HandOver, KeyRange, RangeMap, RangesView};
+
+/// The data that the operator has chosen to restore.
+pub enum Data<B> {
+    /// The most up-to-date surviving replica.
+    Survivors,
+    /// A backup of the range or the cluster.
+    Backup(B),
+    /// Only the keys that are migrating into the range.
+    Empty,
+}
+
+/// A possible data loss, which the operator has to accept.
+pub enum Loss<'a> {
+    /// The replica on this node cannot be saved, for this reason.
+    Unsaved(u64, &'a str),
+    /// The log on this node has lost entries, as described.
+    Damaged(u64, &'a str),
+    /// Keys in these intervals may be missing.
+    Missing(&'a [Keys]),
+}
+
+/// Why a recovery stopped.
+pub enum Error<E> {
+    /// It is unnecessary or impossible. Nothing was changed.
+    Rejected(String),
+    /// The group was replaced, but the keys were chosen for other bounds. Run the recovery again.
+    BoundsChanged,
+    /// A step failed.
+    Driver(E),
+}
+
+impl<E> From<E> for Error<E> {
+    fn from(error: E) -> Self {
+        Error::Driver(error)
+    }
+}
+
+/// A saved replica, or why it could not be saved.
+pub type Saved<F> = Result<(Head, F), String>;
+
+/// The requests, files and prompts of one recovery. An error ends the recovery.
+#[expect(async_fn_in_trait, reason = "no driver needs `Send` futures")]
+pub trait Driver {
+    /// A saved replica.
+    type File;
+    /// An open file.
+    type Backup: SavedStore;
+    /// The planned store, ready to import.
+    type Staged;
+    /// The result of an import.
+    type Output;
+    /// A failed step.
+    type Error;
+
+    /// The node IDs of the cluster.
+    async fn members(&mut self) -> Result<Vec<u64>, Self::Error>;
+
+    /// Probes a member that the view reports as down.
+    async fn is_running(&mut self, node: u64) -> bool;
+
+    /// Tells the operator what will be restored.
+    async fn announce(
+        &mut self,
+        _planner: &Planner<'_, Self::Backup>,
+        _has_survivor: bool,
+    ) -> Result<(), Self::Error> {
+        Ok(())
+    }
+
+    /// The shared leases on any replica of a group; none if they cannot be read.
+    async fn shared_leases(&mut self, group: u32) -> Vec<Lease>;
+
+    /// Waits for the operator's confirmation.
+    async fn confirm(&mut self) -> Result<(), Self::Error>;
+
+    /// Fails unless the operator accepts the loss.
+    fn accept(&mut self, loss: Loss) -> Result<(), Self::Error>;
+
+    /// Saves a node's replica of the range, or of a migration's source, including its log.
+    async fn save(
+        &mut self,
+        node: u64,
+        source_of: Option<&HandOver>,
+    ) -> Result<Saved<Self::File>, Self::Error>;
+
+    /// Opens a saved replica.
+    fn open(&mut self, file: &Self::File) -> Result<Self::Backup, Self::Error>;
+
+    /// Adds the stores of the backup that is restored. A rerun must use the same backup.
+    fn add_stores<'a>(
+        &mut self,
+        planner: &mut Planner<'a, Self::Backup>,
+        backup: &'a Self::Backup,
+    ) -> Result<(), Self::Error>;
+
+    /// Builds the planned store.
+    async fn stage(
+        &mut self,
+        plan: &Plan<'_, Self::Backup>,
+        copies: &LeaseCopies,
+    ) -> Result<Self::Staged, Self::Error>;
+
+    /// Gives the range a new group, unless it has one that awaits its keys. Returns the resulting map.
+    async fn replace_group(&mut self) -> Result<RangeMap, Self::Error>;
+
+    /// Imports a store that includes the keys of the migration with this ID.
+    async fn import(
+        &mut self,
+        store: Self::Staged,
+        migration: Option<u64>,
+    ) -> Result<Self::Output, Self::Error>;
+}
+
+/// Gives a range that has lost its quorum a new group, and restores its keys there.
+pub async fn recover<D: Driver>(
+    driver: &mut D,
+    view: &RangesView,
+    range: &KeyRange,
+    data: &Data<D::Backup>,
+) -> Result<D::Output, Error<D::Error>> {
+    let survivors = survivors(driver, view, range).await?;
+    let (survivor, donor);
+    let mut planner = Planner::<D::Backup>::new(&view.map, range.group);
+    match data {
+        Data::Backup(backup) => driver.add_stores(&mut planner, backup)?,
+        Data::Empty => planner.discard_own(),
+        Data::Survivors if survivors.is_empty() => return Err(no_survivor(range)),
+        Data::Survivors => {}
+    }
+    driver.announce(&planner, !survivors.is_empty()).await?;
+    let leases_of = async |group: u32| driver.shared_leases(group).await;
+    let copies = LeaseCopies::collect(view, range.group, leases_of).await;
+    driver.confirm().await?;
+
+    let mut saved = Vec::new();
+    for node in survivors {
+        match driver.save(node, None).await? {
+            Ok(replica) => saved.push(replica),
+            Err(why) => driver.accept(Loss::Unsaved(node, &why))?,
+        }
+    }
+    if let Data::Survivors = data {
+        let Some((_, best)) = open_best(driver, &saved)? else {
+            return Err(no_survivor(range));
+        };
+        survivor = best;
+        driver.add_stores(&mut planner, &survivor)?;
+    }
+    if let Some(migration) = planner.pending_migration()
+        && let Some((head, store)) = save_source(driver, view, migration).await?
+    {
+        donor = store;
+        planner.add_migration_source(migration, &head, &donor);
+    }
+    let plan = planner.plan();
+    if !plan.missing.is_empty() {
+        driver.accept(Loss::Missing(&plan.missing))?;
+    }
+    let store = driver.stage(&plan, &copies).await?;
+
+    // Until the group is replaced, a migration can change the bounds for which the keys were chosen.
+    let map = driver.replace_group().await?;
+    if map.named(&range.name).map(KeyRange::keys) != Some(range.keys()) {
+        return Err(Error::BoundsChanged);
+    }
+    let migration = view.map.arriving_at(range.group).map(|it| it.id);
+    Ok(driver.import(store, migration).await?)
+}
+
+/// Checks that the range needs a recovery, and returns the nodes that have a replica from before the loss.
+async fn survivors<D: Driver>(
+    driver: &mut D,
+    view: &RangesView,
+    range: &KeyRange,
+) -> Result<Vec<u64>, Error<D::Error>> {
+    if view.awaits_keys(range) {
+        return Ok(Vec::new());
+    }
+    if !view.has_lost_majority(range) {
+        let why = format!("range {} has a majority", range.name);
+        return Err(Error::Rejected(why));
+    }
+    if view.leader.is_none() {
+        let why = "main has no leader; if it has permanently lost quorum, use `raftwerk recover`";
+        return Err(Error::Rejected(why.to_string()));
+    }
+    view.recover(range).map_err(Error::<D::Error>::Rejected)?;
+    let members = driver.members().await?.into_iter();
+    let (alive, down): (Vec<u64>, Vec<u64>) = members
+        .filter(|node| range.on(*node).is_some())
+        .partition(|node| view.health(*node).is_alive());
+    for node in down {
+        // The view may come from the node that is cut off.
+        if driver.is_running(node).await {
+            return Err(Error::Rejected(format!(
+                "node {node} is running, but some nodes cannot reach it; repair the network or \
+                 stop the node"
+            )));
+        }
+    }
+    Ok(alive)
+}
+
+/// Saves a replica of a migration's source: one that has sealed the keys, or else the best one.
+async fn save_source<D: Driver>(
+    driver: &mut D,
+    view: &RangesView,
+    migration: &HandOver,
+) -> Result<Option<(Head, D::Backup)>, D::Error> {
+    let (source, mut saved) = (view.map.group(migration.source), Vec::new());
+    for node in driver.members().await? {
+        if view.health(node).is_alive()
+            && source.is_none_or(|it| it.on(node).is_some())
+            && let Ok((head, file)) = driver.save(node, Some(migration)).await?
+        {
+            if head.is_sealed() {
+                return Ok(Some((head, driver.open(&file)?)));
+            }
+            saved.push((head, file));
+        }
+    }
+    open_best(driver, &saved)
+}
+
+fn open_best<D: Driver>(
+    driver: &mut D,
+    saved: &[(Head, D::File)],
+) -> Result<Option<(Head, D::Backup)>, D::Error> {
+    // A damaged log may have been the best one.
+    for (head, _) in saved {
+        if let Some(lost) = &head.suspect {
+            driver.accept(Loss::Damaged(head.node, lost))?;
+        }
+    }
+    best_survivor(saved)
+        .map(|(head, file)| Ok((head.clone(), driver.open(file)?)))
+        .transpose()
+}
+
+fn no_survivor<E>(range: &KeyRange) -> Error<E> {
+    Error::Rejected(format!(
+        "no replica of range {} has survived; specify a backup with --from FILE, or discard its \
+         keys with --empty",
+        range.name
+    ))
+}
