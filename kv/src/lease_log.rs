@@ -104,6 +104,11 @@ impl LeaseLog {
         self.records.rows(first..self.records.len())
     }
 
+    /// Whether the log records the expiry or revocation of a lease.
+    pub fn has_ended(&self, lease: SharedLease) -> bool {
+        self.by_lease.get(&lease).is_some_and(|it| it.0.has_ended)
+    }
+
     pub(crate) fn last_sequence(&self) -> u64 {
         self.records.last().map_or(self.truncated, |it| it.sequence)
     }

@@ -13,7 +13,6 @@ use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
-use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
@@ -137,22 +136,13 @@ impl Groups {
             {
                 return Err(old_map());
             }
-            if !self.has_ended(lease).await? {
+            let main = self.main.store(true).await?;
+            if !main.lease_log().is_some_and(|log| log.has_ended(lease)) {
                 return Ok(false);
             }
         }
         Box::pin(self.revoke_copies(group, Origin::NODE.caller, id)).await?;
         Ok(false)
-    }
-
-    /// Whether the lease log records the expiry or revocation of a lease.
-    async fn has_ended(&self, lease: SharedLease) -> Result<bool, ApiError> {
-        let main = self.main.store(true).await?;
-        let scan = background::run(move || {
-            main.lease_log()
-                .is_some_and(|log| log.after(0).any(|it| it.lease == lease && it.has_ended))
-        });
-        scan.await.map_err(|_| ApiError::stopping())
     }
 
     /// Revokes a lease, shared or not. Returns `None` if it does not exist.
