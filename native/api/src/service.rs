@@ -88,6 +88,12 @@ impl Groups {
                 Denied | Unauthenticated | PreconditionFailed if origin.unconfirmed.is_some() => {
                     confirmed = Some(Box::pin(self.reauthenticate(client)).await?);
                 }
+                // An earlier operation of the same request, such as the first page of a stream, may have
+                // updated the settings. A stale read must not wait for a leader, so the local ones decide.
+                Unauthenticated if confirmed.is_none() && client.origin().unconfirmed.is_some() => {
+                    let caller = self.users.identify(client.credentials(), Need::User);
+                    confirmed = Some(Box::pin(caller).await?);
+                }
                 OldMap | NotLeader if !origin.forwarded => {
                     rerouting = Some(Box::pin(reroute(&group, origin, rerouting, error)).await?);
                 }

@@ -1,5 +1,6 @@
 //! Users and roles over HTTP.
 
+use crate::common::grpc::{pb, response};
 use crate::common::{Cluster, TIMEOUT, problem};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
@@ -299,16 +300,7 @@ async fn authorization_needs_no_extra_read() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lagging_follower_honors_current_permissions() {
-    // Node 3 keeps believing in its leader while it is cut off.
-    let mut cluster = Cluster::new(3);
-    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
-        let mut options = cluster.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
-        cluster.start_with(options);
-    }
-    let (leader, behind) = (cluster.leader().await, 3);
-    enable(&cluster, leader).await;
-    done(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
+    let (cluster, leader, behind) = with_cached_login().await;
     done(
         &cluster,
         leader,
@@ -355,4 +347,65 @@ async fn a_lagging_follower_honors_current_permissions() {
             "{change}"
         );
     }
+}
+
+/// Returns a cluster with authentication, its leader, and a follower that has cached Ada's login.
+async fn with_cached_login() -> (Cluster, u64, u64) {
+    // Node 3 keeps believing in its leader while it is cut off.
+    let mut cluster = Cluster::new(3);
+    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
+        let mut options = cluster.options(id);
+        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        cluster.start_with(options);
+    }
+    let (leader, behind) = (cluster.leader().await, 3);
+    enable(&cluster, leader).await;
+    done(&cluster, behind, ADA, KEY_REQUESTS[0]).await;
+    (cluster, leader, behind)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_range_stream_at_a_lagging_follower_outlives_a_cached_login() {
+    let (cluster, leader, behind) = with_cached_login().await;
+    // More than one page of the stream.
+    let (batches, batch_size) = (101, 100_usize);
+    let root = cluster
+        .client(leader)
+        .with_headers(&[("authorization", ROOT)]);
+    for batch in 0..batches {
+        let put = |at| pb::RequestOp {
+            request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+                key: format!("a/x{batch}-{at}").into(),
+                ..Default::default()
+            })),
+        };
+        let txn = pb::TxnRequest {
+            success: (0..batch_size).map(put).collect(),
+            ..Default::default()
+        };
+        response::<pb::TxnResponse>(&mut root.grpc("etcdserverpb.KV/Txn", txn).await).await;
+    }
+    let cut = json!({"fault": "cut", "from": leader, "to": behind});
+    done(&cluster, leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
+    let same_password = r#"POST /v1/access {"do":"set_password","user":"ada","password":"pw"}"#;
+    done(&cluster, leader, ROOT, same_password).await;
+
+    let ada = cluster
+        .client(behind)
+        .with_headers(&[("authorization", ADA)]);
+    let all = pb::RangeRequest {
+        key: "a/x".into(),
+        range_end: "a/y".into(),
+        ..Default::default()
+    };
+    let mut stream = ada.grpc("etcdserverpb.KV/RangeStream", all).await;
+    let opened = async { while cluster.metric(behind, "open_requests").await == 0 {} };
+    timeout(TIMEOUT, opened).await.unwrap();
+    done(&cluster, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await;
+    let mut keys = 0;
+    while keys < batches * batch_size {
+        let part: pb::RangeStreamResponse = response(&mut stream).await;
+        keys += part.range_response.unwrap().kvs.len();
+    }
+    assert_eq!(keys, batches * batch_size);
 }
