@@ -117,6 +117,22 @@ impl Settings {
         store.settings().map_or(0, |(revision, _)| *revision)
     }
 
+    /// The compare-and-swap that stores these settings if the store is still at their revision.
+    #[must_use]
+    pub fn to_command(&self) -> Command {
+        let json = serde_json::to_vec(self).expect("all keys are strings or numbers");
+        Command::SetSettings {
+            expect: self.revision,
+            value: json.into(),
+        }
+    }
+
+    /// Reserves an ID for a node without `--id`. It may be used once these settings are committed.
+    pub fn reserve_id(&mut self, used: UsedIds, known: impl Iterator<Item = u64>) -> u64 {
+        self.last_id = used.next_free(known, self.last_id);
+        self.last_id
+    }
+
     /// Whether the store of `main`, whose settings these are, may apply an entry. The entry must not touch the
     /// keys of a range, nor add a range where keys exist: both would hide a write that was acknowledged.
     #[must_use]

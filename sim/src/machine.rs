@@ -41,6 +41,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
     let mut options = Options::default();
     let placement = &mut options.placement;
     placement.id = id;
+    placement.max_replica_id = Some(setup.max_id());
     if let Some(zones) = setup.zones {
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
         placement.zone = zone.unwrap_or_default();
@@ -48,7 +49,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
     }
     // Otherwise a key migration copies one key at a time, so that it is easy to watch.
     if setup.pauses {
-        placement.is_server = true;
+        placement.migrates_new_ranges = true;
         options.confirmed_for = Some(Span(CONFIRMED));
         options.piece_bytes = setup.snapshots.chunk_bytes;
     }

@@ -124,7 +124,7 @@ impl Cluster {
             ..(*self.world.first).clone()
         };
         let mut cluster = Cluster::new(setup, self.world.first.zones.unwrap_or(0));
-        (cluster.keys, cluster.world.most_nodes) = (keys, self.world.most_nodes);
+        cluster.keys = keys;
         cluster
     }
 
@@ -158,9 +158,15 @@ impl Cluster {
     /// Gives each later range all ids that a world's sets of nodes have bits for. The page cannot show
     /// or replay a group that has used more than [`MAX_NODES`](crate::MAX_NODES).
     #[must_use]
-    pub fn with_more_ids(mut self) -> Cluster {
-        self.world.most_nodes = u64::from(u32::BITS) - 1;
-        self
+    pub fn with_more_ids(self) -> Cluster {
+        let setup = Setup {
+            has_more_ids: true,
+            ..(*self.world.first).clone()
+        };
+        Cluster {
+            keys: self.keys,
+            ..Cluster::new(setup, self.world.first.zones.unwrap_or(0))
+        }
     }
 
     /// Plays one [`TICK`]; nothing after a violation.
@@ -200,20 +206,6 @@ impl Cluster {
     #[must_use]
     pub fn map(&self) -> &RangeMap {
         self.world.sharding.maps.at(u64::MAX)
-    }
-
-    /// A copy of a map with its [`RangeMap::reasons`], which simulated nodes do not replicate.
-    #[must_use]
-    pub fn with_reasons(&self, map: &RangeMap) -> RangeMap {
-        let newest_first = map.decisions.iter().rev();
-        let mut reasons = Vec::from_iter(
-            newest_first.map_while(|it| self.world.sharding.maps.reasons.get(it).cloned()),
-        );
-        reasons.reverse();
-        RangeMap {
-            reasons,
-            ..map.clone()
-        }
     }
 
     /// The map of a node that has applied the log of `main` up to an index.
@@ -341,9 +333,4 @@ impl Cluster {
     fn machine(&self, node: u64) -> &Member {
         &self.machines[node as usize - 1]
     }
-}
-
-/// Whether no range of a map needs more than this many replica IDs.
-pub(crate) fn has_ids_for(map: &RangeMap, ids: u64) -> bool {
-    map.ranges.iter().all(|range| range.last_replica <= ids)
 }

@@ -81,6 +81,9 @@ pub struct Setup {
     /// Whether range replicas pause until their map is confirmed. Used by key migration runs.
     #[serde(skip)]
     pub pauses: bool,
+    /// Groups may use IDs above [`MAX_NODES`], which the web UI cannot replay.
+    #[serde(skip)]
+    pub has_more_ids: bool,
     /// In key migration runs: the destroyed or lost replicas, as a bit set.
     #[serde(skip)]
     pub gone: u32,
@@ -242,6 +245,15 @@ pub struct Patience {
 pub(crate) const CLUSTER: ClusterId = ClusterId(0x7261_6674_7765_726b);
 
 impl Setup {
+    /// The highest node or replica ID. Node sets are 32-bit masks.
+    pub(crate) fn max_id(&self) -> u64 {
+        if self.has_more_ids {
+            u64::from(u32::BITS) - 1
+        } else {
+            MAX_NODES
+        }
+    }
+
     /// An interactive setup: slow enough to follow, with no random faults or operations.
     ///
     /// `nodes` is clamped to 1 to 9.
@@ -298,6 +310,7 @@ impl Setup {
             group: 0,
             born: 0,
             pauses: false,
+            has_more_ids: false,
             gone: 0,
             #[cfg(feature = "sabotage")]
             sabotage: None,

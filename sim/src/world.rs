@@ -39,7 +39,7 @@ use crate::machine::Machine;
 use crate::network::{ClientRequest, Content, Flight, Network, Place};
 use crate::node::{Node, NodeMut, NodeRef};
 use crate::queue::{NEVER, Next, Queue};
-use crate::setup::{HostModel, MAX_NODES, Setup};
+use crate::setup::{HostModel, Setup};
 use platform::Platforms;
 use raftwerk_wire::view::EventView;
 use sharding::Sharding;
@@ -64,8 +64,6 @@ pub struct World {
     pub(crate) group: Groups,
     pub(crate) sharding: Sharding,
     platforms: Platforms,
-    /// The highest replica ID of any group.
-    pub(crate) most_nodes: u64,
     pub(crate) network: Network,
     /// The setup's model, until [`Intervention::Calm`].
     pub(crate) host: HostModel,
@@ -126,7 +124,6 @@ impl World {
             group: Groups::default(),
             sharding: Sharding::default(),
             platforms: Platforms::default(),
-            most_nodes: MAX_NODES,
             network: Network::new(setup.network, setup.nodes),
             host: setup.host,
             queue: Queue::default(),

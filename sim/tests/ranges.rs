@@ -198,6 +198,13 @@ fn a_range_can_have_more_replicas_in_its_life_than_the_page_shows() {
     }
     cluster.finish().unwrap();
     assert_eq!(cluster.map().ranges[0].target(), [29, 30, 31]);
+    cluster.after_rest(vec![Event::Change(RangeChange::Move {
+        name: "r".into(),
+        from: 1,
+        to: 4,
+    })]);
+    cluster.finish().unwrap();
+    assert!(cluster.take_refusal().unwrap().contains("31 replica IDs"));
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl UsedIds {
     /// The id for a node without `--id`: the lowest that is unused and above `last_reserved`. People
     /// may have chosen ids too, so it is none of the `known` nodes either.
     #[must_use]
-    pub fn next_free(mut self, known: impl Iterator<Item = u64>, last_reserved: u64) -> u64 {
+    pub(crate) fn next_free(mut self, known: impl Iterator<Item = u64>, last_reserved: u64) -> u64 {
         self.add(known.map(|id| [id, id]).chain([[0, last_reserved]]));
         self.0[0][1].saturating_add(1)
     }

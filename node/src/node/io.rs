@@ -8,7 +8,7 @@ use raftwerk_core::{ReadPath, Refusal, Span, Time};
 use raftwerk_kv::{Command, Payload, Range};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, LeaderReport, RangeMap};
+use raftwerk_wire::ranges::{KeyRange, LeaderReport};
 use std::collections::BTreeSet;
 
 /// What a node is told at its start.
@@ -47,14 +47,6 @@ pub trait Environment {
     fn used_ids(&self) -> UsedIds {
         UsedIds::default()
     }
-
-    /// Whether there are ids for all replicas of a map. A simulated group has only a few.
-    fn has_ids_for(&self, _map: &RangeMap) -> bool {
-        true
-    }
-
-    /// Lets the simulator keep [`RangeMap::reasons`] out of the log, which released links hash.
-    fn take_reasons(&self, _map: &mut RangeMap) {}
 }
 
 /// A healthy cluster.
@@ -213,7 +205,7 @@ pub enum ChangeError {
     OldMap,
     /// Too many changes are waiting, or other changes of the settings kept coming between.
     Overloaded,
-    /// The settings would be larger than a value may be, or the map needs more ids than there are.
+    /// The settings would be larger than a value may be.
     TooLarge,
     /// `main` could not be read, so nothing was done.
     NotRead(End<Box<Failure>>),

@@ -30,7 +30,7 @@ pub(super) struct Tasks<C> {
     operators: Vec<(JobId, C)>,
     last_id: u64,
     piece_bytes: u64,
-    is_server: bool,
+    migrates_new_ranges: bool,
 }
 
 #[derive(Clone)]
@@ -82,7 +82,7 @@ impl<C> Tasks<C> {
 
             last_id: 0,
             piece_bytes: options.piece_bytes,
-            is_server: options.placement.is_server,
+            migrates_new_ranges: options.placement.migrates_new_ranges,
         }
     }
 
@@ -177,13 +177,8 @@ impl<C: Caller> Node<C> {
                 let id = self.add_task(purpose, TaskState::Confirming);
                 self.begin_call(read_of_main(), Owner::Task(id));
             }
-            Task::Propose(map) if !world.has_ids_for(&map) => {
-                self.end_request(job, Err(ChangeError::TooLarge));
-                self.placement.ended(now, job, Ending::Failed);
-            }
             // The job has just had the map confirmed.
-            Task::Propose(mut map) => {
-                world.take_reasons(&mut map);
+            Task::Propose(map) => {
                 let id = self.add_task(purpose, proposal(now, map));
                 self.propose(now, id);
             }
@@ -295,7 +290,7 @@ impl<C: Caller> Node<C> {
         }
         // A range that is not created by a migration starts at revision 1.
         let has_new_group = next.ranges.iter().any(|it| known.group(it.group).is_none());
-        if has_new_group && store.revision() > 1 && self.tasks.is_server {
+        if has_new_group && store.revision() > 1 && self.tasks.migrates_new_ranges {
             return self.end_task(now, task, Ok(Ending::HasHistory));
         }
         if !next.follows(known) {
@@ -314,11 +309,7 @@ impl<C: Caller> Node<C> {
             ranges: next,
             ..Settings::clone(&settings)
         };
-        let value = serde_json::to_vec(&after).expect("all keys are texts or numbers");
-        let command = Command::SetSettings {
-            expect: settings.revision,
-            value: value.into(),
-        };
+        let command = after.to_command();
         match command.validate() {
             Ok(()) => self.write(Owner::Task(task), MAIN, command),
             Err(_) => self.end_task(now, task, Err(ChangeError::TooLarge)),

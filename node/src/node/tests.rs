@@ -76,7 +76,7 @@ impl Rig {
                 piece_bytes: 1_000,
                 ..Options::default()
             };
-            (options.placement.id, options.placement.is_server) = (id, true);
+            (options.placement.id, options.placement.migrates_new_ranges) = (id, true);
             options.placement.timing = Timing {
                 round: Span::millis(20),
                 report_lifetime: Span::millis(200),

@@ -17,8 +17,10 @@ pub struct Options {
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
     /// New ranges get a span, and take their interval from `main` in a migration. The playground does
-    /// neither, because its saved runs must replay to the same log.
-    pub is_server: bool,
+    /// neither: its links and lessons rely on a range being added in one step.
+    pub migrates_new_ranges: bool,
+    /// The highest replica ID that placement assigns in a range. The playground can draw only a few.
+    pub max_replica_id: Option<u64>,
     /// How long things take.
     pub timing: Timing,
 }

@@ -139,7 +139,7 @@ impl Placement {
     /// even if that is empty, and so continues above every revision that clients have seen there.
     fn plan(&self, change: &RangeChange, migrates: bool) -> Result<Option<Decision>, String> {
         let (view, map) = (&self.view, &self.view.map);
-        if !self.options.is_server {
+        if !self.options.migrates_new_ranges {
             return view.request(change);
         }
         let mut decision = match change {
@@ -233,6 +233,11 @@ impl Placement {
             Ok(Some(decision)) => {
                 let mut map = self.view.map.clone();
                 map.apply(&decision);
+                let limit = self.options.max_replica_id.unwrap_or(u64::MAX);
+                if let Some(range) = map.ranges.iter().find(|it| it.last_replica > limit) {
+                    let why = format!("range {} has used all {limit} replica IDs", range.name);
+                    return self.finish(now, job, Err(Refusal::Impossible(why)));
+                }
                 job.proposed = Some(decision.reason.to_string());
                 self.ask(job, Task::Propose(map));
             }

@@ -1,6 +1,6 @@
 //! Those who ask the leader of `main` for something: operators, and machines that want to join.
 
-use super::{Cluster, has_ids_for};
+use super::Cluster;
 use crate::Intervention;
 use crate::node::Caller;
 use crate::world::Notice;
@@ -156,9 +156,6 @@ impl Cluster {
         match outcome {
             Ok(()) => {}
             Err(ChangeError::Impossible(why)) => self.refusal = Some(why),
-            Err(ChangeError::TooLarge) => {
-                self.refusal = Some("the simulator has no more ids for this range".to_string());
-            }
             Err(_) => return,
         }
         self.requests.remove(0);
@@ -170,7 +167,8 @@ impl Cluster {
         self.view().place().is_some_and(|decision| {
             let mut map = self.view().map.clone();
             map.apply(&decision);
-            !has_ids_for(&map, self.world.most_nodes)
+            let limit = self.world.setup.max_id();
+            map.ranges.iter().any(|it| it.last_replica > limit)
         })
     }
 

@@ -71,7 +71,7 @@ impl Cluster {
         match event {
             Event::Change(change) => self.requests.push(change),
             Event::Join => {
-                if self.machines.len() as u64 == self.world.most_nodes {
+                if self.machines.len() as u64 == self.world.setup.max_id() {
                     return Err("The simulator has no more ids for nodes. Start again.");
                 }
                 let id = self.machines.len() as u64 + 1;

@@ -3,16 +3,12 @@
 use super::Notice;
 use crate::Group;
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::ranges::{Phase, RangeMap, Reason};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use raftwerk_wire::ranges::{Phase, RangeMap};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Maps {
     /// One (log index, map) pair per settings revision.
     all: Vec<(u64, RangeMap)>,
-    /// The structured form of each proposed decision, by its stored sentence.
-    pub reasons: Arc<BTreeMap<String, Reason>>,
     /// Counts of started replica moves, and of switched and aborted key migrations.
     pub moves: u64,
     pub switches: u64,
@@ -23,7 +19,6 @@ impl Default for Maps {
     fn default() -> Maps {
         Maps {
             all: vec![(0, RangeMap::default())],
-            reasons: Arc::default(),
             moves: 0,
             switches: 0,
             aborts: 0,
@@ -32,12 +27,6 @@ impl Default for Maps {
 }
 
 impl Maps {
-    pub fn add_reasons(&mut self, reasons: Vec<Reason>) {
-        for reason in reasons {
-            Arc::make_mut(&mut self.reasons).insert(reason.to_string(), reason);
-        }
-    }
-
     /// The map in effect at a log index.
     pub fn at(&self, index: u64) -> &RangeMap {
         &self.all[self.all.partition_point(|(since, _)| *since <= index) - 1].1

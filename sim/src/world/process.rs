@@ -5,20 +5,15 @@ use super::{CallNews, Notice, World};
 use crate::Intervention;
 use crate::machine::{Peer, Served, node_options};
 use crate::node::{Caller, Node, Process, Stage};
-use crate::ranges::has_ids_for;
 use raftwerk_kv::Store;
 use raftwerk_node::node::{Environment, Input, MAIN, Output, Work};
 use raftwerk_node::{Reply, Request};
-use raftwerk_wire::ranges::{RangeMap, Reason};
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 struct Surroundings<'a> {
     now: u64,
     peers: &'a BTreeMap<u64, Peer>,
-    ids: u64,
-    reasons: RefCell<Vec<Reason>>,
 }
 
 impl Environment for Surroundings<'_> {
@@ -26,14 +21,6 @@ impl Environment for Surroundings<'_> {
         self.peers
             .get(&node)
             .is_some_and(|peer| self.now < peer.reachable_until)
-    }
-
-    fn take_reasons(&self, map: &mut RangeMap) {
-        self.reasons.borrow_mut().append(&mut map.reasons);
-    }
-
-    fn has_ids_for(&self, map: &RangeMap) -> bool {
-        has_ids_for(map, self.ids)
     }
 }
 
@@ -64,14 +51,14 @@ impl World {
         }
     }
 
-    /// A turn gets a time of its own, so that a journal orders it after the event that caused it.
+    /// A loop iteration gets its own timestamp, so that a journal orders it after the event that caused it.
     pub(super) fn wake(&mut self, machine: u64) {
         if self.machines[machine as usize - 1].is_driven {
             self.queue.wake(machine, self.now + 1);
         }
     }
 
-    /// Schedules the next turn of a machine's process.
+    /// Schedules the next loop iteration of a machine's process.
     pub(super) fn arrange_process(&mut self, id: u64) {
         let machine = &self.machines[id as usize - 1];
         let Some(process) = machine.process.as_ref().filter(|_| machine.is_driven) else {
@@ -139,7 +126,7 @@ impl World {
         self.notify(Notice::Crashed(id));
     }
 
-    /// One turn of a process. If its machine is frozen or busy, the end of that schedules another.
+    /// One loop iteration of a process. A frozen or busy machine schedules another when it resumes.
     pub(super) fn run_process(&mut self, id: u64) {
         if !self.is_free(id) {
             return;
@@ -159,11 +146,8 @@ impl World {
         let surroundings = Surroundings {
             now: self.now,
             peers: &machine.peers,
-            ids: self.most_nodes,
-            reasons: RefCell::default(),
         };
         process.advance(now, &surroundings);
-        self.sharding.maps.add_reasons(surroundings.reasons.take());
         let has_read = std::mem::take(&mut machine.has_read);
         // An output may end the process.
         while let Some(output) = self.process(id).and_then(Process::poll) {

@@ -111,8 +111,8 @@ impl World {
 
     pub(super) fn may_join(&self, node: u64) -> Result<(), String> {
         let next = self.setup.nodes + 1;
-        if next > self.most_nodes {
-            return Err(t!("error.too_many_nodes", count = self.most_nodes));
+        if next > self.setup.max_id() {
+            return Err(t!("error.too_many_nodes", count = self.setup.max_id()));
         }
         if node != next {
             return Err(format!("The next new node is S{next}."));

@@ -113,7 +113,7 @@ impl Counters {
             notes.push(Note::new(Commit, move || t!("ranges.joined", newest)));
         }
         if now.generation > self.generation
-            && let Some(reason) = cluster.with_reasons(map).reasons.pop()
+            && let Some(reason) = map.reasons.last().cloned()
         {
             notes.push(Note::new(Commit, move || {
                 reason.localized().unwrap_or_default()

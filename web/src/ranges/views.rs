@@ -15,7 +15,6 @@ impl State {
     pub fn scene(&self, pace: u32, is_over: bool) -> Scene {
         let cluster = &self.cluster;
         let mut view = cluster.view().clone();
-        view.map = cluster.with_reasons(&view.map);
         // The map records the progress only now and then.
         if let Some((state, copying)) = view.map.hand_over.as_mut().zip(cluster.copying()) {
             (state.copied, state.keys) = (copying.copied, copying.keys);

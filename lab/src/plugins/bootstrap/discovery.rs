@@ -4,7 +4,7 @@ use super::host::{Flags, Process};
 use super::operator::change_members;
 use super::{Hosts, Name};
 use raftwerk_core::{ClusterId, ReadPath};
-use raftwerk_kv::{Answer, Command};
+use raftwerk_kv::Answer;
 use raftwerk_node::admission::Newcomer;
 use raftwerk_node::admission::joining::{
     Assignment, Decision, Search, Survey, check_id, has_removed, is_committed,
@@ -279,18 +279,11 @@ impl Hosts {
                     Settings::of(world.store(machine)?),
                 );
                 let members = status.members.iter().map(|member| member.id);
-                settings.last_id = world
-                    .roster(machine)
-                    .used_ids
-                    .clone()
-                    .next_free(members, settings.last_id);
-                let command = Command::SetSettings {
-                    expect: settings.revision,
-                    value: serde_json::to_vec(&settings).expect("plain data").into(),
-                };
+                let id = settings.reserve_id(world.roster(machine).used_ids.clone(), members);
+                let command = settings.to_command();
                 let write = Request::Write(raftwerk_kv::Request::from(command).encode().into());
                 world.platform_call(machine, round, Call::new(MAIN, write, RetryWindow::Short));
-                Reservation::Writing(Assignment::new(settings.last_id, &status))
+                Reservation::Writing(Assignment::new(id, &status))
             }
             (Reservation::Writing(assignment), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(

@@ -2,7 +2,7 @@
 
 use super::{Group, Origin};
 use crate::limits::REQUEST;
-use raftwerk_kv::{Answer, Command};
+use raftwerk_kv::Answer;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::problem::ErrorKind;
@@ -51,11 +51,7 @@ impl Group {
             if !change(&mut after) || after == *before {
                 return Ok(());
             }
-            let value = serde_json::to_vec(&after).expect("all keys are texts or numbers");
-            let command = Command::SetSettings {
-                expect: before.revision,
-                value: value.into(),
-            };
+            let command = after.to_command();
             if command.validate().is_err() {
                 return Err(settings_too_large());
             }

@@ -27,14 +27,14 @@ pub async fn reserve(State(groups): State<Arc<Groups>>) -> HttpResult {
     let next = |settings: &mut Settings| {
         let (links, roster) = (&main.node.peers.links, &main.node.peers.roster);
         let known = members.iter().map(|member| member.id).chain(links.ids());
-        settings.last_id = roster.used().next_free(known, settings.last_id);
-        if settings.last_id > MAX_NODE_ID {
+        let id = settings.reserve_id(roster.used(), known);
+        if id > MAX_NODE_ID {
             return Err(ApiError::new(
                 ErrorKind::NotPossible,
                 "no unused node IDs remain",
             ));
         }
-        Ok(settings.last_id)
+        Ok(id)
     };
     let (_, id) = groups
         .request(&Internal(Scope::ByKeys), &ChangeSettings(&next))

@@ -64,7 +64,8 @@ impl NodeOptions {
             zone: self.placement.zone.clone().unwrap_or_default(),
             floor: self.placement.expect.map(usize::from),
             ranges: self.placement.ranges.clone(),
-            is_server: true,
+            migrates_new_ranges: true,
+            max_replica_id: None,
             timing: Timing {
                 round: span(RANGE_REPORTS),
                 report_lifetime: timing.election_min.max(span(4 * RANGE_REPORTS)),
