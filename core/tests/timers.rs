@@ -63,6 +63,28 @@ fn t4_2_1_a_silent_new_voter_is_given_up_in_time() {
     assert_eq!(cause, Some(Cause::Timer(Timer::Member)));
 }
 
+/// A completed write that commits nothing usually needs no drain, but it may be the first input after a timeout.
+#[test]
+fn t4_2_1_a_disk_report_aborts_an_overdue_membership_change() {
+    let mut c = calm(3);
+    let due = c.now + Span::millis(2_000 * config(1).limits.catch_up_rounds);
+    let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
+    c.reconfigure(1, 1, &members).expect("taken");
+    c.settle();
+    while c.node(1).raft.deadline() < due {
+        c.now = c.node(1).raft.deadline();
+        c.feed(1, [Input::Expire]);
+        c.settle();
+    }
+    c.slow.insert(1);
+    c.propose(1, 2, "x").expect("accepted");
+    let aborted = |kind: &Kind| matches!(kind, Kind::ChangeAborted { .. });
+    assert_eq!(c.count(1, aborted), 0);
+    c.now = due;
+    c.complete_write(1);
+    assert_eq!(c.count(1, aborted), 1);
+}
+
 /// T10.2.1: a disk has an election timeout for a write; then another node shall lead.
 #[test]
 fn d8_a_leader_waits_an_election_timeout_for_its_disk() {

@@ -6,9 +6,8 @@
 //! | file       | content                                                          |
 //! |------------|------------------------------------------------------------------|
 //! | `profiles` | what a run contains                                              |
-//! | `runner`   | runs a cluster with plug-ins; scripts and shrinking              |
-//! | `plugins`  | workloads, faults and checkers for clusters                      |
-//! | `group_run`| runs a single group under the history and trace checkers         |
+//! | `runner`   | runs a profile; scripts and shrinking                            |
+//! | `plugins`  | workloads, faults and checkers                                   |
 //! | `service`  | clients that use leases, locks, lists and watches                |
 //! | `linear`   | the linearizability checker                                      |
 //! | `refine`   | validates traces against Figure 2 of the paper                   |
@@ -19,7 +18,6 @@
 
 pub mod explore;
 pub mod figures;
-mod group_run;
 pub mod linear;
 mod plugins;
 pub mod profiles;
@@ -30,6 +28,4 @@ pub mod sabotage;
 pub mod scenario;
 mod service;
 
-pub use group_run::{CheckOptions, Checked, Report, replay, run_setup, run_world};
 pub use plugins::readers::Readers;
-pub use profiles::groups::{GROUP_PROFILES, GroupProfile};

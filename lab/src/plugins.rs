@@ -1,4 +1,4 @@
-//! Workloads, faults and checkers for cluster profiles.
+//! Workloads, faults and checkers.
 //!
 //! | file           | content                                                     |
 //! |----------------|-------------------------------------------------------------|
@@ -17,6 +17,8 @@
 //! | `schedule`     | the random timing of `operator` and `faults`                |
 //! | `revisions`    | checks that a key's store revision never decreases          |
 //! | `ledger`       | checks the history of each key across groups                |
+//! | `linearizability` | checks the clients' history with porcupine               |
+//! | `trace`        | validates each group's trace against Figure 2               |
 
 pub mod backups;
 pub mod bootstrap;
@@ -24,6 +26,7 @@ pub mod expiry_races;
 pub mod faults;
 pub mod leases;
 pub mod ledger;
+pub mod linearizability;
 pub mod locks;
 pub mod operator;
 pub mod quorum_loss;
@@ -32,6 +35,7 @@ pub mod recoveries;
 pub mod revisions;
 pub mod schedule;
 pub mod stray_writes;
+pub mod trace;
 pub mod wal;
 
 // A plug-in uses the same client ID in every group.

@@ -1,10 +1,10 @@
 //! Profiles: what a simulation run contains.
 //!
-//! A cluster profile is a configuration and a list of plug-ins. To add a workload, fault or checker,
+//! A profile is a configuration, a [`Driver`] and a list of plug-ins. To add a workload, fault or checker,
 //! implement [`Plugin`] and add a line to a list below. Plug-ins run in list order.
 
 pub(crate) mod clusters;
-pub(crate) mod groups;
+mod groups;
 
 use crate::plugins::backups::Backups;
 use crate::plugins::bootstrap::{self, Bootstrap};
@@ -12,31 +12,36 @@ use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
 use crate::plugins::faults::GrayFailures;
 use crate::plugins::leases::Leases;
 use crate::plugins::ledger::LedgerChecker;
+use crate::plugins::linearizability::Linearizability;
 use crate::plugins::locks::Locks;
 use crate::plugins::quorum_loss::QuorumLoss;
 use crate::plugins::readers::Readers;
 use crate::plugins::recoveries::Recoveries;
 use crate::plugins::revisions::Revisions;
 use crate::plugins::stray_writes::StrayWrites;
+use crate::plugins::trace::Trace;
 use crate::plugins::wal::{self, RealWal};
 use crate::plugins::{faults, operator};
 use crate::runner::{Counters, Plugin};
 use crate::service::{on_ranges::RangeClients, witness::Watches};
-use crate::{CheckOptions, GROUP_PROFILES, GroupProfile};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::{Purpose, Setup, Stream, World};
+
+pub use groups::GROUP_PROFILES;
 
 /// The default length of a single-group fault phase, in events.
 pub const DEFAULT_STEPS: u64 = 20_000;
 
 /// The profiles that run whole nodes.
-pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
-    ClusterProfile {
+pub static CLUSTER_PROFILES: &[Profile] = &[
+    Profile {
         name: "mixed",
         about: "Each seed selects its own combination of workloads and faults.",
-        cluster: clusters::mixed,
-        opening: clusters::FIRST_MIGRATION,
+        setup: clusters::mixed,
+        driver: Driver::Ticks(clusters::FIRST_MIGRATION),
         plugins: &[
+            LINEARIZABILITY,
+            TRACE,
             BOOTSTRAP.in_percent(50),
             WAL.in_percent(60),
             DISK_FAULTS.in_percent(40),
@@ -62,12 +67,14 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             QUORUM_LOSS.in_percent(60),
         ],
     },
-    ClusterProfile {
+    Profile {
         name: "ranges",
         about: "Ranges are created and their replicas move while nodes join, leave and fail.",
-        cluster: clusters::ranges,
-        opening: clusters::FIRST_MOVE,
+        setup: clusters::ranges,
+        driver: Driver::Ticks(clusters::FIRST_MOVE),
         plugins: &[
+            LINEARIZABILITY,
+            TRACE,
             READS,
             plugin("range-clients", |_| Box::new(RangeClients)),
             plugin("new-ranges", |seed| Box::new(operator::new_ranges(seed))),
@@ -75,12 +82,14 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             OUTAGES,
         ],
     },
-    ClusterProfile {
+    Profile {
         name: "migrations",
         about: "Ranges are split, merged, backed up and recovered while nodes join, leave and fail.",
-        cluster: clusters::migrations,
-        opening: clusters::FIRST_MIGRATION,
+        setup: clusters::migrations,
+        driver: Driver::Ticks(clusters::FIRST_MIGRATION),
         plugins: &[
+            LINEARIZABILITY,
+            TRACE,
             RECOVERIES,
             LEDGER,
             WATCHES,
@@ -94,12 +103,14 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             QUORUM_LOSS,
         ],
     },
-    ClusterProfile {
+    Profile {
         name: "real-log",
         about: "Busy, idle and moving ranges share the real WAL, on disks that fail, fill up and lose power.",
-        cluster: clusters::real_log,
-        opening: clusters::IDLE_RANGE,
+        setup: clusters::real_log,
+        driver: Driver::Ticks(clusters::IDLE_RANGE),
         plugins: &[
+            LINEARIZABILITY,
+            TRACE,
             WAL.required(),
             DISK_FAULTS,
             LEDGER,
@@ -110,11 +121,11 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
             OUTAGES,
         ],
     },
-    ClusterProfile {
+    Profile {
         name: "joining",
         about: "Empty nodes bootstrap a cluster, join it, are upgraded or removed, and lose their disks.",
-        cluster: clusters::joining,
-        opening: &[],
+        setup: clusters::joining,
+        driver: Driver::Ticks(&[]),
         plugins: &[
             BOOTSTRAP.required(),
             plugin("host-operator", |_| Box::new(bootstrap::operator::Operator)).required(),
@@ -126,6 +137,10 @@ pub static CLUSTER_PROFILES: &[ClusterProfile] = &[
     },
 ];
 
+/// Comes first, so that it sees the other plug-ins' final requests.
+const LINEARIZABILITY: PluginEntry =
+    plugin("linearizability", |_| Box::<Linearizability>::default()).required();
+const TRACE: PluginEntry = plugin("trace", |_| Box::<Trace>::default()).required();
 /// Precedes `wal`, because a node opens its WAL only when it has an ID.
 const BOOTSTRAP: PluginEntry = plugin("bootstrap", |_| Box::<Bootstrap>::default());
 const WAL: PluginEntry = plugin("wal", |_| Box::new(RealWal));
@@ -148,21 +163,52 @@ const QUORUM_LOSS: PluginEntry = plugin("quorum-loss", |seed| Box::new(QuorumLos
 /// Returns actions once the cluster is ready for them.
 pub type OpeningStep = fn(&Cluster) -> Option<Vec<Event>>;
 
-/// A profile whose machines run whole nodes.
-pub struct ClusterProfile {
+/// How a run advances.
+#[derive(Clone, Copy)]
+pub enum Driver {
+    /// Machines run whole nodes, and plug-ins act once per tick. The opening steps lead to an interesting
+    /// state before the random actions start.
+    Ticks(&'static [OpeningStep]),
+    /// One group runs the faults and workload in its [`Setup`], as in the playground. Links hash the state of
+    /// those generators and name exact events, so there are no ticks and plug-ins only observe.
+    Events,
+    /// Like `Events`, but a function arranges one situation and checks its own liveness bound.
+    Scenario(fn(&mut World)),
+}
+
+/// A kind of simulation run.
+pub struct Profile {
     /// The name for `--profile` and scripts.
     pub name: &'static str,
     /// A one-sentence description.
     pub about: &'static str,
-    /// Builds the cluster for a seed.
-    pub cluster: fn(u64) -> Cluster,
-    /// Steps that lead to an interesting state before the random actions start.
-    pub opening: &'static [OpeningStep],
+    /// The configuration for a seed.
+    pub setup: fn(u64) -> Setup,
+    /// How a run advances.
+    pub driver: Driver,
     /// The workloads, faults and checkers.
     pub plugins: &'static [PluginEntry],
 }
 
-impl ClusterProfile {
+impl Profile {
+    /// All profiles.
+    pub fn all() -> impl Iterator<Item = &'static Profile> {
+        CLUSTER_PROFILES.iter().chain(GROUP_PROFILES)
+    }
+
+    /// Looks up a profile. `storm` is an alias for `classic`.
+    #[must_use]
+    pub fn named(name: &str) -> Option<&'static Profile> {
+        let name = if name == "storm" { "classic" } else { name };
+        Profile::all().find(|it| it.name == name)
+    }
+
+    /// Whether machines run whole nodes. Otherwise the playground can replay a run.
+    #[must_use]
+    pub fn is_cluster(&self) -> bool {
+        matches!(self.driver, Driver::Ticks(_))
+    }
+
     /// The optional plug-ins that a seed enables.
     pub(crate) fn choose_plugins(&self, seed: u64) -> Vec<&'static str> {
         let mut rng = Stream::new(seed, Purpose::Ranges, 10);
@@ -197,45 +243,10 @@ impl PluginEntry {
         PluginEntry { percent, ..self }
     }
 
-    /// Other plug-ins depend on this one, so a script cannot omit it.
+    /// Enables the plug-in in every script, whether or not the script lists it.
     const fn required(mut self) -> PluginEntry {
         self.is_required = true;
         self
-    }
-}
-
-/// Any profile.
-#[derive(Clone, Copy)]
-pub enum Profile {
-    /// One Raft group. A failure shrinks to a playground link.
-    Group(&'static GroupProfile),
-    /// Whole nodes with any number of groups. A failure shrinks to a script.
-    Cluster(&'static ClusterProfile),
-}
-
-impl Profile {
-    /// All profiles.
-    pub fn all() -> impl Iterator<Item = Profile> {
-        let clusters = CLUSTER_PROFILES.iter().map(Profile::Cluster);
-        clusters.chain(GROUP_PROFILES.iter().map(Profile::Group))
-    }
-
-    /// Looks up a profile.
-    #[must_use]
-    pub fn named(name: &str) -> Option<Profile> {
-        let cluster = CLUSTER_PROFILES.iter().find(|it| it.name == name);
-        cluster
-            .map(Profile::Cluster)
-            .or(GroupProfile::named(name).map(Profile::Group))
-    }
-
-    /// The name for `--profile`.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Profile::Group(profile) => profile.name,
-            Profile::Cluster(profile) => profile.name,
-        }
     }
 }
 
@@ -247,17 +258,6 @@ impl Profile {
 /// # Panics
 /// If there is no such profile.
 pub fn run(name: &str, seed: u64) -> Result<Counters, String> {
-    match Profile::named(name).expect("the profile exists") {
-        Profile::Cluster(profile) => {
-            let outcome = profile.run(seed);
-            outcome.violation.map_or(Ok(outcome.counters), Err)
-        }
-        Profile::Group(profile) => {
-            let report = profile.run(seed, DEFAULT_STEPS, &CheckOptions::default());
-            let violation = report
-                .violation
-                .map(|it| format!("{}: {}", it.check, it.detail));
-            violation.map_or(Ok(report.counters), Err)
-        }
-    }
+    let outcome = Profile::named(name).expect("the profile exists").run(seed);
+    outcome.failure().map_or(Ok(outcome.counters), Err)
 }

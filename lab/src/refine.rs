@@ -131,7 +131,14 @@ impl Hash for Machine {
 }
 
 impl Machine {
-    /// A cluster with these first members. Its nodes start from one entry that names them.
+    /// Sets the commit index of a node that has just started. `Raft::recall` restores it without a trace
+    /// event. It cannot exceed what the cluster has committed.
+    pub(crate) fn recall(&mut self, node: NodeId, commit: Index) {
+        let committed = Index(self.state.committed.len() as u64);
+        self.state.node_mut(node).commit = commit.min(committed);
+    }
+
+    /// A cluster with these initial members. Its nodes start from one entry that names them.
     #[must_use]
     pub fn new(first: &Members) -> Machine {
         Machine {

@@ -1,4 +1,4 @@
-//! Runs a simulated cluster with a list of plug-ins.
+//! Runs a profile.
 //!
 //! A run has four phases:
 //!
@@ -10,33 +10,27 @@
 //! The actions of the fault phase are recorded as a [`Script`], which replays the run exactly.
 
 mod context;
+mod outcome;
 mod recording;
 mod script;
 mod shrink;
+mod ticks;
 
 pub use context::{Context, Counters, Phase};
+pub use outcome::Outcome;
 pub use script::Script;
-pub use shrink::same_failure;
 
-use crate::profiles::ClusterProfile;
-use raftwerk_sim::ranges::{Cluster, Event, TICK};
-use raftwerk_sim::{PANIC, Purpose, Stream};
-use raftwerk_wire::ranges::DNS_PREFIX;
-use raftwerk_wire::view::NodeCondition;
+use crate::profiles::{DEFAULT_STEPS, Driver, Profile, clusters};
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{PANIC, World, heal};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-
-const SECOND: u64 = 1_000_000;
-/// The seed selects one of these lengths for the fault phase.
-const FAULT_SECONDS: [u64; 8] = [6, 12, 18, 18, 18, 18, 24, 48];
-/// The timeout of a liveness check, in ticks.
-const TIMEOUT: u64 = 60 * SECOND / TICK;
 
 /// A workload, fault or checker. An error from any method is a violation, and ends the run.
 pub trait Plugin {
     /// Called at time 0. Afterwards the runner starts all machines.
     fn install(&mut self, _cx: &mut Context) {}
 
-    /// Called after every tick of the first three phases.
+    /// Called after every tick of the first three phases. Use [`Context::observe`] to see every event.
     fn tick(&mut self, _cx: &mut Context) -> Result<(), String> {
         Ok(())
     }
@@ -61,45 +55,44 @@ pub trait Plugin {
     }
 }
 
-/// The result of a run.
-pub struct Outcome {
-    /// Replays the run.
-    pub script: Script,
-    /// The final state.
-    pub cluster: Cluster,
-    /// The situations that the run reached.
-    pub counters: Counters,
-    /// The failed check or the panic, if any.
-    pub violation: Option<String>,
-}
-
-impl ClusterProfile {
-    /// Runs a seed with random actions.
+impl Profile {
+    /// Runs a seed with random actions and the default options.
     #[must_use]
     pub fn run(&'static self, seed: u64) -> Outcome {
-        Runner::new(Script::new(self, seed), &mut |_| {}).run(Runner::generate)
+        self.script(seed).generate(DEFAULT_STEPS)
+    }
+
+    /// A script without actions for a seed.
+    #[must_use]
+    pub fn script(&'static self, seed: u64) -> Script {
+        Script::new(self, (self.setup)(seed))
     }
 }
 
 impl Script {
+    /// Runs a new script with random actions. `steps` is the length of a [`Driver::Events`] fault phase.
+    #[must_use]
+    pub fn generate(&self, steps: u64) -> Outcome {
+        Runner::run(self, &mut |_| {}, &|runner| match self.profile.driver {
+            Driver::Ticks(opening) => runner.generate_ticks(opening),
+            Driver::Scenario(play) => runner.in_main(play),
+            Driver::Events => runner.in_main(|world| {
+                while world.events() < steps && world.violation().is_none() && world.step() {}
+            }),
+        })
+    }
+
     /// Replays the script. Actions that are not possible at their time are skipped.
     #[must_use]
     pub fn run(&self) -> Outcome {
         self.run_with(&mut |_| {})
     }
 
-    /// Like [`run`](Self::run), and calls `observe` after every tick of the first three phases.
-    pub fn run_with(&self, observe: &mut dyn FnMut(&Cluster)) -> Outcome {
-        let mut script = self.clone();
-        let mut actions = std::mem::take(&mut script.actions).into_iter().peekable();
-        Runner::new(script, observe).run(|runner| {
-            while runner.now() < self.heal_at {
-                runner.tick()?;
-                while let Some((_, action)) = actions.next_if(|(at, _)| *at <= runner.now()) {
-                    runner.record(action);
-                }
-            }
-            Ok(())
+    /// Like [`run`](Self::run), and calls `observe` after every tick of the first three phases and at the end.
+    fn run_with(&self, observe: &mut dyn FnMut(&Cluster)) -> Outcome {
+        Runner::run(self, observe, &|runner| match self.profile.is_cluster() {
+            true => runner.replay_ticks(),
+            false => runner.in_main(|world| self.to_run().replay(world)),
         })
     }
 }
@@ -112,6 +105,8 @@ pub fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, String> {
     })
 }
 
+type FaultPhase<'a> = &'a dyn Fn(&mut Runner) -> Result<(), String>;
+
 struct Runner<'a> {
     cx: Context,
     plugins: Vec<(&'static str, Box<dyn Plugin>)>,
@@ -121,174 +116,76 @@ struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
+    fn run(script: &Script, observe: &'a mut dyn FnMut(&Cluster), faults: FaultPhase) -> Outcome {
+        let outcome = catch_panic(|| {
+            let mut runner = Runner::new(script.clone(), observe);
+            let error = match catch_panic(|| runner.run_phases(faults)) {
+                Ok(result) => result.err().map(|why| (outcome::CLUSTER_CHECK, why)),
+                Err(why) => Some((PANIC, why)),
+            };
+            (runner.observe)(&runner.cx.cluster);
+            Outcome::new(runner.script, runner.cx, error)
+        });
+        outcome.unwrap_or_else(|why| Outcome::without_state(script.clone(), why))
+    }
+
     fn new(script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
-        let Script { profile, seed, .. } = script;
-        let all = profile.plugins.iter();
-        let enabled = all.filter(|it| it.is_required || script.plugins.contains(&it.name));
+        let seed = script.setup.seed;
+        let enabled = script
+            .profile
+            .plugins
+            .iter()
+            .filter(|it| script.enables(it));
+        let names = Vec::from_iter(enabled.clone().map(|it| it.name));
+        let mut world = World::recorded(&script.setup, names.contains(&"trace"));
+        if script.skipped.contains(&"invariants") {
+            world.mute_checks();
+        }
+        let mut cx = match script.profile.is_cluster() {
+            true => Context::new(clusters::start(world), seed),
+            false => Context::new(Cluster::of(world), seed),
+        };
+        cx.plugins = names;
         Runner {
-            cx: Context::new((profile.cluster)(seed), seed),
+            cx,
             plugins: enabled.map(|it| (it.name, (it.new)(seed))).collect(),
             script,
             observe,
         }
     }
 
-    fn run(mut self, fault_phase: impl FnOnce(&mut Self) -> Result<(), String>) -> Outcome {
-        let result = catch_panic(|| {
-            self.install();
-            fault_phase(&mut self)?;
-            self.majority_phase()?;
-            self.healed_phase()?;
-            self.final_checks()
-        });
-        Outcome {
-            script: self.script,
-            cluster: self.cx.cluster,
-            counters: self.cx.counters,
-            violation: result.map_or_else(|why| Some(format!("{PANIC}, {why}")), Result::err),
-        }
-    }
-
-    fn now(&self) -> u64 {
-        self.cx.cluster.now()
-    }
-
-    fn nodes_down(&self) -> Vec<u64> {
-        let nodes = self.cx.cluster.nodes();
-        let down = nodes.filter(|(_, condition)| *condition != NodeCondition::Up);
-        down.map(|(id, _)| id).collect()
-    }
-
-    fn install(&mut self) {
+    fn run_phases(&mut self, faults: FaultPhase) -> Result<(), String> {
         for (_, plugin) in &mut self.plugins {
             plugin.install(&mut self.cx);
         }
-        for node in self.nodes_down() {
-            self.cx.act(Event::Start(node));
-        }
-    }
-
-    fn tick(&mut self) -> Result<(), String> {
-        if self.cx.phase == Phase::Faults {
-            self.script.heal_at = self.now() + TICK;
-        }
-        let result = self.cx.tick();
-        (self.observe)(&self.cx.cluster);
-        result?;
-        let mut plugins = self.plugins.iter_mut();
-        plugins.try_for_each(|(_, plugin)| plugin.tick(&mut self.cx))
-    }
-
-    fn record(&mut self, action: Event) {
-        // A rejected action is recorded too, because it may have consumed random numbers.
-        if !self.cx.is_redundant(&action) {
-            self.script.actions.push((self.now(), action.clone()));
-            self.cx.act(action);
-        }
-    }
-
-    fn generate(&mut self) -> Result<(), String> {
-        self.open()?;
-        let choice =
-            Stream::new(self.cx.seed, Purpose::Ranges, 9).below(FAULT_SECONDS.len() as u64);
-        for _ in 0..FAULT_SECONDS[choice as usize] * SECOND / TICK {
-            self.tick()?;
-            for at in 0..self.plugins.len() {
-                for action in self.plugins[at].1.actions(&self.cx) {
-                    self.record(action);
-                }
+        faults(self)?;
+        self.cx.count(
+            "run.commits_before_healing",
+            self.cx.cluster.world(0).committed(),
+        );
+        if self.script.profile.is_cluster() {
+            self.majority_phase()?;
+            self.healed_phase()?;
+            self.cx.cluster.finish()?;
+            self.cx.count_cluster_totals();
+        } else {
+            // Links record the actions of this procedure, so it cannot be replaced by the cluster's.
+            if self.script.heals {
+                self.in_main(heal)?;
             }
+            self.in_main(World::check_everything)?;
         }
-        Ok(())
-    }
-
-    /// Runs the profile's opening. Disk faults can delay it indefinitely, so a timeout is not a violation.
-    fn open(&mut self) -> Result<(), String> {
-        let mut steps = self.script.profile.opening;
-        while let [step, rest @ ..] = steps
-            && self.now() < TIMEOUT * TICK
-        {
-            self.tick()?;
-            if let Some(actions) = step(&self.cx.cluster) {
-                actions.into_iter().for_each(|action| self.record(action));
-                steps = rest;
-            }
-        }
-        Ok(())
-    }
-
-    /// Restarting every machine would hide states that only one particular machine can resolve.
-    fn majority_phase(&mut self) -> Result<(), String> {
-        self.cx.phase = Phase::Majority;
-        for (_, plugin) in &mut self.plugins {
-            plugin.stop(&mut self.cx);
-        }
-        // Bootstrap may need all initial members.
-        if self.cx.cluster.world(0).newest_leader().is_none() {
-            return Ok(());
-        }
-        let down = self.cx.cluster.heal_majority();
-        if down.is_empty() {
-            return Ok(());
-        }
-        let starts = self.cx.cluster.map().ranges.iter().map(|it| &*it.from);
-        let key = |start| format!("{start}0-majority");
-        let mut keys: Vec<String> = starts.chain([DNS_PREFIX]).map(key).collect();
-        let nodes: Vec<u64> = self.cx.cluster.nodes().map(|(id, _)| id).collect();
-        for node in nodes.into_iter().cycle().take(TIMEOUT as usize) {
-            self.tick()?;
-            keys.retain(|key| self.cx.cluster.receipt(key).is_none());
-            let Some(key) = keys.last().cloned() else {
-                self.cx.count("liveness.majority_only", 1);
-                return Ok(());
-            };
-            self.cx.act(Event::Write { node, key });
-        }
-        // Another node may have stopped, or placement may have chosen one that it had not yet seen fail.
-        if !self.cx.cluster.has_quorums_without(&self.nodes_down()) {
-            return Ok(());
-        }
-        let view = self.cx.cluster.view();
-        Err(format!(
-            "a majority makes no progress: if nodes {down:?} stay down, {keys:?} cannot be written: {view:?}"
-        ))
-    }
-
-    fn healed_phase(&mut self) -> Result<(), String> {
-        self.cx.phase = Phase::Healed;
-        for _ in 0..TIMEOUT {
-            // Repeated, because a node that fails to leave the cluster stops.
-            self.cx.cluster.heal();
-            self.tick()?;
-            if self.cx.cluster.is_at_rest() && self.busy_plugin().is_none() {
-                return Ok(());
-            }
-        }
-        let view = self.cx.cluster.view();
-        match (&self.cx.cluster.map().hand_over, self.busy_plugin()) {
-            (Some(state), _) => Err(format!("a migration does not end: {state:?}: {view:?}")),
-            (_, Some(name)) => Err(format!("`{name}` is still busy after healing: {view:?}")),
-            // The final checks report what placement is waiting for.
-            _ => Ok(()),
-        }
-    }
-
-    fn busy_plugin(&self) -> Option<&'static str> {
-        let busy = self.plugins.iter().find(|(_, it)| !it.is_idle(&self.cx));
-        busy.map(|(name, _)| *name)
-    }
-
-    fn final_checks(&mut self) -> Result<(), String> {
-        self.cx.cluster.finish()?;
         // In reverse, so that the checkers at the start of the list see the workloads' last requests.
-        for (_, plugin) in self.plugins.iter_mut().rev() {
-            plugin.finish(&mut self.cx)?;
-        }
-        self.cx.count_totals();
-        let mut expected = self.script.expected.iter();
-        match expected.find(|name| self.cx.counters.get(name) == 0) {
-            Some(name) => Err(format!("the script does not reach `{name}`")),
-            None => Ok(()),
-        }
+        let mut plugins = self.plugins.iter_mut().rev();
+        plugins.try_for_each(|(_, plugin)| plugin.finish(&mut self.cx))
+    }
+
+    fn in_main(&mut self, work: impl FnOnce(&mut World)) -> Result<(), String> {
+        self.cx.cluster.in_world(0, |world| {
+            work(world);
+            world
+                .violation()
+                .map_or(Ok(()), |it| Err(it.detail.clone()))
+        })
     }
 }

@@ -7,13 +7,12 @@ mod lessons;
 pub mod manifest;
 pub mod page;
 
-use crate::GroupProfile;
-use crate::group_run::{CheckOptions, replay};
-use crate::runner::catch_panic;
+use crate::profiles::Profile;
+use crate::runner::{Outcome, Script, catch_panic};
 pub use lessons::{Lesson, lessons};
 use raftwerk_core::Rule;
 use raftwerk_kv::sabotage::{Guard, Patch, activate};
-use raftwerk_sim::{HARM, HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};
+use raftwerk_sim::{HARM, HostRule, Purpose, Run, Sabotage, Setup, Stream, World};
 
 /// A row of the manifest: a bug, and how it is caught.
 #[derive(Clone, Copy, Debug)]
@@ -146,8 +145,8 @@ impl Mutant {
 
     /// The profile and a seed's setup, if the profile simulates a single group.
     #[must_use]
-    pub fn setup(&self, seed: u64) -> Option<(&'static GroupProfile, Setup)> {
-        let profile = GroupProfile::named(self.profile)?;
+    pub fn setup(&self, seed: u64) -> Option<(&'static Profile, Setup)> {
+        let profile = Profile::named(self.profile).filter(|it| !it.is_cluster())?;
         let mut setup = (profile.setup)(seed);
         let nodes = match self.on_all_nodes {
             true => (1 << (setup.nodes + 1)) - 2,
@@ -163,18 +162,22 @@ impl Mutant {
     /// Runs a seed with the mutant. Returns the first violation or panic.
     #[must_use]
     pub fn failure(&self, seed: u64, steps: u64) -> Option<String> {
-        let (_active, mut world) = (self.activate(), None);
-        let result = catch_panic(|| {
-            let Some((profile, setup)) = self.setup(seed) else {
-                return crate::profiles::run(self.profile, seed).err();
-            };
-            (profile.play)(world.insert(World::new(&setup)), steps);
-            None
-        });
-        match world.as_ref().and_then(|it| it.violation()) {
-            Some(it) => Some(format!("{}, event {}: {}", it.check, it.event, it.detail)),
-            None => result.unwrap_or_else(|why| Some(format!("panic: {why}"))),
-        }
+        self.run(seed, steps)?.failure()
+    }
+
+    /// Omits the costly checkers, which could preempt the check that the manifest names.
+    fn run(&self, seed: u64, steps: u64) -> Option<Outcome> {
+        let _active = self.activate();
+        let script = match self.setup(seed) {
+            Some((profile, setup)) => Script::new(profile, setup),
+            None => Profile::named(self.profile)?.script(seed),
+        };
+        Some(
+            script
+                .without("linearizability")
+                .without("trace")
+                .generate(steps),
+        )
     }
 
     /// Mutates every node, and continues a seed until one of Raft's guarantees is violated.
@@ -203,15 +206,8 @@ impl Mutant {
     /// Returns `None` if a link cannot reproduce the failure, for example because the profile forges messages.
     #[must_use]
     pub fn shrunk_run(&self, seed: u64, steps: u64, tries: u64) -> Option<Run> {
-        let (profile, setup) = self.setup(seed).filter(|_| self.is_in_setup())?;
-        let mut world = World::recorded(&setup, false);
-        (profile.play)(&mut world, steps);
-        let fails = |run: &Run| {
-            let mut world = World::recorded(&run.setup, false);
-            let seen = replay(&mut world, run, &CheckOptions::default()).violation?;
-            (seen.check == self.check).then(|| Run::of(&world))
-        };
-        Some(shrink(&Run::of(&world), tries, &fails)?.run)
+        self.setup(seed).filter(|_| self.is_in_setup())?;
+        self.run(seed, steps)?.shrink(tries)?.playground_run()
     }
 }
 

@@ -1,21 +1,27 @@
 //! Plays a scenario without a screen, as a golden test: every goal is checked, and both checkers watch.
 
-use crate::group_run::{CheckOptions, Checkers};
-use crate::linear::Limit;
+use crate::linear::{self, Limit, Recorder, Verdict};
+use crate::plugins::trace::Validator;
+use raftwerk_sim::World;
 use raftwerk_sim::scenario::{Directive, File, Line, Player};
-use raftwerk_sim::{Watch, World};
 use std::sync::Arc;
 
 /// Most events of one scenario with all its forks.
 const MAX_EVENTS: u64 = 200_000;
 
-/// Every scenario is checked completely: its trace by the reference machine, and the answers of its
-/// clients for linearizability.
-const CHECKS: CheckOptions = CheckOptions {
-    order: true,
-    refine: true,
-    limit: Limit::DEFAULT,
-};
+/// A fork gets its own copy of the checkers.
+#[derive(Clone, Default)]
+struct Checkers {
+    history: Recorder,
+    trace: Validator,
+}
+
+impl Checkers {
+    fn observe(&mut self, world: &mut World) {
+        self.history.look(world);
+        self.trace.observe(world);
+    }
+}
 
 /// Plays a scenario to its end, forks first where they leave, and returns its trace.
 ///
@@ -29,8 +35,8 @@ pub fn run(file: File) -> Result<String, (String, String)> {
     let title = file.text("en", "title").unwrap_or_default();
     let mut trace = vec![format!("{}: {title}", file.id)];
     let mut world = World::traced(&setup);
-    let mut checkers = Checkers::new(&world, &CHECKS);
-    checkers.look(&mut world);
+    let mut checkers = Checkers::default();
+    checkers.observe(&mut world);
     let played = play(&mut world, Player::new(file), &mut checkers, &mut trace, "");
     let trace = trace.join("\n") + "\n";
     match played {
@@ -70,13 +76,17 @@ fn play(
             }
             Directive::End => break,
         }
-        checkers.look(world);
+        checkers.observe(world);
         holds(world, step)?;
         if world.events() > MAX_EVENTS {
             return Err(format!("step {step}: more than {MAX_EVENTS} events"));
         }
     }
-    checkers.verdict(world);
+    match linear::check(&checkers.history.history(world), Limit::DEFAULT) {
+        Verdict::Linearizable => {}
+        Verdict::Impossible(found) => world.report_history(found.to_string()),
+        Verdict::GaveUp { .. } => return Err("the linearizability check is inconclusive".into()),
+    }
     holds(world, player.step())
 }
 

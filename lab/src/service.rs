@@ -39,7 +39,6 @@ mod watchers;
 pub(crate) mod witness;
 mod writers;
 
-use crate::group_run::{heal_and_check, run_fault_phase};
 use commands::Commands;
 use hints::Hints;
 use leases::LeaseJudge;
@@ -47,6 +46,7 @@ use lock_calls::FIRST_REQUEST;
 use lockers::Lockers;
 use model::Model;
 use owners::Owner;
+use raftwerk_sim::heal_watched;
 use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
 use requests::{Client, Requests};
 use users::Users;
@@ -69,6 +69,21 @@ pub(crate) fn setup(seed: u64) -> Setup {
         };
     }
     setup
+}
+
+/// Runs this many events, or until a check fails.
+fn run_fault_phase(world: &mut World, steps: u64, watch: &mut impl Watch) {
+    while world.events() < steps && world.violation().is_none() && world.step() {
+        watch.look(world);
+    }
+}
+
+/// Heals the group and runs the final checks.
+fn heal_and_check(world: &mut World, watch: &mut impl Watch) {
+    if world.violation().is_none() {
+        heal_watched(world, watch);
+    }
+    world.check_everything();
 }
 
 pub(crate) fn play(world: &mut World, steps: u64) {

@@ -3,9 +3,9 @@
 
 use std::process::{Command, Output};
 
-fn storm(words: &[&str]) -> Output {
+fn storm(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_storm"))
-        .args(words)
+        .args(args)
         .output()
         .expect("the binary runs")
 }
@@ -37,28 +37,8 @@ fn one_seed_runs_alone() {
     assert_eq!(last["seeds_refined"], 0);
 }
 
-/// The history and trace checkers run with every single-group profile.
 #[test]
-fn courses_are_played_and_judged() {
-    for profile in &raftwerk_lab::GROUP_PROFILES {
-        let steps = ["--steps", "3000", "--json"];
-        let words = ["--course", profile.name, "--seeds", "2"];
-        let output = storm(&[&words[..], &steps].concat());
-        let message = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{}: {message}", profile.name);
-        let last: serde_json::Value =
-            serde_json::from_str(message.lines().last().unwrap()).unwrap();
-        // Figure 2 does not hold on a disk that lies.
-        let is_outside = profile.name == "lied";
-        let read = if is_outside { 0 } else { 2 };
-        assert_eq!(last["seeds_refined"], read, "{}", profile.name);
-        let idle = profile.name == "deaf";
-        assert_eq!(last["operations_ordered"] == 0, idle, "{}", profile.name);
-    }
-}
-
-#[test]
-fn a_storm_of_nothing_is_refused() {
+fn zero_steps_are_rejected() {
     let output = storm(&["--seed", "7", "--steps", "0"]);
     assert_eq!(output.status.code(), Some(2));
     let message = String::from_utf8(output.stderr).unwrap();
@@ -66,7 +46,7 @@ fn a_storm_of_nothing_is_refused() {
 }
 
 #[test]
-fn a_storm_that_shows_nothing_is_a_failure() {
+fn a_run_without_commits_fails() {
     let output = storm(&["--seed", "7", "--steps", "5"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(
@@ -77,8 +57,8 @@ fn a_storm_that_shows_nothing_is_a_failure() {
 }
 
 #[test]
-fn wrong_words_are_named() {
-    for (words, message) in [
+fn invalid_arguments_are_named() {
+    for (args, message) in [
         (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
         (vec!["--seeds"], "a value is required for '--seeds"),
         (vec!["--seeds", "many"], "invalid value 'many' for '--seeds"),
@@ -86,7 +66,7 @@ fn wrong_words_are_named() {
         (vec!["--duration", "soon"], "such as 90s"),
         (vec!["--script", "missing.sim"], "cannot read missing.sim"),
     ] {
-        let output = storm(&words);
+        let output = storm(&args);
         assert_eq!(output.status.code(), Some(2));
         assert!(String::from_utf8(output.stderr).unwrap().contains(message));
     }

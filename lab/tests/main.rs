@@ -4,7 +4,6 @@
 mod cli;
 mod clocks;
 mod explore;
-mod group_profiles;
 mod late_yes;
 mod linear;
 mod profiles;

@@ -1,6 +1,6 @@
-//! The cluster profiles pass, and reach the situations that they exist for.
+//! The profiles pass, and reach the situations that they exist for.
 
-use raftwerk_lab::profiles::run;
+use raftwerk_lab::profiles::{GROUP_PROFILES, run};
 use raftwerk_lab::runner::Counters;
 
 fn counters(profile: &str, seed: u64) -> Counters {
@@ -21,6 +21,26 @@ fn assert_reaches(profile: &str, least: u64, names: &str) {
         }
     }
     panic!("{profile} does not reach {missing:?}: {total:?}");
+}
+
+#[test]
+fn single_group_profiles_pass_under_their_checkers() {
+    for profile in GROUP_PROFILES {
+        let (name, mut total) = (profile.name, Counters::default());
+        for seed in 0..8 {
+            let outcome = profile.script(seed).generate(4_000);
+            assert_eq!(outcome.failure(), None, "{name}, seed {seed}");
+            assert!(
+                outcome.counters.get("raft.elections") > 0,
+                "{name}, seed {seed}"
+            );
+            total.merge(&outcome.counters);
+        }
+        for counter in ["clients.responses", "linearizability.operations"] {
+            assert_eq!(total.get(counter) > 0, name != "deaf", "{name}");
+        }
+        assert_eq!(total.get("trace.seeds") == 8, name != "lied", "{name}");
+    }
 }
 
 #[test]
@@ -67,7 +87,7 @@ fn the_wal_meets_io_errors_torn_writes_trimming_and_full_disks() {
     let names =
         "wal.failed_starts wal.io_errors wal.torn_tails wal.shared_batches wal.starts_after_trim
         wal.snapshots_installed wal.batches_on_reserve wal.replays_without_leader wal.tombstones
-        wal.power_cuts_during_migration";
+        wal.power_cuts_during_migration linearizability.operations trace.events";
     assert_reaches("real-log", 3, names);
 }
 

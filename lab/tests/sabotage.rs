@@ -5,8 +5,8 @@
 use crate::late_yes;
 use raftwerk_core::Rule;
 use raftwerk_lab::explore::{Scope, explore, scopes};
-use raftwerk_lab::{CheckOptions, replay};
-use raftwerk_sim::{Run, Sabotage, World};
+use raftwerk_lab::runner::Script;
+use raftwerk_sim::{Run, Sabotage};
 use std::process::{Command, Output};
 
 fn sabotage(words: &[&str]) -> Output {
@@ -47,18 +47,16 @@ fn a_link_opens_the_run_without_the_rule() {
     assert!(off.starts_with("A rule is switched off on S"), "{off}");
     let claim = run.claim.clone().expect("it says what it comes to");
     assert_eq!(claim.check, "Elected by a majority");
-    let mut world = World::recorded(&run.setup, false);
-    let seen = replay(&mut world, &run, &CheckOptions::default())
-        .violation
+    let replayed = Script::of_run(&run)
+        .without("trace")
+        .run()
+        .playground_run()
         .unwrap();
-    assert_eq!((seen.check, seen.detail), (&*claim.check, claim.detail));
-    assert_eq!((world.events(), world.hash()), (claim.event, claim.hash));
-    // With the rule kept the run does not fail: the link carries the broken rule.
+    assert_eq!(replayed.claim, Some(claim));
+    // The same actions pass without the mutant.
     let mut kept = run.clone();
     kept.setup.sabotage = None;
-    let mut world = World::recorded(&kept.setup, false);
-    let seen = replay(&mut world, &kept, &CheckOptions::default()).violation;
-    assert_eq!(seen.map(|seen| seen.detail), None);
+    assert_eq!(Script::of_run(&kept).run().failure(), None);
 }
 
 #[test]

@@ -1,32 +1,32 @@
 //! The regression scripts in `lab/scripts`, and the recording, parsing and shrinking of scripts.
 
-use raftwerk_lab::profiles::{CLUSTER_PROFILES, ClusterProfile, plugin};
-use raftwerk_lab::runner::{Context, Outcome, Plugin, Script, same_failure};
+use raftwerk_lab::profiles::{CLUSTER_PROFILES, Driver, Profile, plugin};
+use raftwerk_lab::runner::{Context, Outcome, Plugin, Script};
 use raftwerk_sim::Setup;
-use raftwerk_sim::ranges::{Cluster, Event, TICK};
+use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::view::NodeCondition::Frozen;
 use std::fs;
 
+fn regression_scripts() -> impl Iterator<Item = String> {
+    let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts"));
+    let read = |file: std::io::Result<fs::DirEntry>| fs::read_to_string(file?.path());
+    files
+        .expect("lab/scripts exists")
+        .map(move |file| read(file).expect("a text file"))
+}
+
 #[test]
 fn regression_scripts_pass_and_reach_their_counters() {
-    for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts")).unwrap() {
-        let path = file.unwrap().path();
-        let script: Script = fs::read_to_string(&path).unwrap().parse().unwrap();
-        assert!(!script.expected.is_empty(), "{path:?} has no `expect` line");
-        assert_eq!(script.run().violation, None, "{path:?}");
+    for text in regression_scripts() {
+        let script: Script = text.parse().unwrap();
+        assert!(!script.expected.is_empty(), "no `expect` line: {text}");
+        assert_eq!(script.run().failure(), None, "{text}");
     }
 }
 
 #[test]
 fn a_recorded_script_replays_its_run_exactly() {
-    let state = |it: Outcome| {
-        let counts = Vec::from_iter(
-            it.cluster
-                .groups()
-                .map(|group| it.cluster.world(group).counts()),
-        );
-        (it.script.to_string(), it.cluster.now(), counts, it.counters)
-    };
+    let state = |it: Outcome| (it.script.to_string(), it.hash, it.counters);
     for profile in CLUSTER_PROFILES {
         for seed in 0..3 {
             let outcome = profile.run(seed);
@@ -65,51 +65,108 @@ struct Unrelated;
 
 impl Plugin for Unrelated {}
 
+static FRAGILE: Profile = Profile {
+    name: "fragile",
+    about: "",
+    setup: |seed| Setup {
+        zones: Some(0),
+        clients: 3,
+        ..Setup::playground(3, seed)
+    },
+    driver: Driver::Ticks(&[]),
+    plugins: &[
+        plugin("unrelated", |_| Box::new(Unrelated)),
+        plugin("fragile", |_| Box::new(Fragile)),
+    ],
+};
+
 #[test]
 fn a_failure_shrinks_to_its_cause() {
-    static PROFILE: ClusterProfile = ClusterProfile {
-        name: "fragile",
-        about: "",
-        cluster: |seed| Cluster::new(Setup::playground(3, seed), 0),
-        opening: &[],
-        plugins: &[
-            plugin("unrelated", |_| Box::new(Unrelated)),
-            plugin("fragile", |_| Box::new(Fragile)),
-        ],
-    };
-    let outcome = PROFILE.run(0);
-    let violation = outcome.violation.unwrap();
-    assert!(violation.contains("both paused") && outcome.script.actions.len() > 90);
-    assert!(!same_failure(&violation, "Panic, index out of bounds"));
-    let fails = |it: &Outcome| it.violation.iter().any(|it| same_failure(it, &violation));
-    let script = outcome.script.shrink(200, &fails);
-    assert!(fails(&script.run()));
+    let mut outcome = FRAGILE.run(0);
+    assert!(
+        outcome.failure().unwrap().contains("both paused") && outcome.script.actions.len() > 90
+    );
+    let script = outcome.shrink(200).unwrap().script;
+    assert!(script.run().fails_like(&outcome));
     assert_eq!((script.actions.len(), script.plugins), (2, vec!["fragile"]));
+    outcome.violation.as_mut().unwrap().detail = "another panic".into();
+    assert!(outcome.shrink(200).is_none());
+}
+
+#[test]
+fn an_opening_that_times_out_is_a_violation() {
+    static STUCK: Profile = Profile {
+        driver: Driver::Ticks(&[|_| None]),
+        ..FRAGILE
+    };
+    assert!(
+        STUCK
+            .run(0)
+            .failure()
+            .unwrap()
+            .contains("opening step 1 timed out")
+    );
+}
+
+#[test]
+fn a_majority_must_elect_the_first_leader() {
+    let outcome = FRAGILE.script(0).run();
+    assert_eq!(outcome.counters.get("run.commits_before_healing"), 0);
+    assert_eq!(outcome.counters.get("liveness.majority_only"), 1);
 }
 
 #[cfg(feature = "sabotage")]
-#[test]
-fn a_migration_bug_shrinks_to_a_short_script() {
-    let _active = raftwerk_lab::sabotage::Mutant::named("keys-old-revision")
-        .unwrap()
-        .activate();
-    let mixed = CLUSTER_PROFILES
-        .iter()
-        .find(|it| it.name == "mixed")
-        .unwrap();
-    let fails = |it: &Outcome| {
-        it.violation
-            .iter()
-            .any(|it| it.contains("revision that falls"))
-    };
-    let mut outcomes = (0..50).map(|seed| mixed.run(seed));
-    let long = outcomes
-        .find(|it| fails(it) && it.script.actions.len() > 12)
-        .unwrap()
-        .script;
-    let short = long.shrink(100, &fails);
-    println!("{} actions shrink to:\n{short}", long.actions.len());
-    assert!(short.actions.len() <= 5 && fails(&short.run()));
+mod mutants {
+    use super::*;
+    use raftwerk_lab::sabotage::Mutant;
+
+    /// A comment `# Catches NAME...` lists the mutants that a script must detect.
+    #[test]
+    fn regression_scripts_catch_their_mutants() {
+        let mut missed = Vec::new();
+        for text in regression_scripts() {
+            let lists = text.lines().filter_map(|it| it.strip_prefix("# Catches "));
+            for name in lists.flat_map(str::split_whitespace) {
+                let mutant = Mutant::named(name).unwrap();
+                let _active = mutant.activate();
+                let failure = text.parse::<Script>().unwrap().run().failure();
+                if !failure.as_ref().is_some_and(|it| it.contains(mutant.check)) {
+                    missed.push((name.to_string(), failure));
+                }
+            }
+        }
+        assert_eq!(missed, []);
+    }
+
+    #[test]
+    fn a_migration_bug_shrinks_to_a_short_script() {
+        let _active = Mutant::named("keys-old-revision").unwrap().activate();
+        let fails = |it: &Outcome| {
+            it.failure()
+                .is_some_and(|it| it.contains("revision that falls"))
+        };
+        let mut outcomes = (0..50).map(|seed| Profile::named("mixed").unwrap().run(seed));
+        let long = outcomes.find(|it| fails(it) && it.script.actions.len() > 12);
+        let short = long.unwrap().shrink(100).unwrap().script;
+        assert!(short.actions.len() <= 5 && fails(&short.run()), "{short}");
+    }
+
+    #[test]
+    fn linearizability_is_checked_across_a_migration() {
+        let _active = Mutant::named("keys-old-revision").unwrap().activate();
+        let caught = (0..20).any(|seed| {
+            let mut script = Profile::named("migrations").unwrap().script(seed);
+            script.plugins.clear();
+            let failure = script
+                .without("ledger")
+                .without("watches")
+                .generate(0)
+                .failure();
+            println!("seed {seed}: {failure:?}");
+            failure.is_some_and(|it| it.starts_with("Linearizable history"))
+        });
+        assert!(caught);
+    }
 }
 
 #[test]

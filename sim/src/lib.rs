@@ -30,7 +30,7 @@
 //! | `checks`       | invariants, checked after every event                             |
 //! | `heal`         | all faults end, and the cluster must show that it works           |
 //! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |
-//! | `run`          | a run as tools make it; `replay`, `shrink`                        |
+//! | `run`          | a run as tools make it; `replay`                                  |
 //! | `recording`    | a run as it was played: a file, or one word in an address         |
 //! | `trail`        | the state hashes of a run                                         |
 //! | `transact`     | comparisons as transactions                                       |
@@ -63,7 +63,6 @@ mod run;
 pub mod scenario;
 mod setup;
 mod shared;
-mod shrink;
 mod snapshot;
 pub mod text;
 mod timeline;
@@ -98,7 +97,6 @@ pub use setup::{
 };
 #[cfg(feature = "sabotage")]
 pub use setup::{HostRule, Sabotage};
-pub use shrink::{SmallerRun, shrink};
 pub use timeline::{
     Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Note, Span, Subject, Timeline,
 };

@@ -95,6 +95,13 @@ impl Cluster {
         setup.zones = Some(zones);
         let mut world = World::recorded(&setup, false);
         world.run_processes();
+        Cluster::of(world)
+    }
+
+    /// Wraps a new world without changing it. Before the first tick, call [`World::run_processes`].
+    #[must_use]
+    pub fn of(world: World) -> Cluster {
+        let setup = world.first.clone();
         Cluster {
             world,
             machines: (1..=setup.nodes).map(Member::new).collect(),
@@ -114,21 +121,13 @@ impl Cluster {
         }
     }
 
-    /// Prepares a new cluster for a storm of hand-overs. Its load writes these keys, whichever group has
-    /// them; a range may be added over them; some steps arrive late; and ranges may be recovered, so their
-    /// replicas pause without a confirmed map.
+    /// Makes the load write these keys, whichever group owns them.
     #[must_use]
-    pub fn with_hand_overs(self, keys: &'static [&'static str]) -> Cluster {
-        let setup = Setup {
-            pauses: true,
-            ..(*self.world.first).clone()
-        };
-        let mut cluster = Cluster::new(setup, self.world.first.zones.unwrap_or(0));
-        cluster.keys = keys;
-        cluster
+    pub fn with_keys(self, keys: &'static [&'static str]) -> Cluster {
+        Cluster { keys, ..self }
     }
 
-    /// The keys that [`with_hand_overs`](Self::with_hand_overs) was given.
+    /// The keys that [`with_keys`](Self::with_keys) was given.
     #[must_use]
     pub fn storm_keys(&self) -> &'static [&'static str] {
         self.keys
@@ -257,6 +256,11 @@ impl Cluster {
             .iter()
             .filter(|it| it.lost_at.is_none())
             .count() as u32
+    }
+
+    /// All groups, including those that a recovery has replaced.
+    pub fn incarnations(&self) -> impl Iterator<Item = GroupView<'_>> {
+        (0..self.world.group.all.len()).map(|index| self.world.group_at(index))
     }
 
     /// The cluster as the last leader of `main` sees it or, while that one is down, another node.

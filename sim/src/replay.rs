@@ -1,59 +1,49 @@
-//! Replays the interventions of a run, without random faults and operations.
+//! Replays the fault phase of a run. The order of events and actions is part of the link format.
 
-use crate::heal::heal_watched;
 use crate::run::Run;
-use crate::watch::Watch;
-use crate::world::{Counts, World};
+use crate::world::World;
 
-/// Most events between two interventions.
-const MOST_EVENTS: u64 = 2_000_000;
+/// The maximum number of events between two actions.
+const MAX_EVENTS: u64 = 2_000_000;
 
 impl Run {
-    /// Replays the run in a new world with its setup, until a check fails. If the run ended every
-    /// fault, the cluster heals by itself from there on, as in a storm. Returns the totals before
-    /// that.
-    pub fn replay(&self, world: &mut World, watch: &mut impl Watch) -> Counts {
-        self.act(world, watch);
-        let stormy = world.counts();
-        if let Some(calm) = self.acts.get(self.deeds())
-            && world.violation().is_none()
-        {
-            // The storm may have ended with a purely random event, which advanced the time.
-            world.now = world.now.max(calm.at);
-            heal_watched(world, watch);
-        }
-        world.check_everything();
-        stormy
+    /// The number of actions before healing.
+    #[must_use]
+    pub fn deeds(&self) -> usize {
+        self.acts.iter().take_while(|act| !act.what.calms()).count()
     }
 
-    /// The same up to where every fault ends, and without a final check of everything.
-    pub(crate) fn act(&self, world: &mut World, watch: &mut impl Watch) {
-        let calm = self.acts.get(self.deeds());
-        let mut before = None;
-        for act in &self.acts[..self.deeds()] {
-            if before.replace(act.at) != Some(act.at) {
-                play_to(world, act.at, watch);
+    /// Replays the run in a new world with its setup, until healing starts or a check fails.
+    pub fn replay(&self, world: &mut World) {
+        let (faults, healing) = self.acts.split_at(self.deeds());
+        let mut previous = None;
+        for act in faults {
+            if previous.replace(act.at) != Some(act.at) {
+                run_to(world, act.at);
             }
             if world.violation().is_some() {
-                break;
+                return;
             }
-            // Interventions that are no longer possible are skipped.
+            // An action that is no longer possible is skipped.
             let _ = world.act_at(&act.what, act.at);
-            watch.look(world);
         }
-        match calm {
-            Some(calm) if before == Some(calm.at) => {}
-            calm => play_to(world, calm.map_or(self.until, |calm| calm.at), watch),
+        let Some(heal) = healing.first() else {
+            return run_to(world, self.until);
+        };
+        if previous != Some(heal.at) {
+            run_to(world, heal.at);
+        }
+        if world.violation().is_none() {
+            // The last event may have been a random fault without effect, which only advanced the time.
+            world.now = world.now.max(heal.at);
         }
     }
 }
 
-/// Plays everything up to a time, or until a check fails.
-fn play_to(world: &mut World, time: u64, watch: &mut impl Watch) {
-    let most = world.events() + MOST_EVENTS;
-    let due = |world: &World| world.next_time().is_some_and(|next| next <= time);
-    while world.violation().is_none() && world.events() < most && due(world) {
+fn run_to(world: &mut World, time: u64) {
+    let limit = world.events() + MAX_EVENTS;
+    let is_due = |world: &World| world.next_time().is_some_and(|next| next <= time);
+    while world.violation().is_none() && world.events() < limit && is_due(world) {
         world.step();
-        watch.look(world);
     }
 }

@@ -21,6 +21,7 @@ mod journal;
 mod look;
 mod maps;
 mod may;
+mod observers;
 mod peers;
 mod platform;
 mod process;
@@ -40,6 +41,7 @@ use crate::network::{ClientRequest, Content, Flight, Network, Place};
 use crate::node::{Node, NodeMut, NodeRef};
 use crate::queue::{NEVER, Next, Queue};
 use crate::setup::{HostModel, Setup};
+use observers::Observers;
 use platform::Platforms;
 use raftwerk_wire::view::EventView;
 use sharding::Sharding;
@@ -64,6 +66,7 @@ pub struct World {
     pub(crate) group: Groups,
     pub(crate) sharding: Sharding,
     platforms: Platforms,
+    observers: Observers,
     pub(crate) network: Network,
     /// The setup's model, until [`Intervention::Calm`].
     pub(crate) host: HostModel,
@@ -124,6 +127,7 @@ impl World {
             group: Groups::default(),
             sharding: Sharding::default(),
             platforms: Platforms::default(),
+            observers: Observers::default(),
             network: Network::new(setup.network, setup.nodes),
             host: setup.host,
             queue: Queue::default(),
@@ -291,6 +295,7 @@ impl World {
 
     /// Ends an event and notifies the observer.
     fn settle(&mut self) {
+        self.notify_observers();
         self.drop_stale();
         if let Some(mut onlooker) = self.onlooker.take() {
             onlooker.look(self);

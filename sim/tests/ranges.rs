@@ -1,9 +1,11 @@
 //! Clusters with ranges: the mistakes that other partitioned stores have made.
 //! Reads by an old map are in `lab/tests/ranges.rs`.
 
+use raftwerk_core::{StableHasher, Time};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{History, Intervention, Setup};
+use raftwerk_sim::{Counts, History, Intervention, Run, Setup};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, Step};
+use std::hash::{Hash, Hasher};
 
 fn act(cluster: &mut Cluster, event: Event) {
     assert_eq!(cluster.act(event), Ok(()));
@@ -332,31 +334,55 @@ fn the_run_of_main_fits_into_a_link_after_many_changes_of_the_map() {
         "{maps} maps, {} letters",
         word.len()
     );
-    let read = raftwerk_sim::Run::from_word(&word).unwrap();
+    let read = Run::from_word(&word).unwrap();
+    assert_eq!(History::of_run(&read).hash(), History::of_run(&run).hash());
     assert_replays(&read, &cluster, 0);
 }
 
+/// `World::hash` cannot be compared: it covers absolute times, and sequence numbers that the groups of a
+/// cluster share. This compares each core's hash, timer, disk and store, and the messages in flight.
 #[track_caller]
-fn assert_replays(run: &raftwerk_sim::Run, cluster: &Cluster, group: u32) {
-    let state = |group: raftwerk_sim::GroupView| {
-        let replica = |id| {
-            Some((
-                group.glance(id),
-                group.raft(id)?.view().last(),
-                group.store(id)?.digest(),
-            ))
+fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
+    let (history, original) = (History::of_run(run), cluster.world(group).to_world());
+    let worlds = [(history.world(), 0), (&original, cluster.now() - run.until)];
+    for id in 1..=original.setup().nodes {
+        let [replayed, expected] = worlds.map(|(world, start)| {
+            let core = world.raft(id).map(|raft| {
+                let timer = Some(raft.deadline()).filter(|at| *at != Time::NEVER);
+                (raft.digest(), timer.map(|at| at.0 - start))
+            });
+            (
+                core,
+                world.glance(id),
+                hash(world.store(id)),
+                world.synced(id),
+                world.unsynced(id).count(),
+            )
+        });
+        assert_eq!(replayed, expected, "group {group}, replica {id}");
+    }
+    let [replayed, expected] = worlds.map(|(world, start)| {
+        let messages = world.messages().map(|(.., message)| hash(message));
+        let operations = (1..=world.setup().clients).filter_map(|id| world.last_operation(id));
+        let operations = operations.map(|it| (it.started - start, it.ended - start, &it.ending));
+        let counts = Counts {
+            events: 0,
+            ..world.counts()
         };
         (
-            Vec::from_iter((1..=group.setup().nodes).map(replica)),
-            group.members(),
-            group.last_operation(1).map(|it| it.ended - it.started),
+            Vec::from_iter(messages),
+            Vec::from_iter(operations),
+            counts,
+            world.members(),
         )
-    };
-    assert_eq!(
-        state(History::of_run(run).world().selected()),
-        state(cluster.world(group)),
-        "group {group}"
-    );
+    });
+    assert_eq!(replayed, expected, "group {group}");
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = StableHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 #[test]

@@ -5,7 +5,8 @@
 #[cfg(test)]
 use super::Observation;
 use super::{Action, Operation, Outcome, Response};
-use raftwerk_sim::{Ending, FinishedOperation, Op, World};
+use raftwerk_kv::Answer;
+use raftwerk_sim::{Ending, FinishedOperation, GroupView, Op, World};
 
 /// Keys with this prefix are left out. Leases and transactions change several of them at once, and
 /// the search knows only single keys.
@@ -14,7 +15,8 @@ pub(crate) const UNRECORDED: &str = "shared/";
 /// The operations recorded so far.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
-    history: Vec<Operation>,
+    /// Completed operations, each with the log index of its client's latest read.
+    history: Vec<(Operation, u64)>,
     /// For each client, when its newest operation began and ended.
     newest: Vec<Option<(u64, u64)>>,
 }
@@ -33,7 +35,9 @@ impl Recorder {
             let times = Some((done.started, done.ended));
             if *newest != times {
                 *newest = times;
-                self.history.extend(operation(client, done));
+                let index = world.read_at(client);
+                self.history
+                    .extend(operation(client, done).map(|it| (it, index)));
             }
         }
     }
@@ -41,6 +45,11 @@ impl Recorder {
     /// All operations; those still waiting for an answer count as unknown.
     #[must_use]
     pub fn history(&self, world: &World) -> Vec<Operation> {
+        self.group_history(world.selected())
+    }
+
+    /// Like [`history`](Self::history), for any group. Omits the reads that were redirected to another group.
+    pub(crate) fn group_history(&self, world: GroupView) -> Vec<Operation> {
         let open = (1..=world.setup().clients).filter_map(|client| {
             let (op, called) = world.open_operation(client)?;
             Some(Operation {
@@ -51,7 +60,11 @@ impl Recorder {
                 outcome: Outcome::Unknown,
             })
         });
-        self.history.iter().cloned().chain(open).collect()
+        let served = self
+            .history
+            .iter()
+            .filter(|(it, index)| it.action != Action::Get || world.serves(&it.key, *index));
+        served.map(|(it, _)| it.clone()).chain(open).collect()
     }
 
     /// The last read that found something found nothing.
@@ -63,7 +76,7 @@ impl Recorder {
             };
             operation.action == Action::Get && matches!(response.shown, Observation::Present(_))
         };
-        let last = self.history.iter_mut().rev().find(found);
+        let last = self.history.iter_mut().map(|(it, _)| it).rfind(found);
         if let Some(Outcome::Answered { response, .. }) = last.map(|last| &mut last.outcome) {
             *response = Response::read(None);
         }
@@ -71,7 +84,9 @@ impl Recorder {
 }
 
 fn action(op: &Op) -> Option<Action> {
-    Action::of(op).filter(|_| !op.key().starts_with(UNRECORDED))
+    // `#` marks the simulator's own commands, and `~` keys that are addressed to a range by name.
+    let is_plain = !op.key().starts_with(UNRECORDED) && !op.key().starts_with(['#', '~']);
+    Action::of(op).filter(|_| is_plain)
 }
 
 fn operation(client: u64, done: &FinishedOperation) -> Option<Operation> {
@@ -84,6 +99,8 @@ fn operation(client: u64, done: &FinishedOperation) -> Option<Operation> {
         Ending::Unknown(_) => Outcome::Unknown,
         Ending::Failed(_) => Outcome::Failed,
         Ending::Read { item, .. } => answered(Response::read(item.as_ref())),
+        // An earlier attempt may have executed before the key migrated.
+        Ending::Written(Answer::Refused(_)) => Outcome::Unknown,
         Ending::Written(answer) => {
             let response = Response::written(&action, answer);
             answered(response.expect("a write is answered as a write"))

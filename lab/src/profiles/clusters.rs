@@ -3,7 +3,7 @@
 use super::OpeningStep;
 use crate::plugins::{CLIENTS, faults::DRIFT_PPM};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Purpose, Setup, Stream};
+use raftwerk_sim::{Purpose, Setup, Stream, World};
 use raftwerk_wire::ranges::RangeChange;
 
 /// The keys that clients use during migrations. Watched intervals start and end among `k1` to `k3`.
@@ -47,30 +47,30 @@ pub const IDLE_RANGE: &[OpeningStep] = &[
 /// Mostly large enough that `main` keeps its quorum when a range loses its own.
 const RECOVERABLE_SIZES: &[u64] = &[1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 7, 7];
 
-pub fn ranges(seed: u64) -> Cluster {
+pub fn ranges(seed: u64) -> Setup {
     random(seed, &[1, 2, 3, 3, 4, 4, 5, 6], 15)
 }
 
-pub fn migrations(seed: u64) -> Cluster {
-    random(seed, RECOVERABLE_SIZES, 50).with_hand_overs(&KEYS)
+pub fn migrations(seed: u64) -> Setup {
+    with_migrations(random(seed, RECOVERABLE_SIZES, 50))
 }
 
-pub fn mixed(seed: u64) -> Cluster {
-    random(seed, RECOVERABLE_SIZES, 100).with_hand_overs(&KEYS)
+pub fn mixed(seed: u64) -> Setup {
+    with_migrations(random(seed, RECOVERABLE_SIZES, 100))
 }
 
-pub fn real_log(seed: u64) -> Cluster {
-    random(seed, &[3, 3, 4], 100).with_hand_overs(&KEYS)
+pub fn real_log(seed: u64) -> Setup {
+    with_migrations(random(seed, &[3, 3, 4], 100))
 }
 
 /// Only the initial members. The operator adds the other hosts.
-pub fn joining(seed: u64) -> Cluster {
+pub fn joining(seed: u64) -> Setup {
     random(seed, &[1, 3, 3, 3, 3, 3, 3, 5], 100)
 }
 
 /// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,
 /// which leases, locks and watches need.
-pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Cluster {
+pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
     let mut rng = Stream::new(seed, Purpose::Ranges, 1);
     let zones = [0, 0, 2, 3][rng.below(4) as usize];
     let mut setup = Setup::playground(sizes[rng.below(sizes.len() as u64) as usize], seed);
@@ -91,5 +91,21 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Cluster {
     setup.limits.snapshot_entries = rng.within(5, 60);
     setup.limits.retained_entries = rng.below(5);
     setup.snapshots.chunk_bytes = 128 << rng.below(5);
-    Cluster::new(setup, zones).with_more_ids()
+    setup.zones = Some(zones);
+    setup
+}
+
+/// Ranges may be created over existing keys, and replicas pause without a confirmed map.
+fn with_migrations(setup: Setup) -> Setup {
+    Setup {
+        pauses: true,
+        ..setup
+    }
+}
+
+/// Starts the nodes of a new world.
+pub fn start(mut world: World) -> Cluster {
+    world.run_processes();
+    let keys: &[&str] = if world.setup().pauses { &KEYS } else { &[] };
+    Cluster::of(world).with_keys(keys).with_more_ids()
 }

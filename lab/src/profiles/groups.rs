@@ -1,4 +1,4 @@
-//! Single-group profiles: a setup derived from a seed, and a function that runs it.
+//! Single-group profiles.
 //!
 //! `classic` injects random faults. The others cover situations that it reaches rarely or never.
 
@@ -8,161 +8,162 @@ mod commit_notice;
 mod hard;
 mod late;
 
-use crate::group_run::{
-    CheckOptions, Checkers, Report, heal_and_check, report, run_fault_phase, run_world,
-};
+use super::{DEFAULT_STEPS, Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
 use crate::service;
-use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
-use std::any::Any;
+use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Workload};
 
-/// A profile that simulates one Raft group.
-#[derive(Debug)]
-pub struct GroupProfile {
-    /// The name for `--profile`.
-    pub name: &'static str,
-    /// What it does, in one sentence.
-    pub about: &'static str,
-    /// The world of a seed.
-    pub setup: fn(u64) -> Setup,
-    /// Plays the world for about this many events, or until a check fails.
-    pub play: fn(&mut World, u64),
-}
+const CHECKERS: &[PluginEntry] = &[LINEARIZABILITY, TRACE];
 
-/// All single-group profiles.
-pub static GROUP_PROFILES: [GroupProfile; 19] = [
-    GroupProfile {
+/// The profiles that run one group, starting with `classic`.
+pub static GROUP_PROFILES: &[Profile] = &[
+    Profile {
         name: "classic",
         about: "A random cluster under random faults, followed by healing and a liveness check.",
         setup: Setup::storm,
-        play: random,
+        driver: Driver::Events,
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "reads",
         about: "Clients read and write while leaders are paused, partitioned and asked to change \
                 the membership.",
         setup: reads,
-        play: random,
+        driver: Driver::Events,
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "leases",
         about: "Like `reads`, with lease reads and restarts.",
         setup: leases,
-        play: random,
+        driver: Driver::Events,
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "return",
         about: "An isolated follower reconnects. The leader must not change.",
         setup: availability::setup,
-        play: availability::comes_back,
+        driver: Driver::Scenario(availability::comes_back),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "deaf",
         about: "A follower in an idle cluster stops receiving messages. The leader must not \
                 change.",
         setup: availability::idle,
-        play: availability::is_deaf,
+        driver: Driver::Scenario(availability::is_deaf),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "aside",
         about: "The leader is partitioned with a minority. It must step down, and another node \
                 must be elected.",
         setup: availability::setup,
-        play: availability::is_aside,
+        driver: Driver::Scenario(availability::is_aside),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "told",
         about: "A commit notification arrives before its entry. The entry must be applied on \
                 arrival.",
         setup: commit_notice::setup,
-        play: commit_notice::play,
+        driver: Driver::Scenario(commit_notice::play),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "late-answer",
         about: "A response arrives after the leader learns that the sender's log is corrupted. \
                 It must be ignored.",
         setup: late::setup,
-        play: late::answer,
+        driver: Driver::Scenario(late::answer),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "late-word",
         about: "TimeoutNow arrives after its leadership transfer was abandoned. The leader must \
                 not change.",
         setup: late::setup,
-        play: late::word,
+        driver: Driver::Scenario(late::word),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "hole",
         about: "AppendEntries arrives with a gap. It must be rejected, and the entries sent \
                 again.",
         setup: late::setup,
-        play: late::hole,
+        driver: Driver::Scenario(late::hole),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "handed-over",
         about: "Leadership is transferred. The target must take over immediately.",
         setup: late::setup,
-        play: hard::handed_over,
+        driver: Driver::Scenario(hard::handed_over),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "lied",
         about: "A disk loses acknowledged entries despite an fsync. The leader must stop \
                 counting that node.",
         setup: hard::three,
-        play: hard::lied,
+        driver: Driver::Scenario(hard::lied),
+        // Figure 2 assumes that fsync works.
+        plugins: &[LINEARIZABILITY],
     },
-    GroupProfile {
+    Profile {
         name: "half",
         about: "During joint consensus, a leader reaches only the new voters while the old \
                 voters have another leader. It must not report its state as fresh.",
         setup: ages::setup,
-        play: ages::half,
+        driver: Driver::Scenario(ages::half),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "absurd-term",
         about: "A response carries an impossibly high term. The leader must not change.",
         setup: late::setup,
-        play: late::term,
+        driver: Driver::Scenario(late::term),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "last-copy",
         about: "The leader stops when only a removed node has the entry that removes it. A new \
                 leader must be elected.",
         setup: hard::four,
-        play: hard::last_copy,
+        driver: Driver::Scenario(hard::last_copy),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "unheard",
         about: "All clients write to an isolated leader.",
         setup: hard::many_clients,
-        play: hard::unheard,
+        driver: Driver::Scenario(hard::unheard),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "forgotten",
         about: "A follower loses entries in a crash. They must be sent again, even without new \
                 writes.",
         setup: late::setup,
-        play: hard::forgotten,
+        driver: Driver::Scenario(hard::forgotten),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "overtaken",
         about: "Each snapshot reaches a lagging node after a newer one was taken. The node must \
                 still catch up.",
         setup: hard::often,
-        play: hard::overtaken_snapshots,
+        driver: Driver::Scenario(hard::overtaken_snapshots),
+        plugins: CHECKERS,
     },
-    GroupProfile {
+    Profile {
         name: "service",
         about: "Random faults with server options. Clients use leases, locks, lists, watches, \
                 transactions, compaction and permissions.",
         setup: service::setup,
-        play: service::play,
+        driver: Driver::Scenario(|world| service::play(world, DEFAULT_STEPS)),
+        plugins: CHECKERS,
     },
 ];
-
-fn random(world: &mut World, steps: u64) {
-    run_fault_phase(world, steps, &mut ());
-    heal_and_check(world, &mut ());
-}
 
 fn reads(seed: u64) -> Setup {
     let mut draw = Stream::new(seed, Purpose::Course, 1);
@@ -239,42 +240,4 @@ fn drift(setup: &mut Setup, draw: &mut Stream) {
     (setup.workload.keys, setup.workload.put) = (1, 4);
     setup.workload.pause_max = draw.between(1_000, 4_000);
     setup.faults.isolate += 4;
-}
-
-impl GroupProfile {
-    /// Runs a seed under the history and trace checkers.
-    #[must_use]
-    pub fn run(&self, seed: u64, steps: u64, checks: &CheckOptions) -> Report {
-        let setup = (self.setup)(seed);
-        let mut world = if checks.refine {
-            World::traced(&setup)
-        } else {
-            World::new(&setup)
-        };
-        self.run_in(&mut world, steps, checks)
-    }
-
-    /// Like [`run`](Self::run), in a new world. Trace validation needs a traced world. Only `classic`
-    /// reports separate totals for its fault phase.
-    pub fn run_in(&self, world: &mut World, steps: u64, checks: &CheckOptions) -> Report {
-        // Checkers inside the world would be cloned with it for the majority phase, which is slower.
-        if self.name == "classic" {
-            return run_world(world, steps, checks);
-        }
-        let mut checkers = Checkers::new(world, checks);
-        checkers.look(world);
-        world.watched_by(Some(Box::new(checkers)));
-        (self.play)(world, steps);
-        let onlooker: Option<Box<dyn Any>> = world.watched_by(None).map(|onlooker| onlooker as _);
-        let checkers = onlooker.and_then(|onlooker| onlooker.downcast::<Checkers>().ok());
-        let checkers = checkers.expect("the judges stay until the end");
-        report(world, world.counts(), &checkers)
-    }
-
-    /// Looks up a profile. `storm` is an alias for `classic`.
-    #[must_use]
-    pub fn named(name: &str) -> Option<&'static GroupProfile> {
-        let name = if name == "storm" { "classic" } else { name };
-        GROUP_PROFILES.iter().find(|profile| profile.name == name)
-    }
 }

@@ -144,7 +144,7 @@ fn started_at(state: &mut State, id: NodeId, at: Index) -> Ruling {
     if at > Index(0) && !reported {
         in_force(&mut node.snapshots, at);
     }
-    (node.commit, node.applied) = (at, at);
+    (node.commit, node.applied) = (node.commit.max(at), at);
     if node.installing.is_some() {
         node.durable = node.durable.min(at);
     }

@@ -3,11 +3,13 @@
 use crate::plugins::{backups::Backup, ledger::Ledger};
 use raftwerk_kv::Store;
 use raftwerk_node::{Reply, Request};
+use raftwerk_sim::World;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 use std::collections::BTreeMap;
 
-/// How often runs reached named situations, such as `backups.during_migration`.
+/// How often runs reached named situations, such as `backups.during_migration`. A name without a prefix
+/// is a single group's fault class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters(BTreeMap<&'static str, u64>);
 
@@ -63,13 +65,16 @@ pub struct Context {
     pub(crate) replies: BTreeMap<u64, (Reply, Store)>,
     /// The rate of the last [`Event::Load`].
     pub(crate) load: u32,
+    /// Why a checker could not decide.
+    pub(crate) inconclusive: Option<String>,
+    pub(super) plugins: Vec<&'static str>,
     pub(super) counters: Counters,
     partition: Vec<u64>,
     last_call: u64,
 }
 
 impl Context {
-    pub(super) fn new(cluster: Cluster, seed: u64) -> Context {
+    pub(crate) fn new(cluster: Cluster, seed: u64) -> Context {
         Context {
             cluster,
             seed,
@@ -79,10 +84,23 @@ impl Context {
             recovered: Vec::new(),
             replies: BTreeMap::new(),
             load: 0,
+            inconclusive: None,
+            plugins: Vec::new(),
             counters: Counters::default(),
             partition: Vec::new(),
             last_call: 0,
         }
+    }
+
+    /// Whether a plug-in is enabled in this run.
+    #[must_use]
+    pub fn has_plugin(&self, name: &str) -> bool {
+        self.plugins.contains(&name)
+    }
+
+    /// Adds an observer of every event. See [`World::observe`].
+    pub fn observe(&mut self, observer: impl FnMut(&mut World) + 'static) {
+        self.cluster.in_world(0, |world| world.observe(observer));
     }
 
     /// Adds to a coverage counter.
@@ -151,7 +169,7 @@ impl Context {
         self.cluster.violation().map_or(Ok(()), |it| Err(it.into()))
     }
 
-    pub(super) fn count_totals(&mut self) {
+    pub(super) fn count_cluster_totals(&mut self) {
         let totals = self.cluster.totals();
         self.count("writes.acknowledged", totals.written);
         self.count("writes.redirected", totals.misrouted);
@@ -159,9 +177,19 @@ impl Context {
         self.count("placement.membership_changes", totals.scalings);
         self.count("migrations.completed", totals.switches);
         self.count("migrations.aborted", totals.aborts);
+    }
+
+    pub(super) fn count_totals(&mut self) {
+        self.count("run.microseconds", self.cluster.now());
         for group in self.cluster.groups() {
-            let installs = self.cluster.world(group).counts().installs;
-            self.count("snapshots.installed", installs);
+            let counts = self.cluster.world(group).counts();
+            self.count("run.events", counts.events);
+            self.count("raft.elections", counts.elections);
+            self.count("raft.commits", counts.commits);
+            self.count("clients.responses", counts.answered);
+            self.count("clients.unknown_outcomes", counts.unknown);
+            self.count("snapshots.taken", counts.snapshots);
+            self.count("snapshots.installed", counts.installs);
         }
     }
 }

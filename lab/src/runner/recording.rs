@@ -3,7 +3,7 @@
 //! The browser has no plug-ins or WAL, so it cannot replay a script. The recording holds the last states
 //! of one Raft group instead, in the step-by-step format of `raftwerk check`.
 
-use super::{Script, catch_panic};
+use super::Script;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
 use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
@@ -22,7 +22,7 @@ impl Script {
     /// Returns `None` if no check fails.
     #[must_use]
     pub fn recording(&self) -> Option<ClusterPast> {
-        let detail = self.run().violation?;
+        let detail = self.run().failure()?;
         let group = named_group(&detail).unwrap_or(0);
         let steps = self.last_steps(group);
         let cards = steps.iter().flat_map(|step| &step.view.nodes);
@@ -65,7 +65,7 @@ impl Script {
                 rule: "Violation".into(),
                 headline: format!(
                     "Simulation failed: profile {}, seed {}.",
-                    self.profile.name, self.seed
+                    self.profile.name, self.setup.seed
                 ),
                 detail,
                 lesson: None,
@@ -77,16 +77,16 @@ impl Script {
     /// The last ticks in which the group or the range map changed, and the final state.
     fn last_steps(&self, group: u32) -> VecDeque<Step> {
         let mut steps = VecDeque::<Step>::new();
-        let outcome = self.run_with(&mut |cluster| {
+        let mut last = None;
+        self.run_with(&mut |cluster| {
             let is_new = |step: &Step| steps.back().is_none_or(|last| last.differs_from(step));
-            let step = Step::of(cluster, group).filter(is_new);
+            let step = std::mem::replace(&mut last, Step::of(cluster, group)).filter(is_new);
             steps.extend(step);
             if steps.len() == MAX_STEPS {
                 steps.pop_front();
             }
         });
-        // After a panic, the cluster may be too inconsistent to read.
-        if let Ok(Some(last)) = catch_panic(|| Step::of(&outcome.cluster, group)) {
+        if let Some(last) = last {
             steps.retain(|step| step.view.now < last.view.now);
             steps.push_back(last);
         }

@@ -10,10 +10,12 @@
 //! expect crashes.during_migration
 //! ```
 //!
-//! An action is the name of an [`Event`] variant, followed by its value as JSON.
+//! An action is the name of an [`Event`] variant, followed by its value as JSON. A single-group script
+//! is stored as a playground [`Run`] instead, which also holds its setup.
 
-use crate::profiles::{ClusterProfile, Profile};
+use crate::profiles::{Driver, GROUP_PROFILES, PluginEntry, Profile};
 use raftwerk_sim::ranges::Event;
+use raftwerk_sim::{Act, Intervention, Run, Setup};
 use serde_json::{Value, json};
 use std::fmt;
 use std::str::FromStr;
@@ -24,9 +26,9 @@ const MAX_MILLIS: u64 = 3_600_000;
 #[derive(Clone)]
 pub struct Script {
     /// Builds the cluster and the plug-ins.
-    pub profile: &'static ClusterProfile,
-    /// Determines the cluster's configuration, its timing and the workloads' requests.
-    pub seed: u64,
+    pub profile: &'static Profile,
+    /// The configuration. Its seed determines the timing and the workloads' requests.
+    pub setup: Setup,
     /// The optional plug-ins that are enabled.
     pub plugins: Vec<&'static str>,
     /// The actions and their times, in order.
@@ -35,24 +37,83 @@ pub struct Script {
     pub heal_at: u64,
     /// Counters that the run must reach, so that a regression test cannot silently lose its purpose.
     pub expected: Vec<String>,
+    /// Whether healing follows the fault phase. A playground run may end without it.
+    pub(super) heals: bool,
+    pub(super) skipped: Vec<&'static str>,
 }
 
 impl Script {
-    pub(super) fn new(profile: &'static ClusterProfile, seed: u64) -> Script {
+    /// A script without actions.
+    #[must_use]
+    pub fn new(profile: &'static Profile, setup: Setup) -> Script {
         Script {
             profile,
-            seed,
-            plugins: profile.choose_plugins(seed),
+            plugins: profile.choose_plugins(setup.seed),
+            setup,
             actions: Vec::new(),
             heal_at: 0,
             expected: Vec::new(),
+            heals: !matches!(profile.driver, Driver::Scenario(_)),
+            skipped: Vec::new(),
+        }
+    }
+
+    /// A script without actions for the `classic` profile.
+    #[must_use]
+    pub fn classic(setup: Setup) -> Script {
+        Script::new(&GROUP_PROFILES[0], setup)
+    }
+
+    /// Disables a checker plug-in, or the `invariants` of `main`. Script files do not record this.
+    #[must_use]
+    pub fn without(mut self, checker: &'static str) -> Script {
+        self.skipped.push(checker);
+        self
+    }
+
+    pub(super) fn enables(&self, plugin: &PluginEntry) -> bool {
+        (plugin.is_required || self.plugins.contains(&plugin.name))
+            && !self.skipped.contains(&plugin.name)
+    }
+
+    /// The script of a playground link or saved run.
+    #[must_use]
+    pub fn of_run(run: &Run) -> Script {
+        let mut script = Script::classic(run.setup.clone());
+        script.load(run);
+        script
+    }
+
+    pub(super) fn load(&mut self, run: &Run) {
+        let (faults, healing) = run.acts.split_at(run.deeds());
+        self.setup = run.setup.clone();
+        self.actions = faults
+            .iter()
+            .map(|it| (it.at, Event::Machine(it.what.clone())))
+            .collect();
+        self.heal_at = healing.first().map_or(run.until, |it| it.at);
+        self.heals = !healing.is_empty();
+    }
+
+    pub(super) fn to_run(&self) -> Run {
+        let faults = self.actions.iter().filter_map(|(at, action)| match action {
+            Event::Machine(what) => Some((*at, what.clone())),
+            _ => None,
+        });
+        let acts = faults.chain(self.heals.then_some((self.heal_at, Intervention::Calm)));
+        Run {
+            setup: self.setup.clone(),
+            acts: acts.map(|(at, what)| Act { at, what }).collect(),
+            until: self.heal_at,
+            claim: None,
         }
     }
 
     fn parse_line(&mut self, line: &str) -> Result<(), String> {
         match first_word(line) {
             ("seed", seed) => {
-                self.seed = seed.parse().map_err(|_| format!("invalid seed `{seed}`"))?
+                let seed = seed.parse().map_err(|_| format!("invalid seed `{seed}`"))?;
+                self.setup = (self.profile.setup)(seed);
             }
             ("plugins", names) => {
                 let known: Vec<&str> = self.profile.plugins.iter().map(|it| it.name).collect();
@@ -116,10 +177,10 @@ impl FromStr for Script {
         let Some(("profile", name)) = lines.next().map(|(_, line)| first_word(line)) else {
             return Err("a script must start with `profile NAME`".into());
         };
-        let Some(Profile::Cluster(profile)) = Profile::named(name) else {
+        let Some(profile) = Profile::named(name).filter(|it| it.is_cluster()) else {
             return Err(format!("`{name}` is not a cluster profile"));
         };
-        let mut script = Script::new(profile, 0);
+        let mut script = profile.script(0);
         script.plugins.clear();
         for (number, line) in lines {
             script
@@ -132,7 +193,11 @@ impl FromStr for Script {
 
 impl fmt::Display for Script {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
-        writeln!(out, "profile {}\nseed {}", self.profile.name, self.seed)?;
+        writeln!(
+            out,
+            "profile {}\nseed {}",
+            self.profile.name, self.setup.seed
+        )?;
         if !self.plugins.is_empty() {
             writeln!(out, "plugins {}", self.plugins.join(" "))?;
         }

@@ -1,39 +1,75 @@
-//! Shrinks a script by delta debugging: removes actions, plug-ins and time while the result stays the same.
+//! Shrinks a failing script by delta debugging (Zeller and Hildebrandt, 2002): removes actions, plug-ins and
+//! time for as long as the same check fails.
 
 use super::{Outcome, Script};
-use raftwerk_sim::ranges::TICK;
+use raftwerk_sim::Setup;
+use raftwerk_sim::ranges::{Event, TICK};
 
-/// Whether two violations come from the same check. Ignores details after a colon, and IDs and keys.
-#[must_use]
-pub fn same_failure(left: &str, right: &str) -> bool {
-    fn words(violation: &str) -> impl Iterator<Item = &str> {
-        let summary = violation.split(':').next().unwrap_or_default();
-        summary
-            .split(' ')
-            .filter(|word| !word.contains(char::is_numeric))
+/// A removal shifts later random draws, so a single-group candidate is tried with this many seeds.
+const SEEDS: u64 = 4;
+
+const SIMPLIFICATIONS: [fn(&mut Setup); 15] = [
+    |setup| setup.network.delay_min = setup.network.delay_max,
+    |setup| setup.disk.sync_min = setup.disk.sync_max,
+    |setup| setup.network.loss_per_million = 0,
+    |setup| setup.network.duplicate_per_million = 0,
+    |setup| setup.network.reorder_per_million = 0,
+    |setup| setup.network.strangers_per_million = 0,
+    |setup| setup.disk.keep_per_million = 0,
+    |setup| setup.disk.reorder_per_million = 0,
+    |setup| setup.host.busy_per_million = 0,
+    |setup| setup.host = Setup::playground(1, 0).host,
+    |setup| setup.limits = Setup::playground(1, 0).limits,
+    |setup| setup.nodes = setup.nodes.min(3),
+    |setup| setup.nodes = setup.nodes.min(5),
+    |setup| setup.clients = setup.clients.min(1),
+    |setup| setup.clients = setup.clients.min(2),
+];
+
+impl Outcome {
+    /// Replays the smallest script with the same failure that `max_runs` attempts find. Returns `None` if
+    /// this run's own script does not reproduce the failure.
+    #[must_use]
+    pub fn shrink(&self, max_runs: u64) -> Option<Outcome> {
+        let mut script = self.script.clone();
+        for (checker, check) in [
+            ("linearizability", "Linearizable history"),
+            ("trace", "Refinement of Figure 2"),
+        ] {
+            if self.violation.as_ref()?.check != check {
+                script = script.without(checker);
+            }
+        }
+        let replay = |script: &Script| Some(script.run()).filter(|it| it.fails_like(self));
+        let mut best = replay(&script)?;
+        shrink(best.script.clone(), max_runs, &mut |script| {
+            best = replay(script)?;
+            Some(best.script.clone())
+        });
+        Some(best)
     }
-    words(left).eq(words(right))
 }
 
-impl Script {
-    /// Returns the smallest script with a wanted outcome that `max_runs` replays find.
-    #[must_use]
-    pub fn shrink(&self, max_runs: u64, is_wanted: &dyn Fn(&Outcome) -> bool) -> Script {
-        let mut search = Search {
-            best: self.clone(),
-            runs_left: max_runs,
-            is_wanted,
-        };
-        let size = |it: &Script| (it.actions.len(), it.plugins.len(), it.heal_at);
-        loop {
-            let before = size(&search.best);
-            search.heal_earlier();
-            search.remove(|script| &mut script.actions);
-            search.remove(|script| &mut script.plugins);
-            search.shorten_pauses();
-            if size(&search.best) == before {
-                return search.best;
-            }
+/// Replays a candidate. If it still fails, returns the part of it that ran.
+type Replay<'a> = &'a mut dyn FnMut(&Script) -> Option<Script>;
+
+fn shrink(best: Script, runs_left: u64, replay: Replay) -> Script {
+    let mut search = Search {
+        best,
+        runs_left,
+        replay,
+    };
+    let size = |it: &Script| (it.actions.len(), it.plugins.len(), it.heal_at);
+    loop {
+        let before = size(&search.best);
+        search.simplify_setup();
+        search.heal_earlier();
+        search.remove(|script| &mut script.actions);
+        search.remove_pairs();
+        search.remove(|script| &mut script.plugins);
+        search.shorten_pauses();
+        if size(&search.best) == before {
+            return search.best;
         }
     }
 }
@@ -41,30 +77,48 @@ impl Script {
 struct Search<'a> {
     best: Script,
     runs_left: u64,
-    is_wanted: &'a dyn Fn(&Outcome) -> bool,
+    replay: Replay<'a>,
 }
 
 impl Search<'_> {
-    /// Keeps a change if the outcome is still wanted.
-    fn attempt(&mut self, change: impl FnOnce(&mut Script)) -> bool {
-        if self.runs_left == 0 {
-            return false;
+    /// A link stores the whole setup, whereas a script file derives it from the seed.
+    fn may_change_setup(&self) -> bool {
+        !self.best.profile.is_cluster()
+    }
+
+    /// Keeps a change if the script still fails.
+    fn attempt(&mut self, change: impl Fn(&mut Script)) {
+        let seeds = if self.may_change_setup() { SEEDS } else { 1 };
+        for offset in 0..seeds.min(self.runs_left) {
+            let mut candidate = self.best.clone();
+            change(&mut candidate);
+            candidate.setup.seed = candidate.setup.seed.wrapping_add(offset);
+            self.runs_left -= 1;
+            if let Some(smaller) = (self.replay)(&candidate) {
+                self.best = smaller;
+                return;
+            }
         }
-        self.runs_left -= 1;
-        let mut candidate = self.best.clone();
-        change(&mut candidate);
-        let outcome = candidate.run();
-        let is_wanted = (self.is_wanted)(&outcome);
-        if is_wanted {
-            self.best = outcome.script;
+    }
+
+    /// With less randomness, a removal changes less of the remaining run.
+    fn simplify_setup(&mut self) {
+        for simplify in SIMPLIFICATIONS {
+            let mut setup = self.best.setup.clone();
+            simplify(&mut setup);
+            if self.may_change_setup() && setup != self.best.setup && setup.validate().is_ok() {
+                self.attempt(|it| simplify(&mut it.setup));
+            }
         }
-        is_wanted
     }
 
     fn heal_earlier(&mut self) {
         let mut ticks = self.best.heal_at / TICK / 2;
-        while ticks >= 4 {
-            self.attempt(|it| it.heal_at = it.heal_at.saturating_sub(ticks * TICK));
+        while ticks >= 4 && self.best.heals {
+            self.attempt(|it| {
+                it.heal_at = it.heal_at.saturating_sub(ticks * TICK);
+                it.actions.retain(|(at, _)| *at <= it.heal_at);
+            });
             ticks /= 2;
         }
     }
@@ -80,15 +134,29 @@ impl Search<'_> {
                 self.attempt(|script| drop(list(script).drain(start..end)));
                 end = start.min(list(&mut self.best).len());
             }
-            size /= 2;
+            size = size.min(list(&mut self.best).len() + 1) / 2;
         }
     }
 
-    /// Halves long pauses between actions.
+    /// Removes a fault together with its repair, in case neither can be removed alone.
+    fn remove_pairs(&mut self) {
+        for at in (0..self.best.actions.len()).rev() {
+            if let Some([(_, fault), later @ ..]) = self.best.actions.get(at..)
+                && let Some(distance) = later.iter().position(|(_, it)| repairs(it, fault))
+            {
+                self.attempt(|script| {
+                    script.actions.remove(at);
+                    script.actions.remove(at + distance);
+                });
+            }
+        }
+    }
+
+    /// Halves long pauses before actions.
     fn shorten_pauses(&mut self) {
-        for next in (1..self.best.actions.len()).rev() {
-            if let Some([(from, _), (to, _)]) = self.best.actions.get(next - 1..=next)
-                && let ticks @ 20.. = (to - from) / TICK / 2
+        for next in (0..self.best.actions.len()).rev() {
+            if let Some([earlier @ .., (to, _)]) = self.best.actions.get(..=next)
+                && let ticks @ 20.. = (to - earlier.last().map_or(0, |it| it.0)) / TICK / 2
             {
                 self.attempt(|script| {
                     let later = script.actions[next..].iter_mut().map(|(at, _)| at);
@@ -98,5 +166,59 @@ impl Search<'_> {
                 });
             }
         }
+    }
+}
+
+fn repairs(action: &Event, fault: &Event) -> bool {
+    match (action, fault) {
+        (Event::Machine(action), Event::Machine(fault)) => action.ends(fault),
+        (Event::Start(started), Event::Crash(node) | Event::Freeze(node)) => started == node,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn script(actions: impl IntoIterator<Item = Event>) -> Script {
+        let mut script = Script::classic(Setup::storm(3));
+        script.actions.extend(actions.into_iter().map(|it| (0, it)));
+        script
+    }
+
+    #[test]
+    fn only_the_needed_actions_remain() {
+        for nodes in [&[][..], &[7], &[1, 500], &[3, 4, 5, 250, 333]] {
+            let needed = script(nodes.iter().copied().map(Event::Crash)).actions;
+            let small = shrink(script((1..=500).map(Event::Crash)), 1_000, &mut |it| {
+                needed
+                    .iter()
+                    .all(|action| it.actions.contains(action))
+                    .then(|| it.clone())
+            });
+            assert_eq!(small.actions, needed);
+            assert_eq!(small.setup.limits, Setup::playground(1, 0).limits);
+        }
+    }
+
+    #[test]
+    fn a_fault_is_removed_with_its_repair() {
+        let actions = [Event::Crash(1), Event::Join, Event::Start(1)];
+        let small = shrink(script(actions), 100, &mut |it| {
+            let has = |action| it.actions.contains(&(0, action));
+            (has(Event::Join) && has(Event::Crash(1)) == has(Event::Start(1))).then(|| it.clone())
+        });
+        assert_eq!(small.actions, [(0, Event::Join)]);
+    }
+
+    #[test]
+    fn the_budget_limits_the_runs() {
+        let mut runs = 0;
+        shrink(script((1..=500).map(Event::Crash)), 41, &mut |_| {
+            runs += 1;
+            None
+        });
+        assert_eq!(runs, 41);
     }
 }

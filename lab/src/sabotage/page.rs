@@ -1,8 +1,7 @@
 //! Renders the manifest and the lessons as `lab/SABOTAGE.md`.
 
 use super::{Lesson, Mutant, lessons, manifest};
-use crate::GROUP_PROFILES;
-use crate::profiles::CLUSTER_PROFILES;
+use crate::profiles::Profile;
 use raftwerk_sim::statements;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -72,8 +71,7 @@ pub fn render(rows: &[Mutant]) -> String {
     page += LESSONS;
     page.extend(lessons().iter().map(lesson_row));
     page += "\n## Profiles\n\n";
-    let clusters = CLUSTER_PROFILES.iter().map(|it| (it.name, it.about));
-    for (name, about) in clusters.chain(GROUP_PROFILES.iter().map(|it| (it.name, it.about))) {
+    for Profile { name, about, .. } in Profile::all() {
         let _ = writeln!(page, "- *{name}*: {about}");
     }
     page += "\n## Checks\n\n";

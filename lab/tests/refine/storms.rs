@@ -2,7 +2,7 @@
 
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::{Event, Kind, VoteRefusal};
-use raftwerk_lab::GROUP_PROFILES;
+use raftwerk_lab::profiles::GROUP_PROFILES;
 use raftwerk_lab::refine::{Machine, Rejection};
 use raftwerk_sim::{Intervention, Op, Setup, World};
 

@@ -6,7 +6,7 @@ use crate::clients::Client;
 use crate::faults::survives_without;
 use crate::node::{Node, NodeRef};
 use raftwerk_core::{Members, NodeId, Raft, StableHasher};
-use raftwerk_kv::Store;
+use raftwerk_kv::{Keys, Store};
 use raftwerk_wire::view::ClusterView;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
@@ -27,6 +27,23 @@ impl Deref for GroupView<'_> {
 }
 
 impl<'a> GroupView<'a> {
+    /// The group's number, and how often its range was recovered before it was created.
+    #[must_use]
+    pub fn incarnation(self) -> (u32, u64) {
+        (self.number, self.recoveries)
+    }
+
+    /// Whether the group served a key at a log index. A server redirects reads of other keys.
+    #[must_use]
+    pub fn serves(self, key: &[u8], index: u64) -> bool {
+        let is_in_range = || self.world.sharding.maps.at(index).range_of(key).is_some();
+        let rejects = |store: &Store| {
+            store.is_importing() || store.check_keys(&Keys::One(key.into())).is_err()
+        };
+        !(self.number == 0 && is_in_range()
+            || self.checks.store_after_step(index).is_some_and(rejects))
+    }
+
     pub(crate) fn replicas(self) -> impl Iterator<Item = NodeRef<'a>> + Clone {
         self.group
             .nodes

@@ -220,5 +220,9 @@ impl World {
                 event,
             });
         }
+        // In a cluster, an event may contain events of other groups, which clear the trace.
+        if self.machines[0].is_driven {
+            self.notify_observers();
+        }
     }
 }

@@ -4,48 +4,29 @@
 //! validator. A checker is worth its time only if it catches something that a cheaper one misses.
 
 use crate::{Options, each};
-use raftwerk_lab::CheckOptions;
+use raftwerk_lab::runner::Script;
 use raftwerk_lab::sabotage::Mutant;
-use raftwerk_sim::World;
+use raftwerk_sim::PANIC;
 use serde_json::{Value, json};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-/// The checkers, the cheapest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Checker {
-    Invariants,
-    Linearizability,
-    Trace,
-}
-
-const CHECKERS: [(Checker, &str); 3] = [
-    (Checker::Invariants, "checks"),
-    (Checker::Linearizability, "order"),
-    (Checker::Trace, "figure 2"),
+/// The checkers and their names in the output, the cheapest first.
+const CHECKERS: [(&str, &str); 3] = [
+    ("invariants", "checks"),
+    ("linearizability", "order"),
+    ("trace", "figure 2"),
 ];
 
-/// Whether this checker alone catches a mutant with this seed.
-fn catches(checker: Checker, mutant: &Mutant, seed: u64, steps: u64) -> bool {
-    let checks = CheckOptions {
-        order: checker == Checker::Linearizability,
-        refine: checker == Checker::Trace,
-        ..CheckOptions::default()
-    };
+/// Whether this checker alone catches a mutant with this seed. A panic does not count.
+fn catches(checker: &str, mutant: &Mutant, seed: u64, steps: u64) -> bool {
     let (profile, setup) = mutant.setup(seed).expect("a single-group profile");
     let _active = mutant.activate();
-    let mut world = if checks.refine {
-        World::traced(&setup)
-    } else {
-        World::new(&setup)
-    };
-    if checker != Checker::Invariants {
-        world.mute_checks();
-    }
-    // A core that stops itself was caught by no checker, but one may have failed before.
-    let play = AssertUnwindSafe(|| _ = profile.run_in(&mut world, steps, &checks));
-    let _ = catch_unwind(play);
-    world.violation().is_some()
+    let others = CHECKERS.iter().map(|it| it.0).filter(|it| *it != checker);
+    let script = others.fold(Script::new(profile, setup), Script::without);
+    script
+        .generate(steps)
+        .violation
+        .is_some_and(|it| it.check != PANIC)
 }
 
 /// The work of a checker for one rule.
@@ -57,7 +38,7 @@ struct Work {
     time: Duration,
 }
 
-fn work(checker: Checker, mutant: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Work {
+fn work(checker: &str, mutant: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Work {
     let (begun, mut seeds) = (Instant::now(), 0);
     let caught = (0..options.max_seeds).find(|seed| {
         progress(*seed);
@@ -128,12 +109,8 @@ mod tests {
     fn each_judge_looks_alone() {
         let mutant = &Mutant::named("e2-twice").unwrap();
         let seed = |checker| (0..10).find(|seed| catches(checker, mutant, *seed, 20_000));
-        assert_eq!(seed(Checker::Invariants), Some(3));
-        assert!(seed(Checker::Trace).is_some());
-        let (profile, setup) = mutant.setup(3).unwrap();
-        let mut world = World::new(&setup);
-        world.mute_checks();
-        (profile.play)(&mut world, 20_000);
-        assert_eq!(world.violation(), None);
+        assert_eq!(seed("invariants"), Some(3));
+        assert!(seed("trace").is_some());
+        assert!(!catches("none", mutant, 3, 20_000));
     }
 }

@@ -1,17 +1,21 @@
 //! The control: without a mutant, no check may fail in any profile.
 
 use crate::{Options, each};
-use raftwerk_lab::runner::catch_panic;
-use raftwerk_lab::{CheckOptions, GroupProfile};
+use raftwerk_lab::profiles::Profile;
 use serde_json::{Value, json};
 
 /// Runs this many seeds of each profile. Returns the failures, each followed by a command that reproduces it.
-pub fn control(options: &Options, seeds: u64, profiles: &[GroupProfile]) -> (Vec<String>, Value) {
-    let name = |profile: &GroupProfile| profile.name;
-    let failures = each(profiles, options.threads, name, |profile, progress| {
+pub fn control(
+    options: &Options,
+    seeds: u64,
+    profiles: &'static [Profile],
+) -> (Vec<String>, Value) {
+    let profiles = Vec::from_iter(profiles);
+    let name = |profile: &&Profile| profile.name;
+    let failures = each(&profiles, options.threads, name, |profile, progress| {
         let play = |seed| {
             progress(seed);
-            let what = failure(profile, seed, options.steps)?;
+            let what = profile.script(seed).generate(options.steps).failure()?;
             let (name, steps) = (profile.name, options.steps);
             Some([
                 format!("no mutant; {name}, seed {seed}: {what}"),
@@ -31,27 +35,12 @@ pub fn control(options: &Options, seeds: u64, profiles: &[GroupProfile]) -> (Vec
     (failures.concat(), object)
 }
 
-/// A seed's violation, panic or inconclusive check.
-fn failure(profile: &GroupProfile, seed: u64, steps: u64) -> Option<String> {
-    let checks = CheckOptions {
-        refine: true,
-        ..CheckOptions::default()
-    };
-    match catch_panic(|| profile.run(seed, steps, &checks)) {
-        Err(why) => Some(format!("panic: {why}")),
-        Ok(report) => match (report.violation, report.checked.gave_up) {
-            (Some(violation), _) => Some(format!("{}: {}", violation.check, violation.detail)),
-            (None, Some(why)) => Some(format!("the linearizability check gave up at {why}")),
-            (None, None) => None,
-        },
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Options;
     use clap::Parser;
+    use raftwerk_lab::profiles::Driver;
     use raftwerk_sim::Setup;
 
     /// Nothing is broken except the disks, which forget what they reported as synced.
@@ -63,15 +52,18 @@ mod tests {
 
     #[test]
     fn a_failure_is_reported_with_its_replay_command() {
-        let profile = |name, setup| GroupProfile {
-            name,
-            about: "For a test.",
-            setup,
-            play: |world, steps| while world.events() < steps && world.step() {},
-        };
+        const fn profile(name: &'static str, setup: fn(u64) -> Setup) -> Profile {
+            Profile {
+                name,
+                about: "",
+                setup,
+                driver: Driver::Events,
+                plugins: &[],
+            }
+        }
+        static PROFILES: [Profile; 2] = [profile("honest", Setup::storm), profile("lying", lying)];
         let options = Options::parse_from(["sabotage", "--steps", "4000", "--threads", "1"]);
-        let profiles = [profile("honest", Setup::storm), profile("lying", lying)];
-        let (failures, object) = control(&options, 6, &profiles);
+        let (failures, object) = control(&options, 6, &PROFILES);
         assert_eq!(
             object["violations"].as_u64(),
             Some(failures.len() as u64 / 2)

@@ -5,7 +5,7 @@ mod control;
 mod search;
 
 use clap::{Args, Parser, value_parser};
-use raftwerk_lab::GROUP_PROFILES;
+use raftwerk_lab::profiles::GROUP_PROFILES;
 use raftwerk_lab::sabotage::{Lesson, Mutant, lessons, manifest, page};
 use raftwerk_sim::IN_ADDRESS;
 use search::Outcome;
@@ -120,9 +120,7 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let (errors, summary) = match options.mode {
         Mode { checkers: true, .. } => (Vec::new(), checkers::compare(&options)),
-        Mode { control: true, .. } => {
-            control::control(&options, options.max_seeds, &GROUP_PROFILES)
-        }
+        Mode { control: true, .. } => control::control(&options, options.max_seeds, GROUP_PROFILES),
         _ => run(&options),
     };
     errors.iter().for_each(|line| println!("{line}"));

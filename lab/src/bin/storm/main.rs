@@ -3,16 +3,14 @@
 //! Exits with status 1 after a violation or an inconclusive linearizability check, and with status 2 if
 //! its input is invalid.
 
-mod links;
 mod options;
-mod scripts;
+mod replay;
+mod report;
 mod summary;
 
 use clap::Parser;
 use options::{Batch, Options};
-use raftwerk_lab::Report;
 use raftwerk_lab::profiles::Profile;
-use raftwerk_lab::runner::catch_panic;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,8 +26,8 @@ fn main() -> ExitCode {
     }
     let result = match (&options.run, &options.script) {
         _ if options.list => Ok(list()),
-        (Some(run), _) => links::replay_run(run),
-        (_, Some(file)) => scripts::replay(&options, file),
+        (Some(run), _) => replay::link(run),
+        (_, Some(file)) => replay::script(&options, file),
         _ => Ok(search(&options)),
     };
     result.unwrap_or_else(|why| {
@@ -40,14 +38,9 @@ fn main() -> ExitCode {
 
 fn list() -> ExitCode {
     for profile in Profile::all() {
-        match profile {
-            Profile::Group(it) => println!("{:<13}{}", it.name, it.about),
-            Profile::Cluster(it) => {
-                let plugins: Vec<&str> = it.plugins.iter().map(|it| it.name).collect();
-                println!("{:<13}{}", it.name, it.about);
-                println!("{:<13}Plug-ins: {}", "", plugins.join(", "));
-            }
-        }
+        let plugins = Vec::from_iter(profile.plugins.iter().map(|it| it.name));
+        println!("{:<13}{}", profile.name, profile.about);
+        println!("{:<13}Plug-ins: {}", "", plugins.join(", "));
     }
     ExitCode::SUCCESS
 }
@@ -55,10 +48,7 @@ fn list() -> ExitCode {
 fn search(options: &Options) -> ExitCode {
     let (mut last, mut has_failed) = (Total::default(), false);
     for batch in options.batches() {
-        let mut total = run_batch(options, &batch, &|seed| match batch.profile {
-            Profile::Group(it) => it.run(seed, options.steps, &options.checks(seed)),
-            Profile::Cluster(it) => scripts::summarize(it.run(seed)),
-        });
+        let mut total = run_batch(options, &batch);
         println!("{}", total.summary(&batch));
         for line in total.report(options, batch.profile) {
             println!("{line}");
@@ -66,7 +56,8 @@ fn search(options: &Options) -> ExitCode {
         }
         // The JSON line has the last profile's measurements, and the failures of all profiles.
         total.failures.append(&mut last.failures);
-        total.gave_up.append(&mut last.gave_up);
+        total.violations += last.violations;
+        total.inconclusive += last.inconclusive;
         last = total;
     }
     if options.json {
@@ -76,7 +67,7 @@ fn search(options: &Options) -> ExitCode {
 }
 
 /// Runs seeds in parallel and shows the progress.
-fn run_batch(options: &Options, batch: &Batch, run: &(dyn Fn(u64) -> Report + Sync)) -> Total {
+fn run_batch(options: &Options, batch: &Batch) -> Total {
     let (started, next) = (Instant::now(), AtomicU64::new(0));
     let next_seed = || {
         let number = next.fetch_add(1, Ordering::Relaxed);
@@ -98,7 +89,7 @@ fn run_batch(options: &Options, batch: &Batch, run: &(dyn Fn(u64) -> Report + Sy
             scope.spawn(move || {
                 let seeds = std::iter::from_fn(next_seed);
                 for seed in seeds.filter(|seed| seed.is_multiple_of(batch.one_in)) {
-                    let result = (seed, catch_panic(|| run(seed)));
+                    let result = (seed, options.run_seed(batch.profile, seed));
                     sender
                         .send(result)
                         .expect("the receiver outlives the workers");
@@ -106,14 +97,15 @@ fn run_batch(options: &Options, batch: &Batch, run: &(dyn Fn(u64) -> Report + Sy
             });
         }
         let mut shown = started;
-        for (seed, result) in results {
+        for (seed, outcome) in results {
             // Printed at once, so that interrupting a long search does not lose the seed.
-            if total.add(seed, result) && total.failures.len() <= REPORTED {
+            if outcome.violation.is_some() && total.violations < REPORTED {
                 eprintln!(
                     "{clear}failed: {}",
                     options.replay_command(batch.profile, seed)
                 );
             }
+            total.add(outcome);
             total.seconds = started.elapsed().as_secs_f64();
             if shown.elapsed() >= interval {
                 eprint!("{clear}{}{end}", total.progress(batch));

@@ -2,8 +2,8 @@
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, value_parser};
-use raftwerk_lab::CheckOptions;
 use raftwerk_lab::profiles::{DEFAULT_STEPS, Profile};
+use raftwerk_lab::runner::Outcome;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -41,10 +41,10 @@ pub struct Options {
     /// Events in the fault phase of a single-group profile
     #[arg(long, value_name = "N", default_value_t = DEFAULT_STEPS, value_parser = value_parser!(u64).range(1..))]
     pub steps: u64,
-    /// Validate the trace of one single-group seed in N; 0 disables this
+    /// Validate the trace of one seed in N; 0 disables this
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub refine: u64,
-    /// Check one single-group seed in N for linearizability; 0 disables this
+    /// Check one seed in N for linearizability; 0 disables this
     #[arg(long, alias = "order", value_name = "N", default_value_t = 1)]
     pub linearizability: u64,
     /// Without --profile, run `ranges` for one seed in N; 0 disables this
@@ -82,7 +82,7 @@ fn cores() -> u64 {
 }
 
 fn profiles() -> PossibleValuesParser {
-    let names = Profile::all().map(Profile::name).chain(["all"]);
+    let names = Profile::all().map(|it| it.name).chain(["all"]);
     let alias = PossibleValue::new("storm").hide(true);
     PossibleValuesParser::new(names.map(PossibleValue::new).chain([alias]))
 }
@@ -102,7 +102,7 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
 
 /// The seeds to run with one profile.
 pub struct Batch {
-    pub profile: Profile,
+    pub profile: &'static Profile,
     pub first: u64,
     pub seeds: u64,
     /// Only multiples of this number are run.
@@ -113,7 +113,7 @@ pub struct Batch {
 impl Options {
     pub fn batches(&self) -> Vec<Batch> {
         let mut names = match self.profile.as_deref() {
-            Some("all") => Profile::all().map(|it| (it.name(), 1)).collect(),
+            Some("all") => Profile::all().map(|it| (it.name, 1)).collect(),
             Some(name) => vec![(name, 1)],
             None => vec![
                 ("ranges", self.ranges),
@@ -141,24 +141,25 @@ impl Options {
     }
 
     /// The command that runs a seed again.
-    pub fn replay_command(&self, profile: Profile, seed: u64) -> String {
+    pub fn replay_command(&self, profile: &Profile, seed: u64) -> String {
         let steps = match self.steps {
             DEFAULT_STEPS => String::new(),
             steps => format!(" --steps {steps}"),
         };
-        format!(
-            "{COMMAND} --profile {} --seed {seed}{steps}",
-            profile.name()
-        )
+        format!("{COMMAND} --profile {} --seed {seed}{steps}", profile.name)
     }
 
-    /// The checkers for a single-group seed.
-    pub fn checks(&self, seed: u64) -> CheckOptions {
-        let one_in = |number: u64| number > 0 && seed.is_multiple_of(number);
-        CheckOptions {
-            order: one_in(self.linearizability),
-            refine: one_in(self.refine),
-            ..CheckOptions::default()
+    /// Runs a seed under the selected checkers.
+    pub fn run_seed(&self, profile: &'static Profile, seed: u64) -> Outcome {
+        let mut script = profile.script(seed);
+        for (checker, one_in) in [
+            ("linearizability", self.linearizability),
+            ("trace", self.refine),
+        ] {
+            if one_in == 0 || !seed.is_multiple_of(one_in) {
+                script = script.without(checker);
+            }
         }
+        script.generate(self.steps)
     }
 }

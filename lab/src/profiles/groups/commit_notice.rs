@@ -30,7 +30,7 @@ pub(super) fn setup(seed: u64) -> Setup {
 /// An entry is held on its way to a follower until the leader has committed it with the others and
 /// a heartbeat has arrived. Then it arrives, and the follower must apply it before the next
 /// heartbeat.
-pub(super) fn play(world: &mut World, _: u64) {
+pub(super) fn play(world: &mut World) {
     let Some((leader, node, _)) = availability::started(world) else {
         return;
     };

@@ -4,7 +4,6 @@
 //! (R5). And one that is common, but looks like any other election: a leadership transfer (E13).
 
 use super::availability::{act, idle, play, put, put_by, started, until};
-use crate::group_run::Checkers;
 use raftwerk_core::Limits;
 use raftwerk_sim::{Intervention, Setup, World};
 
@@ -19,7 +18,7 @@ pub(super) fn four(seed: u64) -> Setup {
 
 /// The entry that removes a node reaches only that node, and the leader stops: the others must
 /// still elect a leader (thesis 4.2.2, figure 4.6).
-pub(super) fn last_copy(world: &mut World, _: u64) {
+pub(super) fn last_copy(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -64,7 +63,7 @@ pub(super) fn many_clients(seed: u64) -> Setup {
 }
 
 /// A leader is cut off, and all clients write through it.
-pub(super) fn unheard(world: &mut World, _: u64) {
+pub(super) fn unheard(world: &mut World) {
     let Some((leader, ..)) = started(world) else {
         return;
     };
@@ -83,7 +82,7 @@ pub(super) fn unheard(world: &mut World, _: u64) {
 
 /// A follower has received an entry, and its leader knows it. The follower loses the entry in a
 /// crash before it is on disk, and nothing new is written. It must get the entry again.
-pub(super) fn forgotten(world: &mut World, _: u64) {
+pub(super) fn forgotten(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -116,7 +115,7 @@ pub(super) fn three(seed: u64) -> Setup {
 /// A follower acknowledges an entry, and its disk loses it in a crash although it had reported it
 /// as synced. The leader's own disk is slow, so nothing is committed yet. By the time it is, the
 /// leader has heard that the follower lacks the entry, and must not count it.
-pub(super) fn lied(world: &mut World, _: u64) {
+pub(super) fn lied(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -127,8 +126,6 @@ pub(super) fn lied(world: &mut World, _: u64) {
     act(world, Intervention::Isolate(third));
     act(world, Intervention::StallDisk(leader));
     world.let_disk_lie(node, 1);
-    // Figure 2 assumes honest disks.
-    Checkers::stop_trace_validation(world);
     put(world, leader, "late");
     let timing = world.setup().timing;
     play(world, timing.heartbeat.0);
@@ -147,7 +144,7 @@ pub(super) fn lied(world: &mut World, _: u64) {
 }
 
 /// Leadership is transferred: the named node must lead long before an election timeout passes.
-pub(super) fn handed_over(world: &mut World, _: u64) {
+pub(super) fn handed_over(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -176,7 +173,7 @@ pub(super) fn often(seed: u64) -> Setup {
 
 /// For a node that was away, each snapshot arrives when the leader has already taken the next one.
 /// The first to arrive must suffice, or none ever would.
-pub(super) fn overtaken_snapshots(world: &mut World, _: u64) {
+pub(super) fn overtaken_snapshots(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };

@@ -21,7 +21,7 @@ pub(super) fn setup(seed: u64) -> Setup {
 /// A follower's log rots while an answer of it is on its way. The leader learns of the rot and
 /// begins a new session with the follower; then the answer arrives. A leader that believes it
 /// transfers leadership to a node that cannot lead, and accepts no commands meanwhile.
-pub(super) fn answer(world: &mut World, _: u64) {
+pub(super) fn answer(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };
@@ -88,7 +88,7 @@ pub(super) fn answer(world: &mut World, _: u64) {
 
 /// A leader asks a node to campaign, but the message is delayed. The transfer times out and the
 /// leader continues; then the message arrives: the leader must stay.
-pub(super) fn word(world: &mut World, _: u64) {
+pub(super) fn word(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };
@@ -116,7 +116,7 @@ pub(super) fn word(world: &mut World, _: u64) {
 }
 
 /// An append has a hole: the follower must reject it, and then get the correct entries.
-pub(super) fn hole(world: &mut World, _: u64) {
+pub(super) fn hole(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };
@@ -150,7 +150,7 @@ pub(super) fn hole(world: &mut World, _: u64) {
 }
 
 /// An answer names a term far beyond any that there was: the leader must stay.
-pub(super) fn term(world: &mut World, _: u64) {
+pub(super) fn term(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };

@@ -3,29 +3,17 @@
 
 use super::visit::opened_at;
 use anyhow::{Context, Result};
-use raftwerk_lab::{CheckOptions, replay, run_world};
-use raftwerk_sim::{Claim, IN_ADDRESS, Run, Setup, World, shrink};
+use raftwerk_lab::runner::Script;
+use raftwerk_sim::{Claim, IN_ADDRESS, Run, Setup, World};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 
 /// A run on disks that lie, which fails.
 fn failing() -> Result<Run> {
     let mut setup = Setup::storm(4);
     setup.disk.lies = 8;
-    let checks = CheckOptions::default();
-    let mut world = World::recorded(&setup, false);
-    let report = run_world(&mut world, 20_000, &checks);
-    let check = report
-        .violation
-        .context("disks that lie are found out")?
-        .check;
-    // What dice did is done by hand, and less of it.
-    let fails = |run: &Run| {
-        let mut world = World::recorded(&run.setup, false);
-        let seen = replay(&mut world, run, &checks).violation?;
-        (seen.check == check).then(|| Run::of(&world))
-    };
-    let shrunk = shrink(&Run::of(&world), 300, &fails).context("it fails again")?;
-    Ok(shrunk.run)
+    let failed = Script::classic(setup).without("trace").generate(20_000);
+    let shrunk = failed.shrink(300).context("the failure replays")?;
+    shrunk.playground_run().context("the run has a link")
 }
 
 async fn opened(word: &str) -> Result<(Browser, FileServer)> {

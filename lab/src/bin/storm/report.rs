@@ -1,0 +1,99 @@
+//! Shrinks a failed run, and says how to replay it and view it in the web UI.
+
+use crate::options::{COMMAND, Options};
+use raftwerk_lab::runner::{Outcome, Script};
+use raftwerk_sim::ranges::Event;
+use raftwerk_sim::{IN_ADDRESS, PANIC, Run};
+use std::fs;
+use std::path::Path;
+
+/// The maximum number of actions to print.
+const LISTED: usize = 40;
+
+/// Returns the lines to print.
+pub fn failure(options: &Options, failed: &Outcome, shrinks: bool) -> Vec<String> {
+    let (before, is_cluster) = (
+        failed.script.actions.len(),
+        failed.script.profile.is_cluster(),
+    );
+    let (mut lines, mut max_runs) = (Vec::new(), 0);
+    if shrinks {
+        max_runs = if is_cluster { 400 } else { 2_000 };
+        eprintln!("shrinking {before} actions with up to {max_runs} runs; --no-shrink skips this");
+    }
+    let outcome = failed
+        .shrink(max_runs)
+        .unwrap_or_else(|| failed.script.run());
+    if !outcome.fails_like(failed) {
+        lines.push("  its actions alone do not reproduce this failure; use the seed".into());
+    } else if shrinks {
+        lines.push(format!(
+            "  smaller: {} actions of {before}",
+            outcome.script.actions.len()
+        ));
+        lines.extend(describe(&outcome));
+    }
+    match outcome.playground_run() {
+        Some(run) => lines.extend(link(options, &run, shrinks)),
+        None if is_cluster => lines.extend(save(options, &outcome.script)),
+        None => lines.push("  no link: the run panics at startup".into()),
+    }
+    lines
+}
+
+/// The actions of a run, and its failure.
+pub fn describe(outcome: &Outcome) -> Vec<String> {
+    let line = |(at, action): &(u64, Event)| {
+        let action = match action {
+            Event::Machine(action) => action.to_string(),
+            action => format!("{action:?}"),
+        };
+        format!("    {}.{:03} ms: {action}", at / 1_000, at % 1_000)
+    };
+    let actions = &outcome.script.actions;
+    let mut lines = Vec::from_iter(actions.iter().take(LISTED).map(line));
+    if actions.len() > LISTED {
+        lines.push(format!("    and {} more", actions.len() - LISTED));
+    }
+    lines.extend(outcome.failure().map(|it| format!("    {it}")));
+    lines
+}
+
+fn link(options: &Options, run: &Run, is_short: bool) -> Vec<String> {
+    let word = run.to_word();
+    if let Err(why) = Run::from_word(&word) {
+        return vec![format!("  no link: {why}")];
+    }
+    let label = match &run.claim {
+        Some(claim) if claim.check == PANIC => "see it, up to the event before the panic",
+        _ => "see it",
+    };
+    let mut lines =
+        Vec::from_iter(is_short.then(|| format!("  reproduce: {COMMAND} --run {word}")));
+    lines.push(format!("  {label}: {}{IN_ADDRESS}{word}", options.page));
+    lines
+}
+
+fn save(options: &Options, script: &Script) -> Vec<String> {
+    let write = |file: &Path, text: String, hint: String| match fs::create_dir_all(&options.out)
+        .and_then(|()| fs::write(file, text))
+    {
+        Ok(()) => hint,
+        Err(why) => format!("  cannot write {}: {why}", file.display()),
+    };
+    // A replayed script may be the very file that this would overwrite.
+    let prefix = options.script.as_ref().map_or("", |_| "replayed-");
+    let file = options.out.join(format!(
+        "{prefix}{}-{}.sim",
+        script.profile.name, script.setup.seed
+    ));
+    let hint = format!("  reproduce: {COMMAND} --script {}", file.display());
+    let mut lines = vec![write(&file, script.to_string(), hint)];
+    if let Some(recording) = script.recording() {
+        let file = file.with_extension("json");
+        let json = serde_json::to_string(&recording).expect("a recording is plain data");
+        let hint = format!("  see it: drop {} onto the web UI", file.display());
+        lines.push(write(&file, json, hint));
+    }
+    lines
+}

@@ -1,0 +1,117 @@
+//! Checks that the clients' history is [linearizable](crate::linear) (thesis 6.3).
+//!
+//! All groups contribute to one history, so a key is checked across its migrations. A recovery may lose
+//! acknowledged writes, so it ends the history of its keys.
+
+use crate::linear::{self, Limit, Operation, Outcome, Recorder, Verdict};
+use crate::runner::{Context, Plugin};
+use raftwerk_sim::ranges::TICK;
+use raftwerk_wire::ranges::RangeMap;
+use raftwerk_wire::view::show_bytes;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+#[derive(Default)]
+pub struct Linearizability {
+    /// By group incarnation.
+    recorders: Rc<RefCell<BTreeMap<(u32, u64), Recorder>>>,
+    /// For each incarnation that a recovery created, the start of that tick and the range map.
+    recoveries: BTreeMap<(u32, u64), (u64, RangeMap)>,
+    limit: Limit,
+}
+
+impl Plugin for Linearizability {
+    fn install(&mut self, cx: &mut Context) {
+        let recorders = self.recorders.clone();
+        cx.observe(move |world| {
+            let group = world.selected().incarnation();
+            recorders.borrow_mut().entry(group).or_default().look(world);
+        });
+    }
+
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        let groups = cx.cluster.incarnations().map(|it| it.incarnation());
+        for group in groups.filter(|(_, recoveries)| *recoveries > 0) {
+            let recovery = || (cx.cluster.now() - TICK, cx.cluster.map().clone());
+            self.recoveries.entry(group).or_insert_with(recovery);
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        let mut history = Vec::new();
+        for group in cx.cluster.incarnations() {
+            if let Some(recorder) = self.recorders.borrow().get(&group.incarnation()) {
+                history.extend(recorder.group_history(group));
+            }
+        }
+        for ((group, _), (time, map)) in &self.recoveries {
+            history.retain_mut(|it| map.group_of(&it.key) != *group || truncate(it, *time));
+        }
+        cx.count("linearizability.operations", history.len() as u64);
+        match linear::check(&history, self.limit) {
+            Verdict::Linearizable => {}
+            Verdict::Impossible(found) => {
+                let owner = cx.cluster.map().group_of(&found.key);
+                cx.cluster
+                    .in_world(owner, |it| it.report_history(found.to_string()));
+            }
+            Verdict::GaveUp { key, states } => {
+                let key = show_bytes(&key);
+                cx.inconclusive = Some(format!(
+                    "the linearizability check stopped at key {key}, after {states} states"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reduces an operation to what was known at `time`. Returns false if it had not started.
+fn truncate(operation: &mut Operation, time: u64) -> bool {
+    if matches!(operation.outcome, Outcome::Answered { at, .. } if at > time) {
+        operation.outcome = Outcome::Unknown;
+    }
+    operation.called <= time
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_sim::ranges::Cluster;
+    use raftwerk_sim::{Setup, World};
+
+    fn check(tamper: impl FnOnce(&mut Linearizability)) -> (Option<String>, Option<String>) {
+        let mut setup = Setup::storm(1);
+        (setup.workload.read_leader, setup.workload.keys) = (5, 1);
+        let mut cx = Context::new(Cluster::of(World::new(&setup)), 1);
+        let mut checker = Linearizability::default();
+        checker.install(&mut cx);
+        cx.cluster
+            .in_world(0, |it| while it.events() < 6_000 && it.step() {});
+        tamper(&mut checker);
+        checker.finish(&mut cx).unwrap();
+        let violation = cx.cluster.world(0).violation().map(|it| it.detail.clone());
+        (violation, cx.inconclusive)
+    }
+
+    #[test]
+    fn a_read_that_misses_a_write_is_reported() {
+        assert_eq!(check(|_| {}), (None, None));
+        let (violation, _) = check(|it| {
+            it.recorders
+                .borrow_mut()
+                .values_mut()
+                .for_each(Recorder::lose_last_read)
+        });
+        assert!(violation.unwrap().contains("read nothing"));
+    }
+
+    #[test]
+    fn a_search_that_reaches_its_limit_is_inconclusive() {
+        let (violation, inconclusive) = check(|it| it.limit.states = 1);
+        assert_eq!(violation, None);
+        assert!(inconclusive.unwrap().contains("key k1, after "));
+    }
+}

@@ -1,0 +1,95 @@
+//! [Validates](crate::refine) each group's trace against Figure 2 of the paper.
+//!
+//! The paper's nodes start with the same members and keep their disks. That excludes recovered ranges, and
+//! `main` if the machines start empty.
+
+use crate::refine::Machine;
+use crate::runner::{Context, Plugin};
+use raftwerk_core::trace::Kind;
+use raftwerk_sim::World;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+#[derive(Default)]
+pub struct Trace(Rc<RefCell<Validator>>);
+
+impl Plugin for Trace {
+    fn install(&mut self, cx: &mut Context) {
+        let validator = self.0.clone();
+        validator.replace(Validator {
+            skips_main: cx.has_plugin("bootstrap"),
+            recalls_applied: cx.has_plugin("wal"),
+            ..Validator::default()
+        });
+        cx.observe(move |world| validator.borrow_mut().observe(world));
+    }
+
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        let events: usize = self.0.borrow().groups.values().map(Machine::accepted).sum();
+        cx.count("trace.events", events as u64);
+        cx.count("trace.seeds", (events > 0).into());
+        Ok(())
+    }
+}
+
+#[derive(Clone, Default)]
+pub struct Validator {
+    groups: BTreeMap<u32, Machine>,
+    last_event: u64,
+    skips_main: bool,
+    /// Whether replicas restart from a stored applied index.
+    recalls_applied: bool,
+}
+
+impl Validator {
+    /// Validates the selected group's new events. The world must be traced.
+    pub fn observe(&mut self, world: &mut World) {
+        let Some(newest) = world.fresh_events().last() else {
+            return;
+        };
+        let seen = std::mem::replace(&mut self.last_event, newest.id);
+        let (group, recoveries) = world.selected().incarnation();
+        if recoveries > 0 || (group == 0 && self.skips_main) || world.violation().is_some() {
+            return;
+        }
+        let setup = world.setup();
+        let new = || Machine::new(&setup.first_members()).with_silence(setup.silence());
+        let machine = self.groups.entry(group).or_insert_with(new);
+        let mut events = world.fresh_events().iter().filter(|it| it.id > seen);
+        let result = events.try_for_each(|it| {
+            let mut event = it.event.clone();
+            // A lease promise is measured by the node's own clock.
+            event.at = world.own_time(event.node.0, event.at);
+            machine.accept(&event).map(|()| {
+                if self.recalls_applied
+                    && matches!(event.kind, Kind::Booted { .. })
+                    && let Some(raft) = world.raft(event.node.0)
+                {
+                    machine.recall(event.node, raft.view().commit());
+                }
+            })
+        });
+        if let Err(rejection) = result {
+            world.report_refinement(rejection.to_string());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_sim::Setup;
+
+    #[test]
+    fn a_trace_without_its_first_election_is_rejected() {
+        let (mut world, mut validator) = (World::traced(&Setup::storm(1)), Validator::default());
+        validator.observe(&mut world);
+        while world.events() < 3_000 && world.step() {}
+        world.observe(move |world| validator.observe(world));
+        while world.events() < 6_000 && world.step() {}
+        let violation = world.violation().unwrap();
+        assert_eq!(violation.check, "Refinement of Figure 2");
+        assert!(violation.detail.contains("(P"), "{violation:?}");
+    }
+}

@@ -1,0 +1,135 @@
+//! The result of a run.
+
+use super::{Context, Counters, Script, catch_panic};
+use raftwerk_sim::{Claim, History, PANIC, Run, Violation};
+
+/// The check name for violations outside a single group.
+pub(super) const CLUSTER_CHECK: &str = "Ranges";
+
+/// The result of a run.
+#[derive(Clone)]
+pub struct Outcome {
+    /// Replays the run.
+    pub script: Script,
+    /// Totals, and the situations that the run reached.
+    pub counters: Counters,
+    /// The first failed check or panic.
+    pub violation: Option<Violation>,
+    /// Why a checker could not decide. Such a run does not pass.
+    pub inconclusive: Option<String>,
+    /// The final state hash of `main`, or 0 after a panic.
+    pub hash: u64,
+    run: Option<Run>,
+}
+
+impl Outcome {
+    /// `error` is the check and message that ended the run early.
+    pub(super) fn new(
+        mut script: Script,
+        mut cx: Context,
+        error: Option<(&'static str, String)>,
+    ) -> Outcome {
+        cx.count_totals();
+        let has_panicked = matches!(error, Some((PANIC, _)));
+        let missed = script
+            .expected
+            .iter()
+            .find(|name| cx.counters.get(name) == 0);
+        let missed =
+            missed.map(|name| (CLUSTER_CHECK, format!("the script does not reach `{name}`")));
+        let event = cx.counters.get("run.events");
+        let other = error.or(missed).map(|(check, detail)| Violation {
+            check,
+            detail,
+            event,
+        });
+        let in_group = cx.cluster.incarnations().find_map(|group| {
+            let mut violation = group.violation()?.clone();
+            if script.profile.is_cluster() {
+                violation.detail = format!("group {}: {}", group.incarnation().0, violation.detail);
+            }
+            Some(violation)
+        });
+        let run = (!script.profile.is_cluster()).then(|| cx.cluster.run_of(0));
+        if let Some(run) = &run {
+            script.load(run);
+            for (class, count) in cx.cluster.in_world(0, |it| it.struck()).each() {
+                cx.count(class, count);
+            }
+        }
+        Outcome {
+            script,
+            violation: in_group.or(other),
+            hash: if has_panicked {
+                0
+            } else {
+                cx.cluster.world(0).hash()
+            },
+            counters: cx.counters,
+            inconclusive: cx.inconclusive,
+            run,
+        }
+    }
+
+    /// The outcome of a panic that left no readable state, such as one at startup.
+    pub(super) fn without_state(script: Script, detail: String) -> Outcome {
+        Outcome {
+            script,
+            counters: Counters::default(),
+            violation: Some(Violation {
+                check: PANIC,
+                detail,
+                event: 0,
+            }),
+            inconclusive: None,
+            hash: 0,
+            run: None,
+        }
+    }
+
+    /// Why the run did not pass.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        match &self.violation {
+            Some(it) => Some(format!("{}, event {}: {}", it.check, it.event, it.detail)),
+            None => self.inconclusive.clone(),
+        }
+    }
+
+    /// Whether both runs fail the same check.
+    #[must_use]
+    pub fn fails_like(&self, other: &Outcome) -> bool {
+        let (Some(ours), Some(theirs)) = (&self.violation, &other.violation) else {
+            return false;
+        };
+        let is_specific = ![CLUSTER_CHECK, PANIC].contains(&ours.check);
+        ours.check == theirs.check && (is_specific || summary(ours).eq(summary(theirs)))
+    }
+
+    /// A single-group run in the playground's format. Only the outcome of a replay has the event numbers
+    /// and hash that the playground will compute.
+    #[must_use]
+    pub fn playground_run(&self) -> Option<Run> {
+        let mut run = self.run.clone()?;
+        // A panic would stop the web UI too, so the run ends one event earlier.
+        if let Some(panic) = self.violation.as_ref().filter(|it| it.check == PANIC) {
+            run.claim = Some(Claim {
+                check: PANIC.into(),
+                detail: panic.detail.clone(),
+                event: panic.event.saturating_sub(1),
+                hash: 0,
+            });
+            let hash = catch_panic(|| History::of_run(&run).hash());
+            run.claim.as_mut()?.hash = hash.unwrap_or_default();
+        }
+        Some(run)
+    }
+}
+
+/// The words of a message up to its first colon, without IDs and keys.
+fn summary(violation: &Violation) -> impl Iterator<Item = &str> {
+    let summary = violation.detail.split(':').next().unwrap_or_default();
+    summary
+        .split(' ')
+        .filter(|word| !word.contains(char::is_numeric))
+}

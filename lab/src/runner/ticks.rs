@@ -1,0 +1,162 @@
+//! The phases of a cluster run, which advances in ticks.
+
+use super::{Phase, Runner};
+use crate::profiles::OpeningStep;
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::{Purpose, Stream};
+use raftwerk_wire::ranges::DNS_PREFIX;
+use raftwerk_wire::view::NodeCondition;
+
+const SECOND: u64 = 1_000_000;
+/// The seed selects one of these lengths for the fault phase.
+const FAULT_SECONDS: [u64; 8] = [6, 12, 18, 18, 18, 18, 24, 48];
+/// The timeout of a liveness check, in ticks.
+const TIMEOUT: u64 = 60 * SECOND / TICK;
+
+impl Runner<'_> {
+    fn now(&self) -> u64 {
+        self.cx.cluster.now()
+    }
+
+    fn nodes_down(&self) -> Vec<u64> {
+        let nodes = self.cx.cluster.nodes();
+        let down = nodes.filter(|(_, condition)| *condition != NodeCondition::Up);
+        down.map(|(id, _)| id).collect()
+    }
+
+    fn start_machines(&mut self) {
+        for node in self.nodes_down() {
+            self.cx.act(Event::Start(node));
+        }
+    }
+
+    fn tick(&mut self) -> Result<(), String> {
+        if self.cx.phase == Phase::Faults {
+            self.script.heal_at = self.now() + TICK;
+        }
+        let result = self.cx.tick();
+        (self.observe)(&self.cx.cluster);
+        result?;
+        let mut plugins = self.plugins.iter_mut();
+        plugins.try_for_each(|(_, plugin)| plugin.tick(&mut self.cx))
+    }
+
+    fn record(&mut self, action: Event) {
+        // A rejected action is recorded too, because it may have consumed random numbers.
+        if !self.cx.is_redundant(&action) {
+            self.script.actions.push((self.now(), action.clone()));
+            self.cx.act(action);
+        }
+    }
+
+    pub(super) fn replay_ticks(&mut self) -> Result<(), String> {
+        self.start_machines();
+        let heal_at = self.script.heal_at;
+        let mut actions = std::mem::take(&mut self.script.actions)
+            .into_iter()
+            .peekable();
+        while self.now() < heal_at {
+            self.tick()?;
+            while let Some((_, action)) = actions.next_if(|(at, _)| *at <= self.now()) {
+                self.record(action);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn generate_ticks(&mut self, opening: &[OpeningStep]) -> Result<(), String> {
+        self.start_machines();
+        self.open(opening)?;
+        let choice =
+            Stream::new(self.cx.seed, Purpose::Ranges, 9).below(FAULT_SECONDS.len() as u64);
+        for _ in 0..FAULT_SECONDS[choice as usize] * SECOND / TICK {
+            self.tick()?;
+            for at in 0..self.plugins.len() {
+                for action in self.plugins[at].1.actions(&self.cx) {
+                    self.record(action);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// No plug-in chooses actions yet, so a step that times out is a liveness violation.
+    fn open(&mut self, opening: &[OpeningStep]) -> Result<(), String> {
+        'steps: for (number, step) in (1..).zip(opening) {
+            for _ in 0..TIMEOUT {
+                self.tick()?;
+                if let Some(actions) = step(&self.cx.cluster) {
+                    actions.into_iter().for_each(|action| self.record(action));
+                    continue 'steps;
+                }
+            }
+            let view = self.cx.cluster.view();
+            return Err(format!("opening step {number} timed out: {view:?}"));
+        }
+        Ok(())
+    }
+
+    /// Restarting every machine would hide states that only one particular machine can resolve.
+    pub(super) fn majority_phase(&mut self) -> Result<(), String> {
+        self.cx.phase = Phase::Majority;
+        for (_, plugin) in &mut self.plugins {
+            plugin.stop(&mut self.cx);
+        }
+        // Bootstrap may need all initial members.
+        if self.cx.has_plugin("bootstrap") && self.cx.cluster.world(0).newest_leader().is_none() {
+            self.cx.count("liveness.skipped_during_bootstrap", 1);
+            return Ok(());
+        }
+        let down = self.cx.cluster.heal_majority();
+        if down.is_empty() {
+            self.cx.count("liveness.skipped_without_spare_node", 1);
+            return Ok(());
+        }
+        let starts = self.cx.cluster.map().ranges.iter().map(|it| &*it.from);
+        let key = |start| format!("{start}0-majority");
+        let mut keys: Vec<String> = starts.chain([DNS_PREFIX]).map(key).collect();
+        let nodes: Vec<u64> = self.cx.cluster.nodes().map(|(id, _)| id).collect();
+        for node in nodes.into_iter().cycle().take(TIMEOUT as usize) {
+            self.tick()?;
+            keys.retain(|key| self.cx.cluster.receipt(key).is_none());
+            let Some(key) = keys.last().cloned() else {
+                self.cx.count("liveness.majority_only", 1);
+                return Ok(());
+            };
+            self.cx.act(Event::Write { node, key });
+        }
+        // Another node may have stopped, or placement may have chosen one that it had not yet seen fail.
+        if !self.cx.cluster.has_quorums_without(&self.nodes_down()) {
+            self.cx.count("liveness.skipped_after_quorum_loss", 1);
+            return Ok(());
+        }
+        let view = self.cx.cluster.view();
+        Err(format!(
+            "a majority makes no progress: if nodes {down:?} stay down, {keys:?} cannot be written: {view:?}"
+        ))
+    }
+
+    pub(super) fn healed_phase(&mut self) -> Result<(), String> {
+        self.cx.phase = Phase::Healed;
+        for _ in 0..TIMEOUT {
+            // Repeated, because a node that fails to leave the cluster stops.
+            self.cx.cluster.heal();
+            self.tick()?;
+            if self.cx.cluster.is_at_rest() && self.busy_plugin().is_none() {
+                return Ok(());
+            }
+        }
+        let view = self.cx.cluster.view();
+        match (&self.cx.cluster.map().hand_over, self.busy_plugin()) {
+            (Some(state), _) => Err(format!("a migration does not end: {state:?}: {view:?}")),
+            (_, Some(name)) => Err(format!("`{name}` is still busy after healing: {view:?}")),
+            // The final checks report what placement is waiting for.
+            _ => Ok(()),
+        }
+    }
+
+    fn busy_plugin(&self) -> Option<&'static str> {
+        let busy = self.plugins.iter().find(|(_, it)| !it.is_idle(&self.cx));
+        busy.map(|(name, _)| *name)
+    }
+}
