@@ -1,4 +1,4 @@
-//! Plays a scenario without a screen, as a golden test: every goal is checked, and both checkers watch.
+//! Runs a scenario as a golden test, and checks its goals, trace and linearizability.
 
 use crate::linear::{self, Limit, Recorder, Verdict};
 use crate::plugins::trace::Validator;
@@ -6,7 +6,7 @@ use raftwerk_sim::World;
 use raftwerk_sim::scenario::{Directive, File, Line, Player};
 use std::sync::Arc;
 
-/// Most events of one scenario with all its forks.
+/// The maximum number of events in a scenario, including its forks.
 const MAX_EVENTS: u64 = 200_000;
 
 /// A fork gets its own copy of the checkers.
@@ -23,7 +23,7 @@ impl Checkers {
     }
 }
 
-/// Plays a scenario to its end, forks first where they leave, and returns its trace.
+/// Runs a scenario and its forks, depth first, and returns its trace.
 ///
 /// # Errors
 /// The step that failed, in one sentence, with the trace up to there.

@@ -1,10 +1,9 @@
-//! After the random phase all faults end, and the cluster must show that it works (trap X4).
+//! Ends a single group's faults and checks its liveness (trap X4).
 //!
-//! Every node must catch up even if nothing new is written, and removed nodes must learn of their
-//! removal (`outsiders`). Then a new write must be answered and applied everywhere, every node must
-//! serve every key, and all nodes restart at once (`proof`). Each of these has [`HEALING_TIME`] of
-//! simulated time, plus the time to send the slowest node its missing entries one by one, because
-//! the limits may be that low. In the end, no accepted request may stay open.
+//! Every node must catch up without new writes, and removed nodes must learn of their removal
+//! (`outsiders`). Then a new write must be applied everywhere, every node must serve every key, and all
+//! nodes restart at once (`proof`). Each step may take [`HEALING_TIME`], plus the time to send the slowest
+//! node its missing entries one by one. No accepted request may stay pending.
 //!
 //! A copy of the world must also make progress with only a majority healed (`majority`).
 
@@ -18,14 +17,13 @@ use crate::watch::Watch;
 use crate::world::World;
 use raftwerk_core::NodeId;
 
-/// Simulated time that a healed cluster has for each task, microseconds.
+/// The timeout of each step, in simulated microseconds.
 pub const HEALING_TIME: u64 = 15_000_000;
-/// Most events that it has for each task.
+/// The maximum number of events in each step.
 pub const HEALING_EVENTS: u64 = 200_000;
 
-/// Ends every fault. Then the cluster must come to rest, accept a new write, serve every key
-/// through every node, and lose nothing when all nodes restart. If the members have changed, all
-/// nodes become voters again first, or as many as the autopilot wants.
+/// Ends every fault and runs the liveness checks. After membership changes, all nodes first become voters
+/// again, or as many as the autopilot's target.
 pub fn heal(world: &mut World) {
     heal_watched(world, &mut ());
 }
@@ -47,29 +45,28 @@ fn heal_all(world: &mut World, watch: &mut impl Watch) {
     }
     let _ = world.act(&Intervention::Calm);
     watch.look(world);
-    let well = come_to_rest(world, watch)
+    let is_healthy = becomes_idle(world, watch)
         && outsiders::know(world, watch)
         && are_voters_again(world, watch);
-    let _ = well
-        && prove_life(world, watch)
-        && come_to_rest(world, watch)
+    let _ = is_healthy
+        && accepts_write(world, watch)
+        && becomes_idle(world, watch)
         && proof::every_node_serves(world, watch)
-        && come_to_rest(world, watch)
-        && proof::disks_suffice(world, watch)
+        && becomes_idle(world, watch)
+        && proof::survives_restart(world, watch)
         && proof::logs_are_trusted(world, watch);
 }
 
-/// The cluster is at rest if no client waits, no accepted request is open, and every member has
-/// applied everything committed, without the help of a new write. No membership change is half done
-/// (trap M9), and the leader is a voter (trap M6).
-fn come_to_rest(world: &mut World, watch: &mut impl Watch) -> bool {
+/// Waits until no request is pending and every member has applied all committed entries. Joint consensus
+/// must have ended (trap M9), and the leader must be a voter (trap M6).
+fn becomes_idle(world: &mut World, watch: &mut impl Watch) -> bool {
     let at_rest = |world: &mut World| {
         world.is_quiet() && world.applied_everywhere(world.committed()) && {
             let members = world.members();
             !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
         }
     };
-    if play_until(world, watch, at_rest) {
+    if run_until(world, watch, at_rest) {
         return true;
     }
     if world.applied_everywhere(world.committed()) {
@@ -88,7 +85,7 @@ fn come_to_rest(world: &mut World, watch: &mut impl Watch) -> bool {
 
 fn are_voters_again(world: &mut World, watch: &mut impl Watch) -> bool {
     if world.setup().autopilot.is_some() {
-        return pilot::fills_up(world, watch) && come_to_rest(world, watch);
+        return pilot::reaches_target(world, watch) && becomes_idle(world, watch);
     }
     all_are_voters(world) || readmit(world, watch)
 }
@@ -104,13 +101,13 @@ fn all_are_voters(world: &World) -> bool {
     all && members.voters.len() == world.present().count()
 }
 
-/// Every node becomes a voter again, and the cluster comes to rest.
+/// Makes every node a voter again, and waits until the group is idle.
 fn readmit(world: &mut World, watch: &mut impl Watch) -> bool {
     let nodes: Vec<u64> = world.present().collect();
     let mut again = world.now();
-    let done = play_until(world, watch, |world| {
+    let done = run_until(world, watch, |world| {
         let leader = world.leaders().next().filter(|_| world.now() >= again);
-        // Refused during another change, or before the leader has committed anything.
+        // Rejected during another change, or before the leader's first commit.
         if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
             again = world.now() + world.setup().timing.heartbeat.0;
             let (voters, learners) = (nodes.clone(), Vec::new());
@@ -126,13 +123,13 @@ fn readmit(world: &mut World, watch: &mut impl Watch) -> bool {
     if !done {
         stuck(world, "not all nodes became voters again");
     }
-    done && come_to_rest(world, watch)
+    done && becomes_idle(world, watch)
 }
 
-/// A new write must be answered in time; it is retried until then.
-fn prove_life(world: &mut World, watch: &mut impl Watch) -> bool {
+/// Retries a new write until it is acknowledged.
+fn accepts_write(world: &mut World, watch: &mut impl Watch) -> bool {
     let mut asked: Option<u64> = None;
-    let proven = play_until(world, watch, |world| {
+    let proven = run_until(world, watch, |world| {
         if !world.is_idle(1) {
             return false;
         }
@@ -154,18 +151,18 @@ fn prove_life(world: &mut World, watch: &mut impl Watch) -> bool {
     proven
 }
 
-/// Plays until a condition holds; false if it does not hold in time or a check fails.
-fn play_until(
+/// Runs until a condition holds. Returns false after a timeout or a violation.
+fn run_until(
     world: &mut World,
     watch: &mut impl Watch,
-    mut so: impl FnMut(&mut World) -> bool,
+    mut holds: impl FnMut(&mut World) -> bool,
 ) -> bool {
     let (deadline, most) = (world.now() + time(world), world.events() + HEALING_EVENTS);
     loop {
         if world.violation().is_some() {
             return false;
         }
-        let done = so(world);
+        let done = holds(world);
         watch.look(world);
         if done {
             return true;
@@ -178,7 +175,7 @@ fn play_until(
     }
 }
 
-/// How long the cluster may take, microseconds.
+/// The current step's timeout, in microseconds.
 fn time(world: &World) -> u64 {
     let setup = world.setup();
     let one_entry = 2 * setup.network.delay_max + setup.disk.sync_max;

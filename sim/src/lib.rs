@@ -30,8 +30,8 @@
 //! | `checks`       | invariants, checked after every event                             |
 //! | `heal`         | all faults end, and the cluster must show that it works           |
 //! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |
-//! | `run`          | a run as tools make it; `replay`                                  |
-//! | `recording`    | a run as it was played: a file, or one word in an address         |
+//! | `run`          | a setup and its actions; `replay`                                 |
+//! | `recording`    | the file and link formats                                         |
 //! | `trail`        | the state hashes of a run                                         |
 //! | `transact`     | comparisons as transactions                                       |
 //! | `picture`      | views for the web UI; `operations`: client views                  |

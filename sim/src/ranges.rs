@@ -4,13 +4,13 @@
 //!
 //! | file       | content                                                  |
 //! |------------|----------------------------------------------------------|
-//! | `event`    | what a person can do to the cluster                      |
+//! | `event`    | actions on the cluster                                   |
 //! | `recovery` | the groups that recoveries replace                       |
 //! | `callers`  | operators and new machines, which ask `main`'s leader    |
 //! | `writers`  | clients, which route by the map of any node              |
 //! | `checks`   | what must hold across groups                             |
 //! | `majority` | progress with only a majority of each group healed       |
-//! | `start`    | clusters to begin with                                   |
+//! | `start`    | initial clusters                                         |
 
 mod callers;
 mod checks;
@@ -37,7 +37,7 @@ use writers::Writers;
 pub const TICK: u64 = 25_000;
 /// The cluster does not shrink below this many nodes.
 pub const FLOOR: usize = 3;
-/// The cluster uses the first clients of every group: for its writers.
+/// The number of client IDs in each group that are reserved for the cluster's writers.
 pub const OWN_CLIENTS: u64 = writers::WRITERS as u64;
 
 /// Totals of a cluster so far.
@@ -45,15 +45,15 @@ pub const OWN_CLIENTS: u64 = writers::WRITERS as u64;
 pub struct Totals {
     /// Writes that were acknowledged.
     pub written: u64,
-    /// Writes that an old map sent to a group, which refused them.
+    /// Writes that a stale range map sent to the wrong group.
     pub misrouted: u64,
-    /// Moves that began.
+    /// Replica moves that started.
     pub moves: u64,
-    /// Changes of the members of `main`.
+    /// Membership changes in `main`.
     pub scalings: u64,
-    /// Hand-overs that have changed the map.
+    /// Key migrations that switched the range map.
     pub switches: u64,
-    /// Hand-overs that were aborted.
+    /// Aborted key migrations.
     pub aborts: u64,
 }
 
@@ -69,13 +69,13 @@ pub struct Cluster {
     members: Members,
     /// Whether a platform adds new nodes and switches removed ones off.
     is_membership_delegated: bool,
-    /// What operators wait for, and how often one has asked.
+    /// Pending operator requests, and the number of attempts.
     requests: Vec<RangeChange>,
     asked: u64,
     writers: Writers,
-    /// The keys of a storm of hand-overs; otherwise none.
+    /// The fixed key set of a run with migrations; otherwise empty.
     keys: &'static [&'static str],
-    /// The last piece of a hand-over that a process has read.
+    /// The latest chunk that a migration has read.
     copying: Option<Copying>,
     luck: Stream,
     totals: Totals,
@@ -84,8 +84,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The nodes of a setup, without ranges, spread over so many zones (0: none are named). The setup
-    /// gives network, disks and limits to every group; it must have no faults and no workload of its own.
+    /// Creates a cluster without ranges in `zones` zones, or unlabeled if that is 0. Every group uses the
+    /// setup's network, disks and limits. The setup must have no faults or workload.
     ///
     /// # Panics
     /// If the setup is invalid.
@@ -168,7 +168,7 @@ impl Cluster {
         }
     }
 
-    /// Plays one [`TICK`]; nothing after a violation.
+    /// Advances by one [`TICK`], unless a check has failed.
     pub fn tick(&mut self) {
         if self.violation.is_some() {
             return;
@@ -187,7 +187,7 @@ impl Cluster {
             .or_else(|| self.check().err());
     }
 
-    /// Plays until a condition holds; false if it does not within a simulated minute.
+    /// Runs until a condition holds. Returns false after a simulated minute.
     pub fn run_until(&mut self, holds: &dyn Fn(&Cluster) -> bool) -> bool {
         (0..60_000_000 / TICK).any(|_| {
             self.tick();
@@ -239,14 +239,14 @@ impl Cluster {
         self.world(group).group.checks.store_after_step(index)
     }
 
-    /// The piece that the hand-over in progress has read last.
+    /// The latest chunk of the migration in progress.
     #[must_use]
     pub fn copying(&self) -> Option<&Copying> {
         let id = self.map().hand_over.as_ref()?.id;
         self.copying.as_ref().filter(|it| it.hand_over == id)
     }
 
-    /// The numbers of all groups that there have been.
+    /// All group numbers, including those of retired ranges.
     #[must_use]
     pub fn groups(&self) -> std::ops::Range<u32> {
         0..self
@@ -299,7 +299,7 @@ impl Cluster {
         self.world.in_group(index, change)
     }
 
-    /// All that has happened to a group, as a run of its own.
+    /// A group's journal as a single-group run.
     ///
     /// # Panics
     /// If there is no such group.
@@ -319,7 +319,7 @@ impl Cluster {
         }
     }
 
-    /// Why the leader of `main` has turned down a request since the last call, if it has.
+    /// Takes the reason for the latest rejected operator request.
     pub fn take_refusal(&mut self) -> Option<String> {
         self.refusal.take()
     }

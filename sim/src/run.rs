@@ -1,8 +1,7 @@
-//! A run as tools make and shrink it: its setup, its interventions with their times, and its claimed
-//! result. It is stored and shared as a [`Recording`].
+//! A single-group run: its setup, timed actions and expected result. It is stored as a [`Recording`].
 //!
-//! An intervention at a time happens after all events up to that time; others at the same time
-//! follow at once. Interventions that are not possible then are skipped.
+//! An action follows all events up to its time, and further actions at that time follow immediately. An
+//! impossible action is skipped.
 
 use crate::group::GroupView;
 use crate::intervention::Intervention;
@@ -11,25 +10,25 @@ use crate::setup::{FaultPlan, Setup, Workload};
 use crate::world::World;
 use serde::{Deserialize, Serialize};
 
-/// One intervention, and when.
+/// A timed action.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Act {
     /// Microseconds.
     pub at: u64,
-    /// The intervention.
+    /// The action.
     pub what: Intervention,
 }
 
-/// The claimed result of a run.
+/// The violation that a replay should reproduce.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// The check that fails; [`PANIC`] if a core stops itself.
+    /// The failed check, or [`PANIC`].
     pub check: String,
-    /// Its details.
+    /// The violation's message.
     pub detail: String,
-    /// The event at which it fails; if a core stops itself, the last event before.
+    /// The failing event, or the last event before a panic.
     pub event: u64,
-    /// The state hash then.
+    /// The state hash after that event.
     pub hash: u64,
 }
 
@@ -38,20 +37,19 @@ pub struct Claim {
 pub struct Run {
     /// The setup.
     pub setup: Setup,
-    /// The interventions, in this order.
+    /// The actions, in order.
     pub acts: Vec<Act>,
-    /// Until when it is played, microseconds.
+    /// The end time, in microseconds.
     pub until: u64,
-    /// The claimed result.
+    /// The expected violation.
     pub claim: Option<Claim>,
 }
 
-/// The claim of a run in which a core stops itself: a bug, and the end of the run.
+/// The check name for a panic.
 pub const PANIC: &str = "Panic";
 
 impl Run {
-    /// The record of a world as a separate run: the results of random faults and random operations
-    /// are repeated as interventions, without randomness.
+    /// Converts a world's journal into a run. Random faults and operations become explicit actions.
     #[must_use]
     pub fn of(world: &World) -> Run {
         Run::of_group(world.selected())
@@ -59,7 +57,7 @@ impl Run {
 
     pub(crate) fn of_group(world: GroupView) -> Run {
         let plan = &world.first.faults;
-        // Healing must know which node dies for good, and when.
+        // Healing must know which node fails permanently, and when.
         let lasts = !plan.churn.changes();
         let faults = FaultPlan {
             gone: if lasts { plan.gone } else { 0 },
@@ -85,16 +83,16 @@ impl Run {
         }
     }
 
-    /// The run as one word of characters that are allowed in an address.
+    /// Encodes the run in URL-safe characters.
     #[must_use]
     pub fn to_word(&self) -> String {
         Recording::from(self.clone()).to_word()
     }
 
-    /// Reads a run from its word, or from an address that contains it.
+    /// Decodes a run, or a URL that contains one.
     ///
     /// # Errors
-    /// What is wrong with it, in a sentence or two.
+    /// A message for the user if the input is invalid.
     pub fn from_word(text: &str) -> Result<Run, String> {
         Recording::from_word(text).map(|recording| recording.run())
     }
@@ -133,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_survives_its_word_and_its_file() {
+    fn a_run_round_trips_through_links_and_files() {
         for seed in 0..50 {
             let run = run(seed);
             let word = run.to_word();
@@ -149,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_run_is_reported() {
+    fn invalid_runs_are_rejected() {
         let word = run(1).to_word();
         for text in ["", "1", "2abc", &word[..word.len() / 2], &word[1..], "{}"] {
             assert!(Run::from_word(text).is_err(), "{text}");

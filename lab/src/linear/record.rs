@@ -1,6 +1,6 @@
-//! Records the operations of a world's clients and their answers, for [`check`](super::check).
+//! Records client operations and their responses, for [`check`](super::check).
 //!
-//! It only reads after every event: the world does not change and stores nothing for it.
+//! Recording does not change the world.
 
 #[cfg(test)]
 use super::Observation;
@@ -17,15 +17,15 @@ pub(crate) const UNRECORDED: &str = "shared/";
 pub struct Recorder {
     /// Completed operations, each with the log index of its client's latest read.
     history: Vec<(Operation, u64)>,
-    /// For each client, when its newest operation began and ended.
+    /// The start and end time of each client's latest operation.
     newest: Vec<Option<(u64, u64)>>,
 }
 
 impl Recorder {
-    /// Reads the new operations of the clients; to be called after every event.
+    /// Records newly completed operations. Call this after every event.
     ///
     /// # Panics
-    /// If a write got an answer that does not fit it.
+    /// If a write's response has the wrong type.
     pub fn look(&mut self, world: &World) {
         self.newest.resize(world.setup().clients as usize, None);
         for (newest, client) in self.newest.iter_mut().zip(1..) {
@@ -42,7 +42,7 @@ impl Recorder {
         }
     }
 
-    /// All operations; those still waiting for an answer count as unknown.
+    /// All operations. Pending operations have an unknown outcome.
     #[must_use]
     pub fn history(&self, world: &World) -> Vec<Operation> {
         self.group_history(world.selected())
@@ -67,7 +67,7 @@ impl Recorder {
         served.map(|(it, _)| it.clone()).chain(open).collect()
     }
 
-    /// The last read that found something found nothing.
+    /// Corrupts the history: the last successful read finds no key.
     #[cfg(test)]
     pub fn lose_last_read(&mut self) {
         let found = |operation: &&mut Operation| {

@@ -82,7 +82,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
         about: "TimeoutNow arrives after its leadership transfer was abandoned. The leader must \
                 not change.",
         setup: late::setup,
-        driver: Driver::Scenario(late::word),
+        driver: Driver::Scenario(late::timeout_now),
         plugins: CHECKERS,
     },
     Profile {
@@ -166,67 +166,67 @@ pub static GROUP_PROFILES: &[Profile] = &[
 ];
 
 fn reads(seed: u64) -> Setup {
-    let mut draw = Stream::new(seed, Purpose::Course, 1);
+    let mut rng = Stream::new(seed, Purpose::Course, 1);
     let mut setup = Setup::storm(seed);
-    let nodes = [3, 5, 7][draw.below(3) as usize];
+    let nodes = [3, 5, 7][rng.below(3) as usize];
     (setup.nodes, setup.learners, setup.autopilot) = (nodes, 0, None);
     (setup.newcomers, setup.clients) = (0, 6);
     setup.timing = Setup::playground(nodes, seed).timing;
     setup.workload = Workload {
         pause_min: 500,
-        pause_max: draw.between(2_000, 30_000),
+        pause_max: rng.between(2_000, 30_000),
         keys: 2,
         put: 3,
         delete: 0,
         compare: 0,
         transactions: false,
         read_leader: 6,
-        read_follower: draw.below(4) as u32,
+        read_follower: rng.below(4) as u32,
         read_stale: 0,
-        read_quorum: draw.below(4) as u32,
+        read_quorum: rng.below(4) as u32,
         read_lease: 0,
     };
     setup.faults = FaultPlan {
         pause_min: 10_000,
-        pause_max: draw.between(30_000, 400_000),
+        pause_max: rng.between(30_000, 400_000),
         lasts_min: 100_000,
-        lasts_max: draw.between(300_000, 1_500_000),
+        lasts_max: rng.between(300_000, 1_500_000),
         most_down: nodes / 2,
         aim_per_million: 800_000,
-        freeze: draw.below(8) as u32,
-        isolate: draw.below(8) as u32,
-        partition: 1 + draw.below(8) as u32,
+        freeze: rng.below(8) as u32,
+        isolate: rng.below(8) as u32,
+        partition: 1 + rng.below(8) as u32,
         ..FaultPlan::default()
     };
     setup.faults.churn = Churn {
         pause_min: 10_000,
-        pause_max: draw.between(20_000, 300_000),
-        transfer: draw.below(2) as u32,
+        pause_max: rng.between(20_000, 300_000),
+        transfer: rng.below(2) as u32,
         one: 0,
-        many: draw.below(3) as u32,
+        many: rng.below(3) as u32,
     };
     setup
 }
 
 fn leases(seed: u64) -> Setup {
-    let mut draw = Stream::new(seed, Purpose::Course, 4);
+    let mut rng = Stream::new(seed, Purpose::Course, 4);
     let mut setup = reads(seed);
     setup.switches.lease_reads = true;
     (setup.workload.read_leader, setup.workload.read_lease) = (0, 8);
-    setup.faults.crash = 1 + draw.below(8) as u32;
-    setup.faults.time_out = draw.below(8) as u32;
-    setup.faults.churn.transfer = 1 + draw.below(4) as u32;
-    setup.faults.churn.many = draw.below(3) as u32;
-    if draw.below(2) == 0 {
-        drift(&mut setup, &mut draw);
+    setup.faults.crash = 1 + rng.below(8) as u32;
+    setup.faults.time_out = rng.below(8) as u32;
+    setup.faults.churn.transfer = 1 + rng.below(4) as u32;
+    setup.faults.churn.many = rng.below(3) as u32;
+    if rng.below(2) == 0 {
+        drift(&mut setup, &mut rng);
     }
     setup
 }
 
 /// Clocks drift as far apart as the leases are configured for, and no farther. A lease that lasted
 /// too long would do harm only if an election and a write finish sooner.
-fn drift(setup: &mut Setup, draw: &mut Stream) {
-    let bound = [200_000, 400_000][draw.below(2) as usize];
+fn drift(setup: &mut Setup, rng: &mut Stream) {
+    let bound = [200_000, 400_000][rng.below(2) as usize];
     setup.timing.drift_ppm = bound.into();
     setup.faults.clocks = Clocks {
         pause_min: 1_000_000,
@@ -234,10 +234,10 @@ fn drift(setup: &mut Setup, draw: &mut Stream) {
         drift_ppm: bound,
         jump_max: 0,
     };
-    (setup.network.delay_min, setup.network.delay_max) = (200, draw.between(500, 4_000));
-    (setup.disk.sync_min, setup.disk.sync_max) = (100, draw.between(200, 2_000));
+    (setup.network.delay_min, setup.network.delay_max) = (200, rng.between(500, 4_000));
+    (setup.disk.sync_min, setup.disk.sync_max) = (100, rng.between(200, 2_000));
     // One key, read constantly: a stale value is soon detected.
     (setup.workload.keys, setup.workload.put) = (1, 4);
-    setup.workload.pause_max = draw.between(1_000, 4_000);
+    setup.workload.pause_max = rng.between(1_000, 4_000);
     setup.faults.isolate += 4;
 }

@@ -3,7 +3,7 @@
 //! Restarting every node hides states that only one particular node can resolve. This phase keeps as
 //! many nodes down as the memberships allow, and requires the others to commit a write.
 
-use super::prove_life;
+use super::accepts_write;
 use crate::checks::Check;
 use crate::intervention::Intervention;
 use crate::world::World;
@@ -27,7 +27,7 @@ pub(super) fn failure(mut world: World) -> Option<String> {
             down.pop();
         }
     }
-    if down.is_empty() || prove_life(&mut world, &mut ()) {
+    if down.is_empty() || accepts_write(&mut world, &mut ()) {
         return None;
     }
     let violation = world.violation()?;

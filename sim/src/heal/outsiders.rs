@@ -4,9 +4,9 @@
 //! voter must learn that it is not one, and stop campaigning. Three kinds of nodes are exempt
 //! because they cannot be notified yet (`removal` in the core explains why): a node with a newer term
 //! than the leader's, one that does not know the leader as a member and so never asks it, and one
-//! whose log rotted, which asks no other node.
+//! whose log is corrupted, which asks no other node.
 
-use super::{play_until, stuck};
+use super::{run_until, stuck};
 use crate::node::NodeRef;
 use crate::watch::Watch;
 use crate::world::World;
@@ -14,19 +14,19 @@ use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
 
-/// Plays until every removed node that can be notified knows of its removal.
+/// Waits until every removed node that can be notified knows of its removal.
 pub(super) fn know(world: &mut World, watch: &mut impl Watch) -> bool {
-    if play_until(world, watch, |world| untold(world).is_none()) {
+    if run_until(world, watch, |world| uninformed(world).is_none()) {
         return true;
     }
-    if let Some(node) = untold(world) {
+    if let Some(node) = uninformed(world) {
         stuck(world, &format!("{node} did not learn that it was removed"));
     }
     false
 }
 
 /// A node that does not know that it was removed, although it could.
-fn untold(world: &World) -> Option<NodeId> {
+fn uninformed(world: &World) -> Option<NodeId> {
     let members = world.members();
     if members.is_empty() {
         return None;

@@ -1,7 +1,7 @@
-//! What a storm requires of the autopilot (thesis 4.4): once the faults are over, it replaces a
-//! voter that died for good while there are spares, and reaches the wanted number of voters.
+//! Autopilot liveness (thesis 4.4): it replaces a permanently failed voter if there is a spare, and reaches
+//! its target number of voters.
 
-use super::{play_until, stuck};
+use super::{run_until, stuck};
 use crate::intervention::Intervention;
 use crate::watch::Watch;
 use crate::world::World;
@@ -9,8 +9,8 @@ use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::view::NodeCondition;
 
-/// All faults end except one: a node that died for good stays down. In time there must be as many
-/// voters as wanted, all of them running. True if there is nothing to check.
+/// Ends all faults except a node's permanent failure, and waits for the target number of running voters.
+/// Returns true if there is nothing to check.
 pub(super) fn replaces(world: &mut World, watch: &mut impl Watch) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
@@ -25,13 +25,13 @@ pub(super) fn replaces(world: &mut World, watch: &mut impl Watch) -> bool {
         let mut voters = members.voters.iter();
         voters.all(|node| matches!(world.glance(node.0), Some((_, _, NodeCondition::Up))))
     };
-    let done = play_until(world, watch, |world| {
+    let done = run_until(world, watch, |world| {
         let members = world.members();
         is_full(&policy, &members) && all_run(world, &members)
     });
     if !done {
         let message = format!(
-            "a node that died for good is still a voter: {:?}",
+            "a permanently failed node is still a voter: {:?}",
             world.members()
         );
         stuck(world, &message);
@@ -39,14 +39,14 @@ pub(super) fn replaces(world: &mut World, watch: &mut impl Watch) -> bool {
     done
 }
 
-/// In time there must be as many voters as wanted. A removed node returns as a learner first: where
-/// votes are not protected, it would disturb every leader for ever (thesis 4.2.3).
-pub(super) fn fills_up(world: &mut World, watch: &mut impl Watch) -> bool {
+/// Waits for the target number of voters. A removed node first returns as a learner, because without leader
+/// stickiness it would disrupt every leader (thesis 4.2.3).
+pub(super) fn reaches_target(world: &mut World, watch: &mut impl Watch) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
     };
     let mut again = world.now();
-    let done = play_until(world, watch, |world| {
+    let done = run_until(world, watch, |world| {
         let left_out = left_out(world);
         let leader = world.leaders().next().filter(|_| world.now() >= again);
         if let Some(NodeId(node)) = leader.filter(|_| !left_out.is_empty()) {
@@ -60,7 +60,7 @@ pub(super) fn fills_up(world: &mut World, watch: &mut impl Watch) -> bool {
                 voters,
                 learners,
             };
-            // Refused during another change.
+            // Rejected during another change.
             let _ = world.act(&change);
         }
         let members = world.members();

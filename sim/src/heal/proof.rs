@@ -1,7 +1,6 @@
-//! What a healed cluster must show besides a new write: every node serves every key, and after a
-//! simultaneous restart of all nodes nothing acknowledged is missing.
+//! Final checks: every node serves every key, and acknowledged writes survive a restart of all nodes.
 
-use super::{come_to_rest, play_until, stuck};
+use super::{becomes_idle, run_until, stuck};
 use crate::intervention::{Intervention, Op};
 use crate::watch::Watch;
 use crate::world::World;
@@ -9,12 +8,12 @@ use raftwerk_core::NodeId;
 use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 
-/// Most keys that are read through each node.
+/// The maximum number of keys to read through each node.
 const MOST_KEYS: usize = 16;
 
-/// Service check: through every node every key is read and one is written; one key is also read in
-/// every other mode that is switched on. The checks of the world verify the answers; this one
-/// requires that they arrive, and from that node unless only the leader can answer.
+/// Through each node, reads every key, reads one key in every other enabled mode, and writes one. The
+/// invariants verify the responses. This check requires that they arrive, and from that node unless only
+/// the leader can respond.
 pub(super) fn every_node_serves(world: &mut World, watch: &mut impl Watch) -> bool {
     let keys = world.keys(MOST_KEYS);
     let nodes: Vec<u64> = world.present().collect();
@@ -26,7 +25,7 @@ pub(super) fn every_node_serves(world: &mut World, watch: &mut impl Watch) -> bo
         let every = keys.iter().map(|key| read(key, ReadMode::Follower));
         let mut ops: VecDeque<Op> = every.collect();
         if let Some(key) = keys.get(node as usize % keys.len().max(1)).cloned() {
-            let modes = other_ways(world, node).into_iter();
+            let modes = other_read_modes(world, node).into_iter();
             ops.extend(modes.map(|mode| read(&key, mode)));
             let value = format!("through S{node}");
             ops.push_back(Op::Put { key, value });
@@ -39,9 +38,8 @@ pub(super) fn every_node_serves(world: &mut World, watch: &mut impl Watch) -> bo
     true
 }
 
-/// The other read modes that are switched on. A node that is not a member (a spare of the
-/// autopilot) cannot ask a majority.
-fn other_ways(world: &World, node: u64) -> Vec<ReadMode> {
+/// The other enabled read modes. A spare is not a member, so it cannot serve quorum reads.
+fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
     let switches = world.setup().switches;
     let member = world.members().contains(NodeId(node));
     [
@@ -58,8 +56,8 @@ fn other_ways(world: &World, node: u64) -> Vec<ReadMode> {
 fn serves(world: &mut World, watch: &mut impl Watch, node: u64, mut ops: VecDeque<Op>) -> bool {
     let clients = world.setup().clients;
     let mut asked: Vec<Option<Op>> = vec![None; clients as usize + 1];
-    play_until(world, watch, |world| {
-        // An intervention ends the step: the watcher sees each one separately.
+    run_until(world, watch, |world| {
+        // At most one request is sent per event. Links depend on this order.
         for client in 1..=clients {
             if !world.is_idle(client) {
                 continue;
@@ -87,13 +85,12 @@ fn serves(world: &mut World, watch: &mut impl Watch, node: u64, mut ops: VecDequ
     })
 }
 
-/// Durability scan: all nodes crash at once. Their disks alone must suffice for everything that was
-/// ever committed, and the nodes must come back with it.
-pub(super) fn disks_suffice(world: &mut World, watch: &mut impl Watch) -> bool {
+/// Crashes all nodes at once. Their disks alone must restore every committed entry.
+pub(super) fn survives_restart(world: &mut World, watch: &mut impl Watch) -> bool {
     each_node(world, watch, Intervention::Crash);
     world.check_everything();
     each_node(world, watch, Intervention::Restart);
-    world.violation().is_none() && come_to_rest(world, watch)
+    world.violation().is_none() && becomes_idle(world, watch)
 }
 
 /// A node whose log was damaged has recovered everything it promised, and is trusted (trap D3).
@@ -102,7 +99,7 @@ pub(super) fn logs_are_trusted(world: &mut World, watch: &mut impl Watch) -> boo
     if trusted(world) {
         return true;
     }
-    let done = play_until(world, watch, |world| trusted(world));
+    let done = run_until(world, watch, |world| trusted(world));
     if !done {
         let suspects: Vec<String> = world.suspects().map(|node| format!("S{node}")).collect();
         let message = format!("the logs of {} were not trusted again", suspects.join(" "));

@@ -1,4 +1,4 @@
-//! What a person can do to a cluster with ranges.
+//! Actions on a sharded cluster.
 
 use super::{Cluster, Member};
 use crate::node::Caller;
@@ -9,7 +9,7 @@ use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen};
 
-/// One thing that is done to a cluster.
+/// An operator action, client request or fault.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Event {
     /// An operator asks the leader of `main`, and waits until there is one.
@@ -20,20 +20,20 @@ pub enum Event {
     Stop(u64),
     /// A machine loses power.
     Crash(u64),
-    /// A machine stands still without losing anything.
+    /// A machine is paused.
     Freeze(u64),
     /// A crashed or frozen machine runs again.
     Start(u64),
-    /// These machines reach only each other; if there are none, the network is whole.
+    /// Partitions these machines from the rest. An empty list heals the network.
     CutOff(Vec<u64>),
     /// A client writes a key.
     Write {
-        /// The node by whose map the write is routed.
+        /// The node whose range map routes the write.
         node: u64,
         /// The key.
         key: String,
     },
-    /// Clients write to all groups, in so many of a million ticks.
+    /// Sets the load, in writes per million ticks.
     Load(u32),
     /// A link, disk stall or clock intervention. It names machines, and affects all their replicas.
     Machine(Intervention),
@@ -42,7 +42,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// An operator asks for a range.
+    /// A request to create a range.
     #[must_use]
     pub fn add(name: &str, from: &str, to: &str) -> Event {
         Event::Change(RangeChange::Add {
@@ -54,10 +54,10 @@ impl Event {
 }
 
 impl Cluster {
-    /// Carries out an event now.
+    /// Performs an action now.
     ///
     /// # Errors
-    /// Why it is not possible; then nothing has changed.
+    /// The reason if it is impossible. The cluster is then unchanged.
     pub fn act(&mut self, mut event: Event) -> Result<(), &'static str> {
         if let Event::Change(RangeChange::Split {
             name,
@@ -186,8 +186,7 @@ impl Cluster {
         }
     }
 
-    /// Where a range is split if the operator names no key: at its middle key or, if that is possible, at
-    /// the first letter of it.
+    /// The default split point: the median key, shortened to its first letter if possible.
     fn middle(&self, name: &str) -> Option<String> {
         let range = self.map().named(name)?;
         let keys = self.world(range.group).keys(usize::MAX);

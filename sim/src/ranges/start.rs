@@ -1,9 +1,9 @@
-//! Clusters to begin with.
+//! Initial clusters for the playground and tests.
 
 use super::{Cluster, Event};
 use crate::Setup;
 
-/// Name, first key and end of the ranges of a cluster to watch.
+/// The name, start key and end key of each playground range.
 pub const RANGES: [[&str; 3]; 4] = [
     ["carts", "a", "g"],
     ["items", "g", "m"],
@@ -12,7 +12,7 @@ pub const RANGES: [[&str; 3]; 4] = [
 ];
 
 impl Cluster {
-    /// A cluster to watch: at rest under a light load, with up to four ranges.
+    /// A stable cluster under a light load, with up to four ranges.
     #[must_use]
     pub fn playground(nodes: u64, ranges: usize) -> Cluster {
         let mut cluster = Cluster::new(Setup::playground(nodes, 1), 0);
@@ -23,7 +23,7 @@ impl Cluster {
         cluster
     }
 
-    /// Plays until the cluster is at rest, and then carries out those events that are possible.
+    /// Waits until placement is idle, and then performs the actions that are possible.
     pub fn after_rest(&mut self, events: Vec<Event>) {
         self.run_until(&Cluster::is_at_rest);
         for event in events {

@@ -11,15 +11,15 @@ const STARTED: u64 = 20;
 
 /// A fault-free world of 3, 5 or 7 nodes; clients write now and then.
 pub(super) fn setup(seed: u64) -> Setup {
-    let mut draw = Stream::new(seed, Purpose::Course, 2);
-    let nodes = [3, 5, 7][draw.below(3) as usize];
-    let calm = Setup::playground(nodes, seed);
-    let delay_min = draw.between(500, 5_000);
+    let mut rng = Stream::new(seed, Purpose::Course, 2);
+    let nodes = [3, 5, 7][rng.below(3) as usize];
+    let base = Setup::playground(nodes, seed);
+    let delay_min = rng.between(500, 5_000);
     Setup {
         network: NetworkModel {
             delay_min,
-            delay_max: delay_min + draw.between(500, 5_000),
-            ..calm.network
+            delay_max: delay_min + rng.between(500, 5_000),
+            ..base.network
         },
         workload: Workload {
             pause_min: 50_000,
@@ -29,7 +29,7 @@ pub(super) fn setup(seed: u64) -> Setup {
             read_leader: 1,
             ..Workload::default()
         },
-        ..calm
+        ..base
     }
 }
 
@@ -43,11 +43,11 @@ pub(super) fn idle(seed: u64) -> Setup {
 
 /// A follower is cut off for some election timeouts and comes back: the leader stays (9.6).
 pub(super) fn comes_back(world: &mut World) {
-    let Some((leader, node, mut draw)) = started(world) else {
+    let Some((leader, node, mut rng)) = started(world) else {
         return;
     };
     act(world, Intervention::Isolate(node));
-    play(world, draw.between(500_000, 3_000_000));
+    play(world, rng.between(500_000, 3_000_000));
     act(world, Intervention::Reconnect(node));
     stays(world, leader, &format!("S{node} came back"));
 }
@@ -72,7 +72,7 @@ pub(super) fn is_aside(world: &mut World) {
     let mut aside = vec![leader];
     aside.extend((nodes > 3).then_some(node));
     act(world, Intervention::Partition(vec![aside.clone()]));
-    // Answers that were on their way still count, and the last one may answer a heartbeat.
+    // Responses that were in flight still count, and the last one may answer a heartbeat.
     let (timing, network) = (world.setup().timing, world.setup().network);
     let bound = timing.election_max.0 + timing.heartbeat.0 + 2 * network.delay_max;
     play(world, bound);
@@ -89,12 +89,12 @@ pub(super) fn is_aside(world: &mut World) {
 /// Waits until the world has a leader; returns it, another node, and a random stream.
 pub(super) fn started(world: &mut World) -> Option<(u64, u64, Stream)> {
     play(world, long(world));
-    let mut draw = Stream::new(world.setup().seed, Purpose::Course, 3);
+    let mut rng = Stream::new(world.setup().seed, Purpose::Course, 3);
     let nodes = world.setup().nodes;
     let leaders: Vec<u64> = world.leaders().map(|node| node.0).collect();
     if let [leader] = leaders[..] {
-        let node = (leader + draw.within(1, nodes - 1) - 1) % nodes + 1;
-        return Some((leader, node, draw));
+        let node = (leader + rng.within(1, nodes - 1) - 1) % nodes + 1;
+        return Some((leader, node, rng));
     }
     let long = long(world);
     world.report_unavailable(format!("{leaders:?} lead after {long} us"));
@@ -105,13 +105,13 @@ fn long(world: &World) -> u64 {
     STARTED * world.setup().timing.election_max.0
 }
 
-/// Plays on for a while; no other node may be elected.
+/// Runs for a while; no other node may be elected.
 pub(super) fn stays(world: &mut World, leader: u64, since: &str) {
     let elections = world.counts().elections;
     play(world, 3_000_000);
     if world.counts().elections != elections {
         let next = world.newest_leader().unwrap_or_default();
-        let detail = format!("S{leader} was well; {since}, and S{next} was elected");
+        let detail = format!("S{leader} was healthy; {since}, and S{next} was elected");
         world.report_unavailable(detail);
     }
 }
@@ -134,12 +134,12 @@ pub(super) fn act(world: &mut World, what: Intervention) {
     world.act(&what).expect("possible at any time");
 }
 
-/// Plays on for this long, or until a check fails.
+/// Runs for this long, or until a check fails.
 pub(super) fn play(world: &mut World, micros: u64) {
     until(world, micros, |_| false);
 }
 
-/// Plays on until a condition holds, a check fails, or the time is over.
+/// Runs until a condition holds, a check fails, or the time is over.
 pub(super) fn until(world: &mut World, micros: u64, holds: impl Fn(&World) -> bool) {
     let end = world.now() + micros;
     let due = |world: &World| world.next_time().is_some_and(|next| next <= end);

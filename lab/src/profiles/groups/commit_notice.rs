@@ -1,7 +1,7 @@
 //! A commit notice that overtakes the entries it is about (trap R20).
 //!
 //! A leader that keeps rule R5 never sends a commit index beyond what its messages have proven.
-//! Then a follower has nothing to forget, and rule R5 hides this one; so the switch
+//! Then a follower has nothing to forget, and rule R5 hides this one; so the mutant
 //! `r20-forget-commit` breaks both. A leader that breaks only the first does no harm, since
 //! followers remember the index. Heartbeats are rare here, because each would repeat it.
 
@@ -14,16 +14,16 @@ const HEARTBEAT: Span = Span::millis(1_000);
 
 /// A fault-free world with rare heartbeats, in which clients write nothing by themselves.
 pub(super) fn setup(seed: u64) -> Setup {
-    let calm = availability::idle(seed);
+    let base = availability::idle(seed);
     Setup {
         clients: 1,
         timing: Timing {
             heartbeat: HEARTBEAT,
             election_min: Span(3 * HEARTBEAT.0),
             election_max: Span(6 * HEARTBEAT.0),
-            ..calm.timing
+            ..base.timing
         },
-        ..calm
+        ..base
     }
 }
 
@@ -63,7 +63,7 @@ pub(super) fn play(world: &mut World) {
     }
 }
 
-/// Appends with entries that are on their way.
+/// Appends with entries that are in flight.
 fn appends(world: &World, from: u64, to: u64) -> Vec<u64> {
     let with_entries = |message: &Message| {
         let link = (message.from, message.to) == (NodeId(from), NodeId(to));

@@ -156,7 +156,7 @@ pub(super) fn handed_over(world: &mut World) {
     let leads = |world: &World| world.newest_leader() == Some(node);
     until(world, soon, leads);
     if !leads(world) {
-        let detail = format!("S{leader} hands over to S{node}, which does not lead");
+        let detail = format!("S{leader} transfers leadership to S{node}, which does not lead");
         world.report_unavailable(format!("{detail} after {soon} us"));
     }
 }

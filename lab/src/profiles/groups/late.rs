@@ -1,4 +1,4 @@
-//! Late or malformed messages: an answer of an earlier session (trap R4), the request to campaign
+//! Late or malformed messages: a response from an earlier session (trap R4), the request to campaign
 //! of a transfer that is over (E13), an append with a hole (R7), a term that no node can have
 //! reached (E18).
 //!
@@ -18,8 +18,8 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 }
 
-/// A follower's log rots while an answer of it is on its way. The leader learns of the rot and
-/// begins a new session with the follower; then the answer arrives. A leader that believes it
+/// A follower's log is corrupted while its response is on its way. The leader learns of the corruption and
+/// begins a new session with the follower; then the response arrives. A leader that believes it
 /// transfers leadership to a node that cannot lead, and accepts no commands meanwhile.
 pub(super) fn answer(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
@@ -64,7 +64,7 @@ pub(super) fn answer(world: &mut World) {
         },
     );
     play(world, 0);
-    // After the late answer, nothing corrects the leader.
+    // After the late response, nothing corrects the leader.
     act(
         world,
         Intervention::Cut {
@@ -78,30 +78,31 @@ pub(super) fn answer(world: &mut World) {
     let taken = world.act(&Intervention::Transfer { node: leader, to });
     play(world, 2 * network.delay_max);
     put(world, leader, "later");
-    let patience = timing.transfer_limit.0 / 2;
-    until(world, patience, |world| world.committed() > committed);
+    let timeout = timing.transfer_limit.0 / 2;
+    until(world, timeout, |world| world.committed() > committed);
     if world.committed() == committed {
-        let detail = format!("S{leader} hands over to S{node}, whose log has rotted: {taken:?}");
-        world.report_unavailable(format!("{detail}; it takes no write for {patience} us"));
+        let detail =
+            format!("S{leader} transfers leadership to S{node}, whose log is corrupted: {taken:?}");
+        world.report_unavailable(format!("{detail}; it takes no write for {timeout} us"));
     }
 }
 
 /// A leader asks a node to campaign, but the message is delayed. The transfer times out and the
 /// leader continues; then the message arrives: the leader must stay.
-pub(super) fn word(world: &mut World) {
+pub(super) fn timeout_now(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };
     let to = Some(node);
     act(world, Intervention::Transfer { node: leader, to });
-    let is_word = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
+    let is_timeout_now = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
     hold(
         world,
         Link {
             from: leader,
             to: node,
         },
-        is_word,
+        is_timeout_now,
     );
     let timing = world.setup().timing;
     play(world, timing.transfer_limit.0 + 4 * timing.heartbeat.0);
@@ -112,7 +113,11 @@ pub(super) fn word(world: &mut World) {
             to: node,
         },
     );
-    stays(world, leader, &format!("its word to S{node} came late"));
+    stays(
+        world,
+        leader,
+        &format!("its TimeoutNow to S{node} came late"),
+    );
 }
 
 /// An append has a hole: the follower must reject it, and then get the correct entries.
@@ -149,7 +154,7 @@ pub(super) fn hole(world: &mut World) {
     }
 }
 
-/// An answer names a term far beyond any that there was: the leader must stay.
+/// A response names a term far beyond any that there was: the leader must stay.
 pub(super) fn term(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
@@ -165,7 +170,7 @@ pub(super) fn term(world: &mut World) {
     stays(
         world,
         leader,
-        &format!("an answer of S{node} names a term that cannot be"),
+        &format!("a response from S{node} names a term that cannot be"),
     );
 }
 
@@ -192,7 +197,7 @@ struct Link {
     to: u64,
 }
 
-/// Messages on a link that are on their way and not held.
+/// Messages on a link that are in flight and not held.
 fn between(world: &World, link: Link, wanted: impl Fn(&Message) -> bool) -> Vec<u64> {
     let fits = |held: bool, message: &Message| of_link(message, link) && !held && wanted(message);
     let found = world
