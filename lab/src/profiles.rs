@@ -219,6 +219,7 @@ impl Profile {
 }
 
 /// A plug-in in a profile's list.
+#[derive(Clone, Copy)]
 pub struct PluginEntry {
     /// The name for scripts.
     pub name: &'static str,

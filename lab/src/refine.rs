@@ -131,11 +131,12 @@ impl Hash for Machine {
 }
 
 impl Machine {
-    /// Sets the commit index of a node that has just started. `Raft::recall` restores it without a trace
-    /// event. It cannot exceed what the cluster has committed.
-    pub(crate) fn recall(&mut self, node: NodeId, commit: Index) {
+    /// Declares that a node has just started from the server's WAL, which does two things without a trace
+    /// event: it restores a commit index (`Raft::recall`), and takes unrequested snapshots on a full disk.
+    pub(crate) fn started_from_wal(&mut self, node: NodeId, commit: Index) {
         let committed = Index(self.state.committed.len() as u64);
-        self.state.node_mut(node).commit = commit.min(committed);
+        let node = self.state.node_mut(node);
+        (node.commit, node.asked) = (commit.min(committed), true);
     }
 
     /// A cluster with these initial members. Its nodes start from one entry that names them.

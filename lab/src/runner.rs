@@ -129,7 +129,9 @@ impl<'a> Runner<'a> {
         outcome.unwrap_or_else(|why| Outcome::without_state(script.clone(), why))
     }
 
-    fn new(script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
+    fn new(mut script: Script, observe: &'a mut dyn FnMut(&Cluster)) -> Self {
+        // The playground never replays a cluster profile, so its ID limit does not apply.
+        script.setup.has_more_ids |= script.profile.is_cluster();
         let seed = script.setup.seed;
         let enabled = script
             .profile

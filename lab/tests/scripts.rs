@@ -1,5 +1,6 @@
 //! The regression scripts in `lab/scripts`, and the recording, parsing and shrinking of scripts.
 
+use raftwerk_kv::Command;
 use raftwerk_lab::profiles::{CLUSTER_PROFILES, Driver, Profile, plugin};
 use raftwerk_lab::runner::{Context, Outcome, Plugin, Script};
 use raftwerk_sim::Setup;
@@ -150,23 +151,49 @@ mod mutants {
         let short = long.unwrap().shrink(100).unwrap().script;
         assert!(short.actions.len() <= 5 && fails(&short.run()), "{short}");
     }
+}
 
-    #[test]
-    fn linearizability_is_checked_across_a_migration() {
-        let _active = Mutant::named("keys-old-revision").unwrap().activate();
-        let caught = (0..20).any(|seed| {
-            let mut script = Profile::named("migrations").unwrap().script(seed);
-            script.plugins.clear();
-            let failure = script
-                .without("ledger")
-                .without("watches")
-                .generate(0)
-                .failure();
-            println!("seed {seed}: {failure:?}");
-            failure.is_some_and(|it| it.starts_with("Linearizable history"))
-        });
-        assert!(caught);
+/// Deletes `j0` from its new range, unknown to the clients. Each group's own history stays linearizable.
+struct KeyLoss;
+
+impl Plugin for KeyLoss {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if cx.cluster.now() == 10_000_000 {
+            let delete = Command::Delete {
+                key: "j0".as_bytes().into(),
+            };
+            cx.cluster.in_world(1, |it| it.submit(4, 1, "#", delete));
+        }
+        Ok(())
     }
+}
+
+#[test]
+fn linearizability_is_checked_across_a_migration() {
+    let text = r#"profile migrations
+        seed 3
+        at 2000ms Write {"node":1,"key":"j0"}
+        at 4000ms Change {"do":"add","name":"p","from":"j","to":"n"}
+        heal 13000ms
+        expect migrations.completed"#;
+    let mut script = text.parse::<Script>().unwrap().without("ledger");
+    assert_eq!(script.run().failure(), None);
+    let plugins = [
+        script.profile.plugins,
+        &[plugin("key-loss", |_| Box::new(KeyLoss))],
+    ]
+    .concat();
+    script.profile = Box::leak(Box::new(Profile {
+        plugins: plugins.leak(),
+        ..*script.profile
+    }));
+    script.plugins.push("key-loss");
+    let (node, key) = (1, "j0".into());
+    script
+        .actions
+        .push((12_000_000, Event::Write { node, key }));
+    let failure = script.run().failure().unwrap();
+    assert!(failure.starts_with("Linearizable history"), "{failure}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A sharded cluster: a [`World`] with an operator, writers and cross-group checks, which act once per tick.
 //!
-//! Unlike in the server, a group has a limited number of replica IDs ([`Cluster::with_more_ids`]).
+//! Unlike in the server, a group has a limited number of replica IDs ([`Setup::has_more_ids`]).
 //!
 //! | file       | content                                                  |
 //! |------------|----------------------------------------------------------|
@@ -152,20 +152,6 @@ impl Cluster {
         work: impl FnOnce(&mut P, &mut World) -> T,
     ) -> T {
         self.world.with_platform(work)
-    }
-
-    /// Gives each later range all ids that a world's sets of nodes have bits for. The page cannot show
-    /// or replay a group that has used more than [`MAX_NODES`](crate::MAX_NODES).
-    #[must_use]
-    pub fn with_more_ids(self) -> Cluster {
-        let setup = Setup {
-            has_more_ids: true,
-            ..(*self.world.first).clone()
-        };
-        Cluster {
-            keys: self.keys,
-            ..Cluster::new(setup, self.world.first.zones.unwrap_or(0))
-        }
     }
 
     /// Advances by one [`TICK`], unless a check has failed.

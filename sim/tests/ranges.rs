@@ -192,7 +192,9 @@ fn a_request_by_an_old_map_passes_a_retired_leader_and_reaches_the_new_one() {
 
 #[test]
 fn a_range_can_have_more_replicas_in_its_life_than_the_page_shows() {
-    let mut cluster = Cluster::new(Setup::playground(4, 1), 0).with_more_ids();
+    let mut setup = Setup::playground(4, 1);
+    setup.has_more_ids = true;
+    let mut cluster = Cluster::new(setup, 0);
     cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
     for to in (0..28).map(|turn| (turn + 3) % 4 + 1) {
         let (name, from) = ("r".into(), to % 4 + 1);

@@ -19,7 +19,7 @@ impl Plugin for Trace {
         let validator = self.0.clone();
         validator.replace(Validator {
             skips_main: cx.has_plugin("bootstrap"),
-            recalls_applied: cx.has_plugin("wal"),
+            has_wal: cx.has_plugin("wal"),
             ..Validator::default()
         });
         cx.observe(move |world| validator.borrow_mut().observe(world));
@@ -38,8 +38,7 @@ pub struct Validator {
     groups: BTreeMap<u32, Machine>,
     last_event: u64,
     skips_main: bool,
-    /// Whether replicas restart from a stored applied index.
-    recalls_applied: bool,
+    has_wal: bool,
 }
 
 impl Validator {
@@ -62,11 +61,11 @@ impl Validator {
             // A lease promise is measured by the node's own clock.
             event.at = world.own_time(event.node.0, event.at);
             machine.accept(&event).map(|()| {
-                if self.recalls_applied
+                if self.has_wal
                     && matches!(event.kind, Kind::Booted { .. })
                     && let Some(raft) = world.raft(event.node.0)
                 {
-                    machine.recall(event.node, raft.view().commit());
+                    machine.started_from_wal(event.node, raft.view().commit());
                 }
             })
         });

@@ -107,5 +107,5 @@ fn with_migrations(setup: Setup) -> Setup {
 pub fn start(mut world: World) -> Cluster {
     world.run_processes();
     let keys: &[&str] = if world.setup().pauses { &KEYS } else { &[] };
-    Cluster::of(world).with_keys(keys).with_more_ids()
+    Cluster::of(world).with_keys(keys)
 }
