@@ -8,7 +8,6 @@
 //! | `profiles` | what a run contains                                              |
 //! | `runner`   | runs a profile; scripts and shrinking                            |
 //! | `plugins`  | workloads, faults and checkers                                   |
-//! | `service`  | clients that use leases, locks, lists and watches                |
 //! | `linear`   | the linearizability checker                                      |
 //! | `refine`   | validates traces against Figure 2 of the paper                   |
 //! | `scenario` | lesson scripts as golden tests                                   |
@@ -26,6 +25,5 @@ pub mod runner;
 #[cfg(feature = "sabotage")]
 pub mod sabotage;
 pub mod scenario;
-mod service;
 
 pub use plugins::readers::Readers;

@@ -37,7 +37,6 @@ mod words;
 
 pub use raftwerk_kv::{Expect, Payload};
 pub use record::Recorder;
-pub(crate) use record::UNRECORDED;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -4,6 +4,12 @@
 //! |----------------|-------------------------------------------------------------|
 //! | `bootstrap`    | machines start empty, and bootstrap or join the cluster     |
 //! | `wal`          | the real WAL and snapshot files, and disk faults            |
+//! | `clients`      | the client library that the workloads share                 |
+//! | `forwarding`   | writes through any node, which must execute at most once    |
+//! | `transactions` | multi-key transactions and compaction                       |
+//! | `watches`      | watches that resume on other replicas                       |
+//! | `users`        | writes by a user whose permissions change                   |
+//! | `lists`        | prefix reads at any replica                                 |
 //! | `readers`      | linearizable reads through any node                         |
 //! | `leases`       | leases whose keys span several ranges                       |
 //! | `locks`        | a lock whose queue migrates between ranges                  |
@@ -13,6 +19,8 @@
 //! | `recoveries`   | range recovery                                              |
 //! | `operator`     | new ranges, splits, merges, moves, and nodes that come and go |
 //! | `faults`       | machine and network faults                                  |
+//! | `failovers`    | failover hints, leadership transfers and leader faults      |
+//! | `lease_failovers` | checks lease expiry under constant leader changes           |
 //! | `quorum_loss`  | long outages of a range's majority                          |
 //! | `schedule`     | the random timing of `operator` and `faults`                |
 //! | `revisions`    | checks that a key's store revision never decreases          |
@@ -22,11 +30,16 @@
 
 pub mod backups;
 pub mod bootstrap;
+pub mod clients;
 pub mod expiry_races;
+pub mod failovers;
 pub mod faults;
+pub mod forwarding;
+pub mod lease_failovers;
 pub mod leases;
 pub mod ledger;
 pub mod linearizability;
+pub mod lists;
 pub mod locks;
 pub mod operator;
 pub mod quorum_loss;
@@ -36,11 +49,16 @@ pub mod revisions;
 pub mod schedule;
 pub mod stray_writes;
 pub mod trace;
+pub mod transactions;
+pub mod users;
 pub mod wal;
+pub mod watches;
 
 // A plug-in uses the same client ID in every group.
 const STRAY_CLIENT: u64 = readers::Readers::CLIENTS + 1;
 const BACKUP_CLIENT: u64 = STRAY_CLIENT + 1;
 const RECOVERY_CLIENT: u64 = BACKUP_CLIENT + 1;
+/// These IDs are otherwise unused in `main`.
+const TRANSACTION_CLIENTS: [u64; 2] = [STRAY_CLIENT, RECOVERY_CLIENT];
 /// The number of clients that each group needs.
 pub const CLIENTS: u64 = RECOVERY_CLIENT;

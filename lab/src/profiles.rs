@@ -9,10 +9,14 @@ mod groups;
 use crate::plugins::backups::Backups;
 use crate::plugins::bootstrap::{self, Bootstrap};
 use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
+use crate::plugins::failovers::{self, Hints, Transfers};
 use crate::plugins::faults::GrayFailures;
+use crate::plugins::forwarding::ForwardedWrites;
+use crate::plugins::lease_failovers::LeaseFailovers;
 use crate::plugins::leases::Leases;
 use crate::plugins::ledger::LedgerChecker;
 use crate::plugins::linearizability::Linearizability;
+use crate::plugins::lists::Lists;
 use crate::plugins::locks::Locks;
 use crate::plugins::quorum_loss::QuorumLoss;
 use crate::plugins::readers::Readers;
@@ -20,10 +24,12 @@ use crate::plugins::recoveries::Recoveries;
 use crate::plugins::revisions::Revisions;
 use crate::plugins::stray_writes::StrayWrites;
 use crate::plugins::trace::Trace;
+use crate::plugins::transactions::Transactions;
+use crate::plugins::users::Users;
 use crate::plugins::wal::{self, RealWal};
+use crate::plugins::watches::Watches;
 use crate::plugins::{faults, operator};
 use crate::runner::{Counters, Plugin};
-use crate::service::{on_ranges::RangeClients, witness::Watches};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Purpose, Setup, Stream, World};
 
@@ -48,9 +54,13 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             RECOVERIES.in_percent(75),
             LEDGER,
             WATCHES,
+            USERS.in_percent(25),
             READS.in_percent(75),
+            LISTS.in_percent(40),
+            FORWARDING.in_percent(30),
+            TRANSACTIONS.in_percent(20),
             LEASES.in_percent(75),
-            plugin("locks", |seed| Box::new(Locks::new(seed))).in_percent(60),
+            LOCKS.in_percent(60),
             STRAY_WRITES.in_percent(25),
             plugin("regrants", |seed| Box::new(Regrants::new(seed))).in_percent(50),
             plugin("rejected-revocations", |_| {
@@ -61,8 +71,10 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             BACKUPS.in_percent(75),
             MIGRATIONS.in_percent(90),
             PLACEMENT.in_percent(60),
-            plugin("clock-drift", |seed| Box::new(faults::clock_drift(seed))).in_percent(50),
-            plugin("gray-failures", |seed| Box::new(GrayFailures::new(seed))).in_percent(40),
+            HINTS.in_percent(40),
+            TRANSFERS.in_percent(25),
+            CLOCK_DRIFT.in_percent(50),
+            GRAY_FAILURES.in_percent(40),
             OUTAGES.in_percent(90),
             QUORUM_LOSS.in_percent(60),
         ],
@@ -75,8 +87,13 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
         plugins: &[
             LINEARIZABILITY,
             TRACE,
+            LEDGER,
+            WATCHES,
             READS,
-            plugin("range-clients", |_| Box::new(RangeClients)),
+            LISTS,
+            LEASES,
+            LOCKS,
+            HINTS.in_percent(50),
             plugin("new-ranges", |seed| Box::new(operator::new_ranges(seed))),
             PLACEMENT,
             OUTAGES,
@@ -101,6 +118,37 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             PLACEMENT,
             OUTAGES,
             QUORUM_LOSS,
+        ],
+    },
+    Profile {
+        name: "service",
+        about: "Clients use leases, locks, watches, transactions and permissions in `main` while its leader changes.",
+        setup: clusters::service,
+        driver: Driver::Ticks(clusters::LIGHT_LOAD),
+        plugins: &[
+            LINEARIZABILITY,
+            TRACE,
+            WAL.in_percent(20),
+            DISK_FAULTS,
+            LEDGER,
+            WATCHES,
+            plugin("lease-failovers", |_| Box::new(LeaseFailovers)),
+            USERS.in_percent(40),
+            READS.in_percent(25),
+            LISTS,
+            FORWARDING.in_percent(60),
+            TRANSACTIONS.in_percent(75),
+            LEASES,
+            LOCKS,
+            HINTS.in_percent(50),
+            TRANSFERS.in_percent(60),
+            CLOCK_DRIFT.in_percent(30),
+            plugin("clock-jumps", |seed| Box::new(failovers::clock_jumps(seed))).in_percent(30),
+            GRAY_FAILURES.in_percent(40),
+            OUTAGES,
+            plugin("leader-faults", |seed| {
+                Box::new(failovers::leader_faults(seed))
+            }),
         ],
     },
     Profile {
@@ -147,11 +195,22 @@ const WAL: PluginEntry = plugin("wal", |_| Box::new(RealWal));
 const DISK_FAULTS: PluginEntry = plugin("disk-faults", |seed| Box::new(wal::faults(seed)));
 /// Precedes the ledger and the workloads, which must learn of a recovery in the same tick.
 const RECOVERIES: PluginEntry = plugin("recoveries", |seed| Box::new(Recoveries::new(seed)));
+/// Precedes the workloads, because it collects their responses.
 const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();
-/// Precedes the workloads, because it collects their replies.
-const WATCHES: PluginEntry = plugin("watches", |_| Box::new(Watches)).required();
+/// Precedes the workloads, because it must have seen every event of the replicas that it reads.
+const WATCHES: PluginEntry = plugin("watches", |_| Box::<Watches>::default()).required();
 const READS: PluginEntry = plugin("reads", |seed| Box::new(Readers::linearizable(seed)));
 const LEASES: PluginEntry = plugin("leases", |seed| Box::new(Leases::new(seed)));
+const LOCKS: PluginEntry = plugin("locks", |seed| Box::new(Locks::new(seed)));
+const CLOCK_DRIFT: PluginEntry = plugin("clock-drift", |seed| Box::new(faults::clock_drift(seed)));
+const GRAY_FAILURES: PluginEntry =
+    plugin("gray-failures", |seed| Box::new(GrayFailures::new(seed)));
+const USERS: PluginEntry = plugin("users", |seed| Box::new(Users::new(seed)));
+const LISTS: PluginEntry = plugin("lists", |seed| Box::new(Lists::new(seed)));
+const FORWARDING: PluginEntry = plugin("forwarding", |seed| Box::new(ForwardedWrites::new(seed)));
+const TRANSACTIONS: PluginEntry = plugin("transactions", |seed| Box::new(Transactions::new(seed)));
+const HINTS: PluginEntry = plugin("hints", |seed| Box::new(Hints::new(seed)));
+const TRANSFERS: PluginEntry = plugin("transfers", |seed| Box::new(Transfers::new(seed)));
 const STRAY_WRITES: PluginEntry = plugin("stray-writes", |seed| Box::new(StrayWrites::new(seed)));
 const BACKUPS: PluginEntry = plugin("backups", |seed| Box::new(Backups::new(seed)));
 const MIGRATIONS: PluginEntry = plugin("migrations", |seed| Box::new(operator::migrations(seed)));

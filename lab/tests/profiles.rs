@@ -83,6 +83,21 @@ fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
 }
 
 #[test]
+fn clients_meet_failovers_expiry_compaction_and_permission_changes() {
+    let names =
+        "calls.forwarded calls.rejected calls.unknown calls.stale_settings hints.true hints.false
+        transfers.requested leases.renewed leases.ended leases.not_found locks.granted reads.lists
+        watches.events_in_main watches.fragments watches.resumed watches.compacted_in_main
+        watches.auto_compactions watches.denied users.written users.denied snapshots.installed";
+    assert_reaches("service", 10, names);
+    assert_reaches(
+        "mixed",
+        1,
+        &format!("{names} leases.renewed_after_recovery"),
+    );
+}
+
+#[test]
 fn the_wal_meets_io_errors_torn_writes_trimming_and_full_disks() {
     let names =
         "wal.failed_starts wal.io_errors wal.torn_tails wal.shared_batches wal.starts_after_trim

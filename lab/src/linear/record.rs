@@ -8,10 +8,6 @@ use super::{Action, Operation, Outcome, Response};
 use raftwerk_kv::Answer;
 use raftwerk_sim::{Ending, FinishedOperation, GroupView, Op, World};
 
-/// Keys with this prefix are left out. Leases and transactions change several of them at once, and
-/// the search knows only single keys.
-pub(crate) const UNRECORDED: &str = "shared/";
-
 /// The operations recorded so far.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
@@ -85,7 +81,7 @@ impl Recorder {
 
 fn action(op: &Op) -> Option<Action> {
     // `#` marks the simulator's own commands, and `~` keys that are addressed to a range by name.
-    let is_plain = !op.key().starts_with(UNRECORDED) && !op.key().starts_with(['#', '~']);
+    let is_plain = !op.key().starts_with(['#', '~']);
     Action::of(op).filter(|_| is_plain)
 }
 

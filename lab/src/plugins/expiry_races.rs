@@ -1,8 +1,9 @@
 //! Clients whose revocations race with the expiry of a lease. Their leases have no keys, and stay in `main`.
 
+use super::clients::{Response, write};
 use crate::runner::{Context, Phase, Plugin};
 use raftwerk_kv::{Answer, Command, SessionTag, Store};
-use raftwerk_node::{AppliedWrite, Reply, Request, WriteOutcome};
+use raftwerk_node::AppliedWrite;
 use raftwerk_sim::{Purpose, Stream};
 use std::collections::VecDeque;
 
@@ -137,13 +138,12 @@ fn leader_store(cx: &Context) -> Option<&Store> {
 }
 
 fn send(cx: &mut Context, request: raftwerk_kv::Request) -> Option<u64> {
-    let leader = cx.cluster.world(0).newest_leader()?;
-    cx.call(0, leader, Request::Write(request.encode().into()))
+    cx.send_direct(cx.leader(0)?, write(request))
 }
 
 fn applied(cx: &mut Context, call: u64) -> Option<(AppliedWrite, Store)> {
-    match cx.reply(call)? {
-        (Reply::Write(WriteOutcome::Applied(write)), store) => Some((write, store)),
+    match cx.clients.response(call)? {
+        Response::Written(write, store) => Some((write, store)),
         _ => None,
     }
 }

@@ -1,361 +1,393 @@
-//! Leases whose keys are spread over a range, so that a split leaves copies in several groups.
+//! Clients that grant, renew, revoke and abandon leases. The ledger checks the TTLs.
 //!
-//! A client renews and revokes its lease as the server's API does. A renewal of a shared lease is
-//! acknowledged once `main` has logged it, even if other groups are unavailable. No copy may then be missing
-//! until the TTL has passed. No renewal may succeed after expiry, and a revocation must delete every key.
+//! A lease's keys are spread over a range, so that a split leaves copies in several groups. A client renews
+//! and revokes its lease as the server's API does. A renewal of a shared lease is acknowledged once `main`
+//! has logged it, even if other groups are unavailable. No copy may then be missing until the TTL has
+//! passed, and a revocation must delete every key.
 
-use super::faults::DRIFT_PPM;
-use super::ledger::Ledger;
-use crate::runner::{Context, Phase, Plugin};
-use crate::service::on_ranges::await_expiry;
-use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, Transaction};
-use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
+use super::clients::{Response, leader_read, pick, write};
+use super::ledger::Incarnation;
+use crate::runner::{Context, Plugin};
+use raftwerk_kv::{
+    Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, StoreError, Transaction,
+};
+use raftwerk_node::Subject;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Purpose, Stream};
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
-const CLIENTS: [Habit; 3] = [Habit::Steady, Habit::Revoking, Habit::Stalling];
-const SECONDS: u64 = 1;
-/// The TTL as the fastest clock measures it, in microseconds.
-const SHORTEST_TTL: u64 = SECONDS * (1_000_000 - DRIFT_PPM as u64);
-/// How long a client waits for a reply.
-const TIMEOUT: u64 = 300_000;
-
 #[derive(Clone, Copy, PartialEq)]
-enum Habit {
+enum Behavior {
     /// Keeps its lease through many migrations.
     Steady,
     /// Revokes its lease soon after the first migration.
     Revoking,
     /// Pauses between a search and its write, so that a migration or an expiry can overtake the write.
     Stalling,
+    /// Uses any node, sometimes renews at the deadline, and soon abandons its lease. Only the last renewal
+    /// of a lease shows whether the TTL was honored.
+    Erratic,
 }
 
-#[derive(Clone)]
 enum Step {
-    Grant,
+    Grant {
+        seconds: u64,
+    },
     Attach(String),
-    /// By the map from the beginning of the renewal.
-    Renew(CopySearch, Box<RangeMap>),
-    /// The search before a revocation.
-    Find(CopySearch, Box<RangeMap>),
-    /// A renewal in the lease log, after this search.
-    LogRenewal(CopySearch, Box<RangeMap>),
+    /// Renews the first copy, and searches for the others.
+    Renew,
+    /// Renews a shared lease in the lease log.
+    LogRenewal,
+    /// Searches for the copies to revoke.
+    Find,
     /// A step of a revocation, in this group.
     Revoke(Command, u32),
-    /// Checks a completed revocation. `hand_overs` is the migration count at its start.
-    Revoked {
-        lease: i64,
-        copies: usize,
-        hand_overs: u64,
-    },
+    /// Checks a completed revocation of a lease that was guaranteed until this time.
+    Revoked(u64),
 }
 
-#[derive(Default)]
 struct Client {
-    /// 0 if it has none.
+    behavior: Behavior,
     lease: i64,
+    /// False if the next operation needs a new lease.
+    has_lease: bool,
+    /// The group that owned the lease's first key, and that key.
     home: u32,
-    keys: Vec<String>,
-    /// The last renewal has found several copies.
-    is_spread: bool,
-    /// The remaining steps in reverse order, and when the first step started.
+    key: String,
+    /// The home group's leader at the start of the operation.
+    leader: Option<u64>,
+    /// The operation's remaining steps in reverse order, its search, and the map that it uses.
     plan: Vec<Step>,
-    sent: u64,
-    /// The pending call.
+    search: CopySearch,
+    map: RangeMap,
     call: Option<u64>,
-    /// When the call times out, or the next step is due.
+    /// When the call was sent, by the ledger's clock.
+    sent: u64,
+    /// When the next step is due.
     wake: u64,
-}
-
-/// The workload. It needs replicas with the server's options.
-pub struct Leases {
-    clients: [Client; CLIENTS.len()],
-    /// The source of unique lease IDs and values.
-    number: u64,
     rng: Stream,
 }
 
+pub struct Leases(Vec<Client>);
+
 impl Leases {
     pub fn new(seed: u64) -> Leases {
-        Leases {
-            clients: Default::default(),
-            number: 0,
-            rng: Stream::new(seed, Purpose::Ranges, 5),
-        }
+        use Behavior::{Erratic, Revoking, Stalling, Steady};
+        let client = |(behavior, stream)| Client {
+            behavior,
+            lease: 0,
+            has_lease: false,
+            home: 0,
+            key: String::new(),
+            leader: None,
+            plan: Vec::new(),
+            search: CopySearch::new(0),
+            map: RangeMap::default(),
+            call: None,
+            sent: 0,
+            wake: 0,
+            rng: Stream::new(seed, Purpose::Ranges, stream),
+        };
+        let behaviors = [
+            Steady, Steady, Revoking, Stalling, Erratic, Erratic, Erratic,
+        ];
+        Leases(behaviors.into_iter().zip(200..).map(client).collect())
     }
 }
 
 impl Plugin for Leases {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        if cx.phase != Phase::Faults || !cx.cluster.world(0).setup().as_server {
-            return Ok(());
-        }
-        // A recovery may lose a lease or one of its copies.
-        if !cx.recovered.is_empty() {
-            self.clients = Default::default();
-        }
-        for (client, habit) in self.clients.iter_mut().zip(CLIENTS) {
-            if let Some((reply, store)) = client.call.and_then(|call| cx.reply(call)) {
-                client.on_reply(&cx.cluster, &mut cx.ledger, &reply, &store)?;
-                if habit == Habit::Stalling
-                    && matches!(
-                        client.plan.last(),
-                        Some(Step::LogRenewal(..) | Step::Revoke(..))
-                    )
-                {
-                    client.wake = cx.cluster.now() + self.rng.below(SECONDS * 1_500_000);
+        for client in &mut self.0 {
+            if let Some(response) = client.call.and_then(|call| cx.clients.response(call)) {
+                client.on_response(cx, response)?;
+            }
+            if client.plan.is_empty() && client.is_ready(cx) {
+                client.choose(cx);
+            }
+            if client.is_ready(cx) {
+                client.call = client.send(cx);
+                if client.call.is_none() {
+                    client.on_response(cx, Response::NotExecuted)?;
                 }
             }
-            if cx.cluster.now() < client.wake {
-                continue;
-            }
-            if let Some(&Step::Revoked {
-                lease,
-                copies,
-                hand_overs,
-            }) = client.plan.last()
-            {
-                client.plan.clear();
-                // A migration that has begun meanwhile deletes its sealed keys when it ends.
-                if cx.cluster.map().hand_overs == hand_overs {
-                    if let Some(item) = cx.ledger.key_of_lease(lease) {
-                        return Err(format!(
-                            "a key outlives the revocation of its lease: {item:?}"
-                        ));
-                    }
-                    cx.count("leases.revoked_across_ranges", (copies > 1).into());
-                }
-            }
-            self.number += 1;
-            if client.call.take().is_some() || client.plan.is_empty() {
-                client.choose(&cx.cluster, self.number, habit, &mut self.rng);
-            }
-            client.send(cx, self.number);
         }
         Ok(())
     }
 
+    fn is_idle(&self, cx: &Context) -> bool {
+        !cx.ledger.leases.has_guarantees()
+    }
+
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
-        cx.count("leases.ended", cx.ledger.ended.len() as u64);
-        await_expiry(&mut cx.cluster)
+        let have_expired = |cluster: &Cluster| {
+            let groups = cluster.map().ranges.iter().map(|it| it.group).chain([0]);
+            groups.map(|it| cluster.world(it)).all(|group| {
+                let store = group.newest_leader().and_then(|it| group.store(it));
+                store.is_some_and(|it| it.leases().next().is_none())
+            })
+        };
+        cx.cluster
+            .wait("an abandoned lease does not end", &have_expired)
     }
 }
 
 impl Client {
-    fn choose(&mut self, cluster: &Cluster, number: u64, habit: Habit, rng: &mut Stream) {
-        self.sent = cluster.now();
-        if !self.is_at_home(cluster) {
-            self.home = self
-                .keys
-                .first()
-                .map_or(0, |key| cluster.map().group_of(key.as_bytes()));
+    fn is_ready(&self, cx: &Context) -> bool {
+        self.call.is_none() && cx.is_under_load() && cx.cluster.now() >= self.wake
+    }
+
+    fn choose(&mut self, cx: &mut Context) {
+        self.map = cx.cluster.map().clone();
+        if self.home != 0 && self.map.ranges.iter().all(|it| it.group != self.home) {
+            self.home = self.map.group_of(self.key.as_bytes());
         }
-        let map = Box::new(cluster.map().clone());
-        let search = CopySearch::new(self.home);
-        let (abandons, revokes) = if habit == Habit::Steady {
-            (256, 64)
+        let is_spread = self.search.found().len() > 1;
+        self.search = CopySearch::new(self.home);
+        let leader = cx.cluster.world(self.home).leaders().next().map(|it| it.0);
+        let has_failed_over = std::mem::replace(&mut self.leader, leader) != leader;
+        // One operation in so many abandons or revokes the lease.
+        let (abandons, revokes, may_revoke) = match self.behavior {
+            Behavior::Steady => (256, 64, is_spread),
+            Behavior::Revoking => (32, 3, is_spread),
+            Behavior::Stalling => (32, 3, true),
+            // A renewal is most likely to be lost with its leader.
+            Behavior::Erratic => (if has_failed_over { 2 } else { 5 }, 12, true),
+        };
+        if !self.has_lease || self.rng.below(abandons) == 0 {
+            self.plan_grant(cx);
+        } else if may_revoke && self.rng.below(revokes) == 0 {
+            self.plan.push(Step::Find);
         } else {
-            (32, 3)
-        };
-        if self.lease != 0 && rng.below(abandons) > 0 {
-            let may_revoke = self.is_spread || habit == Habit::Stalling;
-            self.plan = vec![match may_revoke && rng.below(revokes) == 0 {
-                true => Step::Find(search, map),
-                false => Step::Renew(search, map),
-            }];
-            return;
-        }
-        self.is_spread = false;
-        let all = cluster.storm_keys();
-        let key = |_| format!("{}/{number}", all[rng.below(all.len() as u64) as usize]);
-        (self.lease, self.keys) = (number.cast_signed(), (0..5).map(key).collect());
-        self.home = cluster.map().group_of(self.keys[0].as_bytes());
-        self.plan = self.keys.iter().cloned().map(Step::Attach).collect();
-        self.plan.push(Step::Grant);
-    }
-
-    fn is_at_home(&self, cluster: &Cluster) -> bool {
-        self.home == 0 || cluster.map().ranges.iter().any(|it| it.group == self.home)
-    }
-
-    fn send(&mut self, cx: &mut Context, number: u64) {
-        let cluster = &cx.cluster;
-        let is_elsewhere = |ask: &mut Step| matches!(ask, Step::Attach(key) if cluster.map().group_of(key.as_bytes()) != self.home);
-        while self.plan.pop_if(is_elsewhere).is_some() {}
-        let (lease, seconds) = (self.lease, SECONDS);
-        let path = Some(ReadPath::Leader);
-        let read = |search: &CopySearch, subject| {
-            (search.due().unwrap_or(0), Request::Read { path, subject })
-        };
-        let (group, request) = match self.plan.last() {
-            Some(Step::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
-            Some(Step::Attach(key)) => (self.home, write(attach(key, number, lease))),
-            Some(Step::Renew(search, _)) if search.found().is_empty() => {
-                read(search, Subject::Renewal(lease))
-            }
-            Some(Step::LogRenewal(search, _)) => {
-                self.sent = cluster.now();
-                (0, write(shared(LeaseStep::Renew, search.lease())))
-            }
-            Some(Step::Renew(search, _) | Step::Find(search, _)) => read(search, Subject::Store),
-            Some(Step::Revoke(command, group)) => (*group, write(command.clone())),
-            Some(Step::Revoked { .. }) | None => return,
-        };
-        let leader = cluster.world(group).newest_leader();
-        if let Some(call) = leader.and_then(|leader| cx.call(group, leader, request)) {
-            (self.call, self.wake) = (Some(call), cx.cluster.now() + TIMEOUT);
-        } else if let Some(Step::Renew(mut search, map)) = self.plan.pop()
-            && search.lease().is_some()
-        {
-            search.skip(&map);
-            self.plan.push(match search.due() {
-                Some(_) => Step::Renew(search, map),
-                None => Step::LogRenewal(search, map),
-            });
-        } else {
-            self.plan.clear();
+            self.plan.push(Step::Renew);
         }
     }
 
-    fn on_reply(
-        &mut self,
-        cluster: &Cluster,
-        ledger: &mut Ledger,
-        reply: &Reply,
-        store: &Store,
-    ) -> Result<(), String> {
-        (self.call, self.wake) = (None, 0);
-        match (self.plan.pop(), reply) {
-            (Some(Step::Grant), Reply::Write(WriteOutcome::Applied(write)))
-                if matches!(write.answer, Answer::LeaseGranted { .. }) =>
-            {
-                return self.promise(ledger);
+    fn plan_grant(&mut self, cx: &mut Context) -> Option<()> {
+        let (count, seconds) = match self.behavior {
+            Behavior::Erratic => (self.rng.below(2), self.rng.within(1, 2)),
+            _ => (5, 1),
+        };
+        (self.lease, self.has_lease) = (cx.clients.next_id().cast_signed(), false);
+        for _ in 0..count.max(1) {
+            self.key = format!(
+                "{}/{}",
+                pick(&mut self.rng, &cx.key_prefixes())?,
+                self.lease
+            );
+            self.plan.push(Step::Attach(self.key.clone()));
+        }
+        self.plan.truncate(count as usize);
+        self.home = self.map.group_of(self.key.as_bytes());
+        self.plan.push(Step::Grant { seconds });
+        cx.ledger.leases.register(self.lease, seconds);
+        Some(())
+    }
+
+    fn send(&mut self, cx: &mut Context) -> Option<u64> {
+        let (lease, home, map) = (self.lease, self.home, cx.cluster.map());
+        self.plan
+            .retain(|it| !matches!(it, Step::Attach(key) if map.group_of(key.as_bytes()) != home));
+        let (group, request) = match self.plan.last()? {
+            &Step::Grant { seconds } => (home, write(Command::GrantLease { lease, seconds })),
+            Step::Attach(key) => (home, write(attach(key, cx.clients.next_id(), lease))),
+            Step::Renew if self.search.found().is_empty() => {
+                (home, leader_read(cx, Subject::Renewal(lease)))
             }
-            (Some(Step::Attach(_)), _) => {}
-            (Some(Step::Renew(mut search, map)), Reply::Read(Ok(_))) => {
-                search.hear(&map, store.lease(self.lease).as_ref());
-                if search.due().is_some() {
-                    self.plan.push(Step::Renew(search, map));
-                } else if search.lease().is_some() {
-                    self.plan.push(Step::LogRenewal(search, map));
-                } else {
-                    return self.check_renewal(cluster, ledger, &search, &map);
-                }
+            Step::Renew | Step::Find => (self.search.due()?, leader_read(cx, Subject::Store)),
+            Step::LogRenewal => (0, write(shared(LeaseStep::Renew, self.search.lease()))),
+            Step::Revoke(command, group) => (*group, write(command.clone())),
+            Step::Revoked(_) => return None,
+        };
+        self.sent = cx.ledger.leases.now;
+        let target = match self.behavior {
+            Behavior::Erratic => cx.any_replica(group, &mut self.rng),
+            _ => cx.leader(group),
+        };
+        cx.send(target?, request)
+    }
+
+    fn on_response(&mut self, cx: &mut Context, response: Response) -> Result<(), String> {
+        self.call = None;
+        match (self.plan.pop(), response) {
+            (Some(Step::Revoked(_)), _) => self.check_revocation(cx)?,
+            (Some(step), Response::Written(write, _)) => self.on_write(cx, step, &write.answer)?,
+            (Some(step), Response::Read(store)) => self.on_search(cx, step, Some(&store))?,
+            (Some(Step::Renew), _) if self.search.lease().is_some() => {
+                self.on_search(cx, Step::Renew, None)?
             }
-            (Some(Step::LogRenewal(search, map)), Reply::Write(WriteOutcome::Applied(write))) => {
-                if matches!(
-                    write.answer,
-                    Answer::Compared {
-                        succeeded: true,
-                        ..
-                    }
-                ) {
-                    return self.check_renewal(cluster, ledger, &search, &map);
-                }
-                let lease = std::mem::take(&mut self.lease);
-                if ledger.promised.get(&lease) > Some(&cluster.now()) {
-                    return Err(format!("lease {lease} ends before its TTL"));
-                }
-            }
-            (Some(Step::Find(mut search, map)), Reply::Read(Ok(_))) => {
-                search.hear(&map, store.lease(self.lease).as_ref());
-                if search.due().is_some() {
-                    self.plan.push(Step::Find(search, map));
-                } else if !search.meets_hand_over(&map) {
-                    self.revoke(cluster, ledger, &search, &map);
-                }
-            }
-            (
-                Some(Step::Revoke(Command::RevokeLeases { leases }, _)),
-                Reply::Write(WriteOutcome::Applied(write)),
-            ) if matches!(write.answer, Answer::LeasesRevoked { count: 1, .. }) => {
-                if let Some(item) = ledger.key_of_lease(leases[0]) {
-                    return Err(format!("a migrated key escapes a revocation: {item:?}"));
-                }
-            }
-            (Some(Step::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))
-                if matches!(
-                    write.answer,
-                    Answer::LeasesRevoked { .. } | Answer::Compared { .. }
-                ) => {}
             _ => self.plan.clear(),
         }
+        let pause = match (self.behavior, self.plan.last()) {
+            (Behavior::Stalling, Some(Step::LogRenewal | Step::Revoke(..))) => {
+                self.rng.below(1_500_000)
+            }
+            (Behavior::Erratic, None) if self.has_lease && self.rng.below(16) == 0 => {
+                cx.ledger.leases.time_left(self.lease) + self.rng.below(60_000)
+            }
+            (_, None) => self.rng.below(200_000),
+            _ => 0,
+        };
+        self.wake = cx.cluster.now() + pause;
         Ok(())
+    }
+
+    fn on_write(&mut self, cx: &mut Context, step: Step, answer: &Answer) -> Result<(), String> {
+        match (step, answer) {
+            (Step::Grant { .. }, Answer::LeaseGranted { lease, .. }) if *lease == self.lease => {
+                self.has_lease = true;
+                cx.ledger
+                    .leases
+                    .renewed(*lease, self.sent, self.incarnation(cx))?;
+            }
+            (Step::Attach(_), Answer::Refused(StoreError::NoSuchLease)) => {
+                self.check_not_found(cx)?
+            }
+            (
+                Step::LogRenewal,
+                Answer::Compared {
+                    succeeded: true, ..
+                },
+            ) => self.check_renewal(cx)?,
+            (Step::LogRenewal, Answer::Compared { .. }) => {
+                self.has_lease = false;
+                cx.ledger.leases.ended(self.lease, self.incarnation(cx))?;
+            }
+            (
+                Step::Revoke(Command::RevokeLeases { .. }, _),
+                Answer::LeasesRevoked { count: 1, .. },
+            ) => {
+                self.check_no_keys(cx, "a migrated key escapes a revocation")?;
+            }
+            // The API reports "not found". If the lease has expired, other copies may still be releasing it.
+            (Step::Revoke(Command::RevokeLeases { .. }, _), Answer::LeasesRevoked { .. }) => {
+                self.plan.retain(
+                    |it| matches!(it, Step::Revoked(until) if cx.ledger.leases.now < *until),
+                );
+            }
+            (Step::Attach(_), Answer::Transaction { .. })
+            | (Step::Revoke(..), Answer::LeasesRevoked { .. } | Answer::Compared { .. }) => {}
+            (_, Answer::Refused(_)) => self.plan.clear(),
+            _ => return Err(format!("a call gets another call's response: {answer:?}")),
+        }
+        Ok(())
+    }
+
+    /// Continues the search with a group's store, or without it if the group is unavailable.
+    fn on_search(
+        &mut self,
+        cx: &mut Context,
+        step: Step,
+        store: Option<&Store>,
+    ) -> Result<(), String> {
+        match store {
+            Some(store) => self
+                .search
+                .hear(&self.map, store.lease(self.lease).as_ref()),
+            None => {
+                self.search.skip(&self.map);
+                // Some leases end while a range with a copy awaits its recovery.
+                self.has_lease &= self.rng.below(8) > 0;
+            }
+        }
+        match step {
+            _ if self.search.due().is_some() => self.plan.push(step),
+            _ if self.search.found().is_empty() => self.check_not_found(cx)?,
+            Step::Find if self.search.meets_hand_over(&self.map) => {}
+            Step::Find => self.plan_revocation(cx),
+            _ if self.search.lease().is_some() => self.plan.push(Step::LogRenewal),
+            _ => self.check_renewal(cx)?,
+        }
+        Ok(())
+    }
+
+    fn incarnation(&self, cx: &Context) -> Incarnation {
+        Incarnation::of(&cx.cluster, self.home, self.search.lease())
+    }
+
+    /// Whether a migration has started during the operation.
+    fn is_overtaken(&self, cx: &Context) -> bool {
+        cx.cluster.map().hand_overs != self.map.hand_overs
+    }
+
+    fn check_not_found(&mut self, cx: &mut Context) -> Result<(), String> {
+        self.plan.clear();
+        // A migration may be about to deliver the lease.
+        if self.map.hand_over.is_some() || self.is_overtaken(cx) {
+            self.has_lease = !cx.ledger.leases.has_ended(self.lease);
+            return Ok(());
+        }
+        self.has_lease = false;
+        cx.count("leases.not_found", 1);
+        match cx
+            .clients
+            .stores
+            .get(&self.home)
+            .and_then(|it| it.lease(self.lease))
+        {
+            Some(lease) => Err(format!("a live lease is not found: {lease:?}")),
+            None => Ok(()),
+        }
     }
 
     /// No copy may be missing while the lease has time left.
-    fn check_renewal(
-        &mut self,
-        cluster: &Cluster,
-        ledger: &mut Ledger,
-        search: &CopySearch,
-        map: &RangeMap,
-    ) -> Result<(), String> {
-        self.wake = cluster.now() + TIMEOUT / 2;
-        self.is_spread = search.found().len() > 1;
+    fn check_renewal(&mut self, cx: &mut Context) -> Result<(), String> {
+        let (lease, search) = (self.lease, &self.search);
+        let predates_recovery = cx.ledger.leases.predates_recovery(lease);
         if !search.has_gap() {
-            return self.promise(ledger);
+            cx.count("leases.renewed", 1);
+            cx.count("leases.renewed_after_recovery", predates_recovery.into());
+            return cx
+                .ledger
+                .leases
+                .renewed(lease, self.sent, self.incarnation(cx));
         }
-        if search.meets_hand_over(map) || cluster.map().hand_overs != map.hand_overs {
-            return Ok(());
+        self.has_lease = search.meets_hand_over(&self.map) || self.is_overtaken(cx);
+        if !self.has_lease && !predates_recovery && cx.ledger.leases.time_left(lease) > 0 {
+            return Err(format!("lease {lease} has lost a copy: {search:?}"));
         }
-        let lease = std::mem::take(&mut self.lease);
-        match ledger.promised.get(&lease) {
-            // After a merge the client only guesses its new group, so it may find no lease at all.
-            Some(until) if cluster.now() < *until && !search.found().is_empty() => {
-                Err(format!("lease {lease} has lost a copy: {search:?}"))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn promise(&self, ledger: &mut Ledger) -> Result<(), String> {
-        if ledger
-            .ended
-            .get(&self.lease)
-            .is_some_and(|at| *at < self.sent)
-        {
-            return Err(format!("lease {} is renewed after its end", self.lease));
-        }
-        ledger.promised.insert(self.lease, self.sent + SHORTEST_TTL);
         Ok(())
     }
 
-    /// Plans to end the copies that were found, the own one last.
-    fn revoke(
-        &mut self,
-        cluster: &Cluster,
-        ledger: &mut Ledger,
-        search: &CopySearch,
-        map: &RangeMap,
-    ) {
-        let (lease, found) = (std::mem::take(&mut self.lease), search.found());
-        let until = ledger.promised.remove(&lease).unwrap_or(0);
-        let is_whole = cluster.now() < until && !found.is_empty();
-        if is_whole {
-            let (copies, hand_overs) = (found.len(), map.hand_overs);
-            self.plan.push(Step::Revoked {
-                lease,
-                copies,
-                hand_overs,
-            });
+    /// Plans to release the copies that were found, the home group's last.
+    fn plan_revocation(&mut self, cx: &mut Context) {
+        if let left @ 1.. = cx.ledger.leases.time_left(self.lease) {
+            self.plan.push(Step::Revoked(cx.ledger.leases.now + left));
         }
-        let release = match search.lease() {
+        cx.ledger.leases.revoking(self.lease);
+        self.has_lease = false;
+        let release = match self.search.lease() {
             None => Command::RevokeLeases {
-                leases: vec![lease],
+                leases: vec![self.lease],
             },
             lease => shared(LeaseStep::Release, lease),
         };
-        self.plan.extend(
-            found
-                .iter()
-                .map(|group| Step::Revoke(release.clone(), *group)),
-        );
-        if search.lease().is_some() {
+        for group in self.search.found() {
+            self.plan.push(Step::Revoke(release.clone(), *group));
+        }
+        if let lease @ Some(_) = self.search.lease() {
             self.plan
-                .push(Step::Revoke(shared(LeaseStep::Revoke, search.lease()), 0));
+                .push(Step::Revoke(shared(LeaseStep::Revoke, lease), 0));
+        }
+    }
+
+    fn check_revocation(&self, cx: &mut Context) -> Result<(), String> {
+        // That migration deletes its sealed keys when it ends.
+        if self.is_overtaken(cx) {
+            return Ok(());
+        }
+        cx.count(
+            "leases.revoked_across_ranges",
+            (self.search.found().len() > 1).into(),
+        );
+        self.check_no_keys(cx, "a key outlives the revocation of its lease")
+    }
+
+    fn check_no_keys(&self, cx: &Context, violation: &str) -> Result<(), String> {
+        match cx.ledger.key_of_lease(self.lease) {
+            Some(item) if !cx.ledger.leases.predates_recovery(self.lease) => {
+                Err(format!("{violation}: {item:?}"))
+            }
+            _ => Ok(()),
         }
     }
 }
@@ -375,8 +407,4 @@ fn attach(key: &str, number: u64, lease: i64) -> Command {
         success: vec![Operation::Put(put)],
         failure: Vec::new(),
     })
-}
-
-fn write(command: Command) -> Request {
-    Request::Write(raftwerk_kv::Request::from(command).encode().into())
 }

@@ -1,14 +1,19 @@
 //! Checks the history of each key across groups.
 //!
 //! A group's own checks trust the keys that a migration adds or removes. The ledger checks that a key
-//! arrives unchanged, has one owner at a time, has increasing revisions and does not expire early, and that
+//! arrives unchanged, has one owner at a time and has increasing revisions, and that
 //! no write executes in two groups. A recovery may reset only the keys of its own range.
 
+mod leases;
+
+pub use leases::Incarnation;
+
 use crate::runner::{Context, Plugin};
+use leases::LeaseLedger;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
 use raftwerk_sim::ModelChange;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys with this prefix are put into a range by its name. No bounds contain them.
@@ -31,41 +36,54 @@ pub struct Ledger {
     keys: BTreeMap<Payload, History>,
     /// How many changes of each group were followed.
     followed: Vec<usize>,
-    /// The time until which each lease was promised to last.
-    pub promised: BTreeMap<i64, u64>,
-    /// When each lease was first seen to have ended.
-    pub ended: BTreeMap<i64, u64>,
+    pub leases: LeaseLedger,
+    /// The map at the previous tick.
+    previous_map: RangeMap,
     /// The map generation at the last ownership check.
     generation: u64,
     /// Counts the changes of the keys.
     pub version: u64,
 }
 
-/// Keeps the context's ledger up to date.
+/// Polls the clients, and keeps the context's ledger up to date.
 pub struct LedgerChecker;
 
 impl Plugin for LedgerChecker {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        cx.ledger.follow(&cx.cluster)
+        cx.poll_clients()?;
+        cx.ledger.follow(&cx.cluster)?;
+        cx.ledger.leases.follow(&cx.cluster, &cx.clients)
     }
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
-        self.tick(cx)
+        self.tick(cx)?;
+        cx.count("leases.ended", cx.ledger.leases.count_ended());
+        Ok(())
     }
 }
 
 impl Ledger {
-    /// Checks new changes. No key may have changed in two groups since the last call.
+    /// Checks new changes. A key can migrate within one tick, so the groups are merged by revision.
     pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
         self.followed.resize(cluster.groups().len(), 0);
-        for group in cluster.groups() {
-            let world = cluster.world(group);
-            while let Some(change) = world.model_change(self.followed[group as usize]) {
-                self.followed[group as usize] += 1;
-                self.add(cluster, group, change)?;
-            }
+        let views = Vec::from_iter(cluster.groups().map(|it| cluster.world(it)));
+        while let Some((group, change)) = cluster
+            .groups()
+            .filter_map(|group| {
+                Some((
+                    group,
+                    views[group as usize].model_change(self.followed[group as usize])?,
+                ))
+            })
+            .min_by_key(|(_, it)| (it.revision, it.before.is_none()))
+        {
+            self.followed[group as usize] += 1;
+            self.add(cluster, group, change)?;
         }
         let map = cluster.map();
+        if map.generation != self.previous_map.generation {
+            self.previous_map = map.clone();
+        }
         let awaits_keys = |range: &KeyRange| awaits_keys(cluster, range);
         if map.hand_over.is_none()
             && map.generation > self.generation
@@ -81,6 +99,13 @@ impl Ledger {
     pub fn items(&self) -> BTreeMap<Payload, KeyValue> {
         let items = self.keys.values().filter_map(|it| it.item.clone());
         items.map(|item| (item.key.clone(), item)).collect()
+    }
+
+    /// The keys with a prefix, including keys in transit.
+    pub fn with_prefix(&self, prefix: &[u8]) -> impl Iterator<Item = &KeyValue> {
+        let keys = self.keys.range(Payload::from(prefix)..);
+        keys.take_while(move |(key, _)| key.starts_with(prefix))
+            .filter_map(|(_, it)| it.item.as_ref())
     }
 
     /// Any key attached to this lease, including keys in transit.
@@ -108,6 +133,7 @@ impl Ledger {
         }
         self.followed.resize(cluster.groups().len(), 0);
         self.followed[group as usize] = 0;
+        self.leases.recover();
         self.version += 1;
     }
 
@@ -120,9 +146,9 @@ impl Ledger {
             ..
         } = change;
         let item = after.or(before).expect("a change has one of the two");
+        let is_routed = is_handed || self.is_routed(cluster, group, &item.key);
         let history = self.keys.entry(item.key.clone()).or_default();
         let arrives = is_handed && before.is_none();
-        let promised = self.promised.get(&item.lease).copied().unwrap_or(0);
         let wrong = if history.holder.is_some_and(|holder| holder != group) {
             "is in two groups"
         } else if history.item.as_ref() != if arrives { after } else { before } {
@@ -131,21 +157,16 @@ impl Ledger {
             "has a revision that falls"
         } else if is_handed {
             if !arrives && after.is_some() {
-                "is changed by a hand-over"
+                "is changed by a migration"
             } else if has_past(cluster, group, &change) {
-                "can be read as it was before its hand-over"
+                "can be read as it was before its migration"
             } else {
                 ""
             }
-        } else if !is_stray(&item.key) && cluster.map().group_of(&item.key) != group {
+        } else if !is_routed {
             "is hidden by the group that has it"
-        } else if after.is_some()
-// A lock waiter rewrites its key with the same value.
-&& !item.key.starts_with(super::locks::NAME) && !history.values.insert(item.value.clone())
-        {
+        } else if after.is_some() && !history.values.insert(item.value.clone()) {
             "gets one write twice"
-        } else if after.is_none() && cluster.now() < promised {
-            "ends before its lease"
         } else {
             ""
         };
@@ -159,13 +180,19 @@ impl Ledger {
         }
         (history.holder, history.revision) = (after.map(|_| group), revision);
         if !is_handed {
-            if after.is_none() && item.lease != 0 {
-                self.ended.entry(item.lease).or_insert(cluster.now());
-            }
             history.item = after.cloned();
             self.version += 1;
         }
         Ok(())
+    }
+
+    /// Whether a group could accept a write in this tick. A seal and a map switch may have followed the write.
+    fn is_routed(&self, cluster: &Cluster, group: u32, key: &Payload) -> bool {
+        let is_fenced = |store: &Store| store.check_keys(&Keys::One(key.clone())).is_err();
+        is_stray(key)
+            || cluster.map().group_of(key) == group
+            || (self.previous_map.group_of(key) == group
+                && cluster.store_at(group, u64::MAX).is_some_and(is_fenced))
     }
 
     /// Between migrations, each key must be in the group that the map routes it to.
@@ -178,7 +205,7 @@ impl Ledger {
             if !is_found {
                 let (key, holder) = (String::from_utf8_lossy(key), history.holder);
                 return Err(format!(
-                    "{key} is lost in a hand-over; its group is {holder:?}"
+                    "{key} is lost in a migration; its group is {holder:?}"
                 ));
             }
         }
@@ -190,6 +217,21 @@ impl Ledger {
 pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
     let store = cluster.store_at(range.group, u64::MAX);
     range.recoveries > 0 && store.is_none_or(|store| store.revision() == 1)
+}
+
+/// Reads a group's reference store at a revision.
+pub(super) fn items_at(cluster: &Cluster, group: u32, keys: &Keys, revision: u64) -> Vec<KeyValue> {
+    let (view, mut items) = (cluster.world(group), BTreeMap::new());
+    for change in (0..).map_while(|at| view.model_change(at).filter(|it| it.revision <= revision)) {
+        if let Some(item) = change
+            .after
+            .or(change.before)
+            .filter(|it| keys.contains(&it.key))
+        {
+            items.insert(&item.key, change.after);
+        }
+    }
+    items.into_values().flatten().cloned().collect()
 }
 
 pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {

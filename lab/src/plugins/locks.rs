@@ -1,275 +1,227 @@
-//! Clients that compete for one lock while its keys migrate between ranges.
+//! Clients that compete for one lock, whose keys may migrate between ranges.
 //!
-//! Like the server's handlers, they perform the reads and writes that a node's lock waiter asks for. When the
-//! lock moves or a node fails, they wait again elsewhere under the same lease. A holder must have the oldest
-//! key until it unlocks or its lease may have expired, and fencing tokens must increase.
+//! A client abandons calls and retries them at other nodes under the same lease, even while it holds the
+//! lock. A holder must have the oldest key from the revision of its grant until it starts to unlock or its
+//! lease ends, and fencing tokens must increase.
 
-use crate::runner::{Context, Phase, Plugin};
-use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Command, Range, Store, StoreError};
-use raftwerk_node::locks::{Waiter, revision_of};
-use raftwerk_node::node::LockStep;
-use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
-use raftwerk_sim::{CallNews, LockInput, Purpose, Stream};
+mod handler;
 
-/// Inside the first range, and never on a range boundary.
-pub const NAME: &[u8] = b"l1-lock";
-const TTL_SECONDS: u64 = 4;
-/// How long a client relies on its lease, microseconds. The margin is for clock drift.
-const VALID_FOR: u64 = TTL_SECONDS * 750_000;
-/// Above the lease IDs of the other workloads.
-const FIRST_ID: u64 = 1 << 44;
+use super::clients::{Response, write};
+use super::ledger::{Incarnation, items_at};
+use crate::runner::{Context, Plugin};
+use handler::{Handler, Job, Outcome};
+use raftwerk_kv::{Answer, Command, KeyValue};
+use raftwerk_node::locks::{KeyUpdate, Waiter, first_of};
+use raftwerk_sim::{Purpose, Stream};
 
 pub struct Locks {
+    /// Empty until the cluster has a place for the lock.
+    name: Vec<u8>,
     clients: [Client; 3],
-    last_id: u64,
-    /// The create revision of the last holder's key.
-    last_token: u64,
+    /// Includes the handlers whose clients have left.
+    handlers: Vec<Handler>,
+    /// The last holder's fencing token and lease.
+    last_grant: (u64, i64),
     rng: Stream,
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 struct Client {
     state: State,
     lease: i64,
-    valid_until: u64,
     /// The group that granted the lease.
     home: u32,
-    deadline: u64,
+    /// When the client abandons its call, if any, and starts the next one.
+    wake: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 enum State {
     #[default]
-    Idle,
-    Granting(u64),
-    Ready,
-    Waiting(Wait),
+    NoLease,
+    Granting {
+        call: u64,
+        sent: u64,
+    },
+    Locking,
     Holding,
-}
-
-struct Wait {
-    number: u64,
-    group: u32,
-    replica: u64,
-    /// The call in progress, with its range if it is a read.
-    call: Option<(u64, Option<Range>)>,
+    Unlocking,
 }
 
 impl Plugin for Locks {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let mut news = Vec::new();
-        for group in cx.cluster.groups() {
-            news.extend(cx.cluster.in_world(group, |it| it.take_call_news()));
+        if self.name.is_empty() {
+            let prefixes = cx.key_prefixes();
+            let Some(prefix) = prefixes.get(prefixes.len() * 2 / 3) else {
+                return Ok(());
+            };
+            self.name = format!("{prefix}-lock").into_bytes();
         }
-        for at in 0..self.clients.len() {
-            let mut client = std::mem::take(&mut self.clients[at]);
-            // A recovery may lose any key or lease.
-            if !cx.recovered.is_empty() {
-                (client.valid_until, self.last_token) = (0, 0);
+        // A recovery may lose the holder's key, or restore an older one.
+        if !cx.recovered.is_empty() {
+            (self.clients, self.last_grant) = Default::default();
+            (0..self.clients.len()).for_each(|at| self.disconnect(cx, at));
+        }
+        for mut handler in std::mem::take(&mut self.handlers) {
+            if let Some((at, outcome)) = handler.tick(cx, &mut self.rng) {
+                self.on_outcome(cx, at, outcome)?;
             }
-            client.state = self.advance(cx, &mut client, &news)?;
-            self.clients[at] = client;
+            self.handlers.extend((!handler.is_done).then_some(handler));
         }
-        Ok(())
+        (0..self.clients.len()).try_for_each(|at| self.advance(cx, at))
     }
 
     fn is_idle(&self, _: &Context) -> bool {
-        self.clients
-            .iter()
-            .all(|it| matches!(it.state, State::Idle))
+        self.handlers.is_empty()
     }
 }
 
 impl Locks {
     pub fn new(seed: u64) -> Locks {
         Locks {
+            name: Vec::new(),
             clients: Default::default(),
-            last_id: FIRST_ID,
-            last_token: 0,
-            rng: Stream::new(seed, Purpose::Course, 52),
+            handlers: Vec::new(),
+            last_grant: (0, 0),
+            rng: Stream::new(seed, Purpose::Ranges, 210),
         }
     }
 
-    fn advance(
-        &mut self,
-        cx: &mut Context,
-        client: &mut Client,
-        news: &[CallNews],
-    ) -> Result<State, String> {
-        let (now, group) = (cx.cluster.now(), cx.cluster.map().group_of(NAME));
-        let (is_due, is_valid) = (now >= client.deadline, now < client.valid_until);
-        Ok(match std::mem::take(&mut client.state) {
-            State::Idle if cx.phase == Phase::Faults && is_due => {
-                self.last_id += 1;
-                let (lease, seconds) = (self.last_id.cast_signed(), TTL_SECONDS);
-                (client.lease, client.home) = (lease, group);
-                (client.valid_until, client.deadline) = (now + VALID_FOR, now + 500_000);
-                write(cx, group, Command::GrantLease { lease, seconds })
-                    .map_or(State::Idle, State::Granting)
-            }
-            State::Granting(call) if !is_due => match cx.reply(call) {
-                Some((reply, _)) if matches!(answer(&reply), Some(Answer::LeaseGranted { .. })) => {
-                    State::Ready
+    fn advance(&mut self, cx: &mut Context, at: usize) -> Result<(), String> {
+        let Client {
+            state,
+            lease,
+            home,
+            wake,
+        } = self.clients[at];
+        if let State::Granting { call, sent } = state {
+            self.clients[at].state = match cx.clients.response(call) {
+                Some(Response::Written(write, _))
+                    if matches!(write.answer, Answer::LeaseGranted { .. }) =>
+                {
+                    cx.ledger.leases.renewed(
+                        lease,
+                        sent,
+                        Incarnation::of(&cx.cluster, home, None),
+                    )?;
+                    State::Locking
                 }
-                _ => State::Granting(call),
-            },
-            State::Ready if is_valid => {
-                client.deadline = now + self.rng.within(300_000, VALID_FOR);
-                self.begin(cx, client, group)
-                    .map_or(State::Ready, State::Waiting)
+                Some(_) => State::NoLease,
+                None => state,
+            };
+            return Ok(());
+        }
+        let has_lease = state != State::NoLease && !cx.ledger.leases.has_ended(lease);
+        if has_lease && state == State::Holding {
+            check_first(cx.ledger.with_prefix(&self.name), lease)?;
+            let is_moving = cx.ledger.travelling().any(|it| it.lease == lease);
+            cx.count("locks.held_during_migration", is_moving.into());
+        }
+        if cx.cluster.now() >= wake {
+            self.disconnect(cx, at);
+            let group = cx.cluster.map().group_of(&self.name);
+            match cx.is_under_load() {
+                true if has_lease => self.call(cx, at, group),
+                true => self.clients[at] = self.grant(cx, group).unwrap_or_default(),
+                false => {}
             }
-            State::Waiting(wait) if is_due || !is_valid || wait.group != group => {
-                wait.leave(cx, State::Ready)
-            }
-            State::Waiting(wait) => self.follow(cx, client, wait, news)?,
-            State::Holding if is_valid => {
-                client.check_holder(cx)?;
-                let is_moving = cx.ledger.travelling().any(|it| it.lease == client.lease);
-                cx.count("locks.held_during_migration", is_moving.into());
-                if !is_due {
-                    return Ok(State::Holding);
-                }
-                // If this is lost, the lease expires.
-                write(cx, group, Command::delete(&**client.waiter().key()));
-                State::Idle
-            }
-            _ => State::Idle,
+        }
+        Ok(())
+    }
+
+    fn grant(&mut self, cx: &mut Context, home: u32) -> Option<Client> {
+        let (lease, seconds) = (
+            cx.clients.next_id().cast_signed(),
+            [1, 3, 6][self.rng.below(3) as usize],
+        );
+        let call = cx.send(
+            cx.leader(home)?,
+            write(Command::GrantLease { lease, seconds }),
+        )?;
+        cx.ledger.leases.register(lease, seconds);
+        let sent = cx.ledger.leases.now;
+        Some(Client {
+            state: State::Granting { call, sent },
+            lease,
+            home,
+            wake: 0,
         })
     }
 
-    /// Starts a waiter at any running replica.
-    fn begin(&mut self, cx: &mut Context, client: &Client, group: u32) -> Option<Wait> {
-        let view = cx.cluster.world(group);
-        let running =
-            Vec::from_iter((1..=view.setup().nodes).filter(|id| view.raft(*id).is_some()));
-        let replica = *running.get(self.rng.below(running.len().max(1) as u64) as usize)?;
-        self.last_id += 1;
-        let wait = Wait {
-            number: self.last_id,
-            group,
-            replica,
-            call: None,
+    fn call(&mut self, cx: &mut Context, at: usize, group: u32) {
+        let (client, rng) = (&mut self.clients[at], &mut self.rng);
+        let Some(target) = cx.any_replica(group, rng) else {
+            return;
         };
-        wait.tell(cx, LockInput::Begin(client.waiter()));
-        Some(wait)
+        let (now, waiter) = (
+            cx.cluster.now(),
+            Waiter::new(&self.name, client.lease, b"", false),
+        );
+        if client.state != State::Locking && rng.below(3) > 0 {
+            (client.state, client.wake) = (State::Unlocking, now + rng.within(50_000, 300_000));
+            let job = Job::Unlock(KeyUpdate::unlock(waiter.key()));
+            return self.handlers.push(Handler::new(cx, rng, at, target, job));
+        }
+        if client.state == State::Unlocking {
+            client.state = State::Locking;
+        }
+        let mut handler = Handler::new(cx, rng, at, target, Job::Lock(Some(waiter)));
+        if rng.below(3) == 0 {
+            // The client's retry overtakes this call.
+            handler.starts_at += rng.below(600_000);
+        } else {
+            // From one round trip to several elections.
+            client.wake = now + (rng.within(100_000, 200_000) << rng.below(5));
+        }
+        self.handlers.push(handler);
     }
 
-    /// Performs the waiter's next step, or reports the result of its last one.
-    fn follow(
-        &mut self,
-        cx: &mut Context,
-        client: &mut Client,
-        mut wait: Wait,
-        news: &[CallNews],
-    ) -> Result<State, String> {
-        if let Some((reply, store)) = wait.call.as_ref().and_then(|(id, _)| cx.reply(*id)) {
-            return Ok(wait.complete(cx, &reply, &store));
+    fn disconnect(&mut self, cx: &Context, at: usize) {
+        for handler in self.handlers.iter_mut().filter(|it| it.client == Some(at)) {
+            handler.disconnect(cx.cluster.now(), &mut self.rng);
         }
-        let step = news.iter().rev().find_map(|it| match it {
-            CallNews::Lock(number, step) if *number == wait.number => Some(step.clone()),
-            _ => None,
-        });
-        match step {
-            Some(LockStep::Read(range)) => {
-                let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
-                wait.call = cx
-                    .call(wait.group, wait.replica, Request::Read { path, subject })
-                    .map(|id| (id, Some(range)));
-            }
-            Some(LockStep::Write(command)) => {
-                wait.call = write(cx, wait.group, command).map(|id| (id, None))
-            }
-            Some(LockStep::Granted { created, .. }) => {
-                let last = std::mem::replace(&mut self.last_token, created);
-                if created <= last {
-                    return Err(format!("a fencing token falls from {last} to {created}"));
+    }
+
+    fn on_outcome(&mut self, cx: &mut Context, at: usize, outcome: Outcome) -> Result<(), String> {
+        let client = &mut self.clients[at];
+        client.wake = cx.cluster.now();
+        match outcome {
+            Outcome::Granted {
+                group,
+                revision,
+                token,
+            } => {
+                let queue = items_at(&cx.cluster, group, &first_of(&self.name).keys, revision);
+                check_first(queue.iter(), client.lease)?;
+                let (last, grant) = (self.last_grant.0, (token, client.lease));
+                // The response to an expired holder may arrive after its successor's.
+                if grant != self.last_grant && !cx.ledger.leases.has_ended(client.lease) {
+                    if token <= last {
+                        return Err(format!("a fencing token falls from {last} to {token}"));
+                    }
+                    self.last_grant = grant;
                 }
                 cx.count("locks.granted", 1);
                 cx.count(
                     "locks.granted_after_migration",
-                    (wait.group != client.home).into(),
+                    (group != client.home).into(),
                 );
-                client.deadline = cx.cluster.now() + self.rng.below(800_000);
-                return Ok(wait.leave(cx, State::Holding));
+                client.state = State::Holding;
+                client.wake += self.rng.below(400_000);
             }
-            Some(LockStep::Expired) => return Ok(wait.leave(cx, State::Idle)),
-            Some(LockStep::Sleeps { .. }) | None => {}
+            Outcome::Unlocked => client.state = State::Locking,
+            Outcome::NoLease if client.state != State::Holding => client.state = State::NoLease,
+            Outcome::NoLease | Outcome::Failed => {}
         }
-        Ok(State::Waiting(wait))
+        Ok(())
     }
 }
 
-impl Client {
-    fn waiter(&self) -> Waiter {
-        Waiter::new(NAME, self.lease, b"", false)
-    }
-
-    fn check_holder(&self, cx: &Context) -> Result<(), String> {
-        let queue = cx
-            .ledger
-            .items()
-            .into_values()
-            .filter(|it| it.key.starts_with(NAME));
-        match queue.min_by_key(|it| it.create_revision) {
-            Some(first) if first.lease == self.lease => Ok(()),
-            first => Err(format!(
-                "a lock holder is not first in the queue: lease {} is behind {first:?}",
-                self.lease
-            )),
-        }
-    }
-}
-
-impl Wait {
-    fn tell(&self, cx: &mut Context, input: LockInput) {
-        cx.cluster.in_world(0, |world| {
-            world.in_replica(self.group, self.replica, |it| {
-                it.tell_lock(self.replica, self.number, input)
-            })
-        });
-    }
-
-    fn leave(self, cx: &mut Context, next: State) -> State {
-        if let Some((_, None)) = self.call {
-            self.tell(cx, LockInput::Wrote(None));
-        }
-        self.tell(cx, LockInput::Leave);
-        next
-    }
-
-    fn complete(mut self, cx: &mut Context, reply: &Reply, store: &Store) -> State {
-        let input = match (self.call.take().and_then(|(_, range)| range), answer(reply)) {
-            (Some(range), _) => {
-                let is_served =
-                    matches!(reply, Reply::Read(Ok(_))) && store.check_keys(&range.keys).is_ok();
-                match store.read(&range) {
-                    Ok(page) if is_served => LockInput::Read(store.revision(), page.items),
-                    _ => return self.leave(cx, State::Ready),
-                }
-            }
-            (None, Some(Answer::Refused(StoreError::NoSuchLease))) => {
-                return self.leave(cx, State::Idle);
-            }
-            (None, answer) => LockInput::Wrote(answer.and_then(revision_of)),
-        };
-        self.tell(cx, input);
-        State::Waiting(self)
-    }
-}
-
-fn write(cx: &mut Context, group: u32, command: Command) -> Option<u64> {
-    let leader = cx.cluster.world(group).newest_leader()?;
-    cx.call(
-        group,
-        leader,
-        Request::Write(raftwerk_kv::Request::from(command).encode().into()),
-    )
-}
-
-fn answer(reply: &Reply) -> Option<&Answer> {
-    match reply {
-        Reply::Write(WriteOutcome::Applied(write)) => Some(&write.answer),
-        _ => None,
+fn check_first<'a>(queue: impl Iterator<Item = &'a KeyValue>, lease: i64) -> Result<(), String> {
+    match queue.min_by_key(|it| it.create_revision) {
+        Some(first) if first.lease == lease => Ok(()),
+        first => Err(format!(
+            "a lock holder is not first in the queue: lease {lease} is behind {first:?}"
+        )),
     }
 }

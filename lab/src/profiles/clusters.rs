@@ -44,6 +44,9 @@ pub const IDLE_RANGE: &[OpeningStep] = &[
     |it| it.is_at_rest().then(|| vec![Event::add("p", "j", "n")]),
 ];
 
+/// Leaves most of the log to the workloads.
+pub const LIGHT_LOAD: &[OpeningStep] = &[|_| Some(vec![Event::Load(200_000)])];
+
 /// Mostly large enough that `main` keeps its quorum when a range loses its own.
 const RECOVERABLE_SIZES: &[u64] = &[1, 2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 6, 6, 7, 7];
 
@@ -57,6 +60,25 @@ pub fn migrations(seed: u64) -> Setup {
 
 pub fn mixed(seed: u64) -> Setup {
     with_migrations(random(seed, RECOVERABLE_SIZES, 100))
+}
+
+/// Takes the network, disks, hosts and limits from the `classic` profile, which varies them more widely.
+pub fn service(seed: u64) -> Setup {
+    let classic = Setup::storm(seed);
+    let mut setup = Setup::playground(classic.nodes.min(5), seed);
+    (setup.clients, setup.as_server) = (CLIENTS, true);
+    (setup.network, setup.disk) = (classic.network, classic.disk);
+    (setup.limits, setup.snapshots) = (classic.limits, classic.snapshots);
+    setup.timing.drift_ppm = DRIFT_PPM.into();
+    setup.switches.lease_reads = classic.switches.lease_reads;
+    // Without CheckQuorum, a deposed leader keeps accepting requests. Nodes then cannot change members.
+    setup.switches.check_quorum = classic.switches.check_quorum;
+    // These settings outlast the fault phase, so they must allow a stable leader.
+    setup.network.strangers_per_million = 0;
+    setup.host = classic.host;
+    setup.host.busy_max = classic.host.busy_max.min(5_000);
+    setup.zones = Some(0);
+    with_migrations(setup)
 }
 
 pub fn real_log(seed: u64) -> Setup {

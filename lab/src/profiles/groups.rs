@@ -8,8 +8,7 @@ mod commit_notice;
 mod hard;
 mod late;
 
-use super::{DEFAULT_STEPS, Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
-use crate::service;
+use super::{Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Workload};
 
 const CHECKERS: &[PluginEntry] = &[LINEARIZABILITY, TRACE];
@@ -156,11 +155,14 @@ pub static GROUP_PROFILES: &[Profile] = &[
         plugins: CHECKERS,
     },
     Profile {
-        name: "service",
-        about: "Random faults with server options. Clients use leases, locks, lists, watches, \
-                transactions, compaction and permissions.",
-        setup: service::setup,
-        driver: Driver::Scenario(|world| service::play(world, DEFAULT_STEPS)),
+        name: "server-options",
+        about: "Random faults, with transactions and the server's replica options.",
+        setup: |seed| {
+            let mut setup = Setup::storm(seed);
+            (setup.as_server, setup.workload.transactions) = (true, true);
+            setup
+        },
+        driver: Driver::Events,
         plugins: CHECKERS,
     },
 ];

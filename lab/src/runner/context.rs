@@ -1,8 +1,6 @@
 //! The state that plug-ins share, including the coverage counters.
 
-use crate::plugins::{backups::Backup, ledger::Ledger};
-use raftwerk_kv::Store;
-use raftwerk_node::{Reply, Request};
+use crate::plugins::{backups::Backup, clients::Clients, ledger::Ledger};
 use raftwerk_sim::World;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
@@ -61,8 +59,8 @@ pub struct Context {
     pub(crate) backups: Vec<Backup>,
     /// The groups that a recovery replaced in this tick.
     pub(crate) recovered: Vec<u32>,
-    /// The replies of this tick by call ID, collected by the `watches` plug-in.
-    pub(crate) replies: BTreeMap<u64, (Reply, Store)>,
+    /// The workloads' calls, polled by the `ledger` plug-in.
+    pub(crate) clients: Clients,
     /// The rate of the last [`Event::Load`].
     pub(crate) load: u32,
     /// Why a checker could not decide.
@@ -70,7 +68,6 @@ pub struct Context {
     pub(super) plugins: Vec<&'static str>,
     pub(super) counters: Counters,
     partition: Vec<u64>,
-    last_call: u64,
 }
 
 impl Context {
@@ -82,13 +79,12 @@ impl Context {
             ledger: Ledger::default(),
             backups: Vec::new(),
             recovered: Vec::new(),
-            replies: BTreeMap::new(),
+            clients: Clients::default(),
             load: 0,
             inconclusive: None,
             plugins: Vec::new(),
             counters: Counters::default(),
             partition: Vec::new(),
-            last_call: 0,
         }
     }
 
@@ -140,24 +136,8 @@ impl Context {
         }
     }
 
-    /// Sends a request to a replica. Returns the call ID, or `None` if the replica is not running.
-    pub fn call(&mut self, group: u32, replica: u64, request: Request) -> Option<u64> {
-        self.last_call += 1;
-        let id = self.last_call;
-        let is_sent = self
-            .cluster
-            .in_world(group, |it| it.call(replica, id, request));
-        is_sent.then_some(id)
-    }
-
-    /// Takes the reply to a call and the store that served it, if the reply arrived in this tick.
-    pub fn reply(&mut self, call: u64) -> Option<(Reply, Store)> {
-        self.replies.remove(&call)
-    }
-
-    pub(super) fn tick(&mut self) -> Result<(), String> {
+    pub(crate) fn tick(&mut self) -> Result<(), String> {
         self.recovered.clear();
-        self.replies.clear();
         self.cluster.tick();
         match self.cluster.take_refusal() {
             Some(why) if why.contains("stays a member") => {

@@ -35,8 +35,6 @@ pub(crate) enum Check {
     Linearizable,
     History,
     Refinement,
-    Watches,
-    Leases,
     Files,
     Turns,
     Tickets,
@@ -55,18 +53,13 @@ impl Check {
     pub fn is_everywhere(self) -> bool {
         !matches!(
             self,
-            Check::History
-                | Check::Refinement
-                | Check::Watches
-                | Check::Leases
-                | Check::Files
-                | Check::Turns
+            Check::History | Check::Refinement | Check::Files | Check::Turns
         )
     }
 }
 
 /// Every check with its name and its statement.
-pub(super) const ALL: [(Check, &str, &str); 39] = [
+pub(super) const ALL: [(Check, &str, &str); 37] = [
     (Check::Node, "Node invariants", "check.node"),
     (Check::NoHoles, "No holes", "check.no_holes"),
     (Check::DrainOrder, "Drain order", "check.drain_order"),
@@ -155,8 +148,6 @@ pub(super) const ALL: [(Check, &str, &str); 39] = [
         "Refinement of Figure 2",
         "check.refinement",
     ),
-    (Check::Watches, "Complete watches", "check.watches"),
-    (Check::Leases, "Leases keep their time", "check.leases"),
     (Check::Files, "Synced data survives", "check.files"),
     (Check::Turns, "Short turns", "check.turns"),
     (Check::Tickets, "Every ticket ends once", "check.tickets"),

@@ -1,4 +1,4 @@
-//! Those who ask the leader of `main` for something: operators, and machines that want to join.
+//! Sends operator requests and join requests to the leader of `main`.
 
 use super::Cluster;
 use crate::Intervention;
@@ -103,7 +103,7 @@ impl Cluster {
 
     /// A deposed leader is asked too, as long as no other one was elected.
     pub(super) fn ask_leaders(&mut self) {
-        // A frozen node gives no answer, so the operator asks another one.
+        // A frozen node does not respond, so the operator asks another one.
         let mut is_waiting = false;
         for at in 0..self.machines.len() {
             let (is_up, machine) = (self.is_up(at as u64 + 1), &mut self.machines[at]);
@@ -139,7 +139,7 @@ impl Cluster {
         }
     }
 
-    /// A request is repeated until it is in force or not possible.
+    /// A request is retried until it succeeds or is rejected as impossible.
     pub(super) fn answer_operator(
         &mut self,
         at: usize,
@@ -161,7 +161,7 @@ impl Cluster {
         self.requests.remove(0);
     }
 
-    /// Whether placement stands still, because it needs more ids for a range than a world has.
+    /// Whether placement is blocked because a range has run out of replica IDs.
     #[must_use]
     pub fn is_out_of_ids(&self) -> bool {
         self.view().place().is_some_and(|decision| {

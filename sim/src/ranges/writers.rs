@@ -1,14 +1,14 @@
 //! Clients of the whole store. Each write is routed by the map of one node, however old that is.
 //!
 //! A write is repeated in its session for as long as its outcome is open. It goes to another group only
-//! when its own has refused it.
+//! after a rejection.
 
 use super::Cluster;
 use crate::{Ending, Op};
 use raftwerk_kv::{Answer, Keys};
 use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
-/// Writes at once. Each has the client of its number in every group.
+/// The number of concurrent writes. Each writer uses the same client ID in every group.
 pub(super) const WRITERS: usize = 3;
 
 /// The newest acknowledged write to a key.
@@ -16,7 +16,7 @@ pub(super) const WRITERS: usize = 3;
 pub struct Receipt {
     /// The key.
     pub key: String,
-    /// The group that must have it: the one that was asked, or the one to which that has handed the key.
+    /// The group that must have the key, after any migrations.
     pub group: u32,
     /// The revision of the write.
     pub revision: u64,
@@ -33,13 +33,13 @@ pub struct Route {
     pub leader: u64,
 }
 
-/// A write that has not ended.
+/// A pending write.
 #[derive(Clone)]
 pub(super) struct Write {
     /// The group that was asked.
     group: u32,
     value: String,
-    /// What it will leave, but for the revision.
+    /// The revision is set when the write is acknowledged.
     receipt: Receipt,
 }
 
@@ -60,7 +60,7 @@ impl Writers {
         }
     }
 
-    /// A hand-over has made this map.
+    /// Moves the receipts of the keys that a migration has switched.
     pub fn follow(&mut self, source: u32, target: u32, map: &RangeMap) {
         let open = self.waiting.iter_mut().flatten();
         for Receipt { key, group, .. } in open.map(|it| &mut it.receipt).chain(&mut self.receipts) {
@@ -102,7 +102,7 @@ impl Cluster {
         }
     }
 
-    /// Takes the answers that have come, and perhaps begins a write.
+    /// Collects responses, and may start a write.
     pub(super) fn write(&mut self) {
         for at in 0..WRITERS {
             self.end_write(at);
@@ -137,8 +137,9 @@ impl Cluster {
     /// Without a `value`, it is a new write.
     fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
         let at = self.writers.waiting.iter().position(Option::is_none)?;
-        // A storm of hand-overs knows each write by its value.
-        let number = self.world.now / 1_000 + u64::from(self.storms_hand_overs()) * at as u64;
+        // The lab's ledger identifies a write by its value. The playground keeps its released values.
+        let is_unique = self.world.setup.clients > super::OWN_CLIENTS;
+        let number = self.world.now / 1_000 + u64::from(is_unique) * at as u64;
         let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
         let (group, revision) = (route.group, 0);
@@ -188,7 +189,7 @@ impl Cluster {
         }
         self.totals.misrouted += 1;
         if group == 0 {
-            // The node that has refused it knows the range. `main` refuses before it looks at sessions, so an
+            // The node that rejected it knows the range. `main` rejects before it looks at sessions, so an
             // earlier attempt may have been executed, and this is a new write.
             return self.begin_write(world.last_operation(client)?.node, receipt.key);
         }

@@ -16,29 +16,29 @@ use raftwerk_node::{AdminRequest, Request};
 
 use raftwerk_wire::view::NodeCondition;
 
-/// What a node has to say about its calls.
+/// A node's output for a workload's call.
 #[derive(Clone, Debug)]
 pub enum CallNews {
-    /// The call with this number has ended without an answer.
+    /// The call with this number has failed.
     Ended(u64, End<Box<Failure>>),
-    /// The call for a lock that has this number takes a step.
+    /// The lock waiter with this number requests a step.
     Lock(u64, LockStep),
 }
 
-/// What a laboratory tells a node about a call for a lock.
+/// A workload's input to a lock waiter.
 #[derive(Clone, Debug)]
 pub enum LockInput {
-    /// It begins.
+    /// Starts the waiter.
     Begin(Waiter),
-    /// It has read these keys, in a store at this revision.
+    /// The revision and the keys that its read returned.
     Read(u64, Vec<KeyValue>),
-    /// Its write has ended.
+    /// The revision of its write, if that succeeded.
     Wrote(Option<u64>),
-    /// It has ended.
+    /// Ends the call.
     Leave,
 }
 
-/// The laboratories of several groups may use one number at the same node, so there the group precedes it.
+/// The higher bits of a waiter's number route its steps to its group.
 const LOCK_NUMBER_BITS: u32 = 48;
 
 /// The group and the news for an `Output::Lock`.
@@ -93,7 +93,7 @@ impl World {
         true
     }
 
-    /// Passes an input for a call for a lock to a node, if that runs.
+    /// Passes an input to a lock waiter, if its node is running.
     pub fn tell_lock(&mut self, node: u64, number: u64, input: LockInput) {
         let (machine, group) = (self.nodes[node as usize - 1].machine, self.number);
         let number = (self.index as u64) << LOCK_NUMBER_BITS | number;
@@ -148,7 +148,7 @@ impl World {
             }
             self.pass_on(at);
             // A server drains once per batch, which a journal cannot express.
-            while self.setup.as_server && self.setup.zones.is_none() && self.pass_on(at) {}
+            while self.setup.as_server && self.pass_on(at) {}
             self.drain(at, 0);
             self.settle();
         }

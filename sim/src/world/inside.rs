@@ -131,16 +131,6 @@ impl World {
         self.checks.fail(Check::History, detail);
     }
 
-    /// Reports an incorrect watch response.
-    pub fn report_watch(&mut self, detail: String) {
-        self.checks.fail(Check::Watches, detail);
-    }
-
-    /// Reports a violated lease or lock guarantee.
-    pub fn report_lease(&mut self, detail: String) {
-        self.checks.fail(Check::Leases, detail);
-    }
-
     /// Reports a trace event that the Raft paper does not allow.
     pub fn report_refinement(&mut self, detail: String) {
         self.checks.fail(Check::Refinement, detail);

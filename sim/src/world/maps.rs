@@ -37,9 +37,11 @@ impl Maps {
         let Some((index, json)) = main.checks.settings().get(self.all.len() - 1) else {
             return Ok(false);
         };
-        let (map, next) = (self.at(*index), Settings::read(0, json).ranges);
-        // Reserving a node ID leaves the map unchanged.
-        if !next.follows(map) && (next != *map || Settings::read(0, json).last_id == 0) {
+        let settings = Settings::read(0, json);
+        // Reserving a node ID or changing permissions leaves the map unchanged.
+        let has_other_writers = settings.last_id > 0 || !settings.access.users.is_empty();
+        let (map, next) = (self.at(*index), settings.ranges);
+        if !next.follows(map) && (next != *map || !has_other_writers) {
             let (next, before) = (next.generation, map.generation);
             return Err(format!(
                 "map {next} at index {index} does not follow map {before}"

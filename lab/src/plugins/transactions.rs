@@ -1,46 +1,55 @@
-//! The world's own clients use the whole store: transactions of several keys, leases, compaction.
+//! Clients with sessions that send multi-key transactions and compactions to `main`, and reuse lease IDs.
 //!
-//! They have sessions, and use the same ids of leases again and again. The plain state machine of the
-//! world decides every answer.
+//! The reference store checks every response.
 
-use crate::linear::UNRECORDED;
+use super::TRANSACTION_CLIENTS;
+use crate::runner::{Context, Plugin};
 use raftwerk_kv::{
     Command, Compare, Keys, MAX_SHORT_KEY_BYTES, Operation, Payload, Put, Range, Relation, Target,
     Transaction,
 };
-use raftwerk_sim::{Purpose, Stream, Watch, World};
+use raftwerk_sim::{Purpose, Stream};
 
+/// No range contains these keys.
+pub const PREFIX: &str = "shared/";
 /// Few keys and leases collide often.
 const KEYS: u64 = 5;
 const LEASES: u64 = 3;
 
-/// From this revision on, some transactions compare a long key. That takes request format 6, after
-/// which the leaders compact the history, too. Only one seed in five does so, because faults of
-/// locks then take far more seeds to show.
+/// In some seeds, transactions compare a long key from this revision on. That needs request format 6,
+/// which also enables automatic compaction.
 const LONG_KEY_FROM: u64 = 40;
 
-/// Gives commands to clients that pause.
-#[derive(Clone, Debug)]
-pub(super) struct Commands(Stream);
+pub struct Transactions(Stream);
 
-impl Watch for Commands {
-    fn look(&mut self, world: &mut World) {
-        let client = self.0.within(1, world.setup().clients);
-        if world.is_idle(client) && self.0.below(8) == 0 {
-            let node = self.0.within(1, world.setup().nodes);
-            let revision = world.store(node).map_or(1, |store| store.revision());
-            let command = self.command(world.setup().seed, revision);
-            world.submit(client, node, UNRECORDED, command);
+impl Plugin for Transactions {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        for client in TRANSACTION_CLIENTS {
+            if cx.is_under_load()
+                && cx.cluster.world(0).is_idle(client)
+                && self.0.below(2) == 0
+                && let Some((_, node)) = cx.any_replica(0, &mut self.0)
+            {
+                let revision = cx
+                    .cluster
+                    .world(0)
+                    .store(node)
+                    .map_or(1, |it| it.revision());
+                let command = self.command(cx.seed, revision, cx.clients.next_id());
+                cx.cluster
+                    .in_world(0, |it| it.submit(client, node, "#transaction", command));
+            }
         }
+        Ok(())
     }
 }
 
-impl Commands {
-    pub fn new(seed: u64) -> Commands {
-        Commands(Stream::new(seed, Purpose::Course, 20))
+impl Transactions {
+    pub fn new(seed: u64) -> Transactions {
+        Transactions(Stream::new(seed, Purpose::Ranges, 216))
     }
 
-    fn command(&mut self, seed: u64, revision: u64) -> Command {
+    fn command(&mut self, seed: u64, revision: u64, value: u64) -> Command {
         match self.0.below(12) {
             0 | 6 => Command::Compact {
                 revision: self.0.within(revision.saturating_sub(4), revision + 4),
@@ -58,8 +67,8 @@ impl Commands {
                     relation: Relation::Equal,
                     target: Target::Version(0),
                 }],
-                success: self.branch(),
-                failure: self.branch(),
+                success: self.branch(value),
+                failure: self.branch(value),
             }),
         }
     }
@@ -72,12 +81,12 @@ impl Commands {
     }
 
     /// Deletes the first keys, and puts or reads the others, in any order. No key changes twice.
-    fn branch(&mut self) -> Vec<Operation> {
+    fn branch(&mut self, value: u64) -> Vec<Operation> {
         let first = self.0.below(KEYS);
         let (keys, previous) = (Keys::Between(key(0), key(first)), true);
         let mut operations = vec![Operation::Delete { keys, previous }];
         for key in (first..KEYS).map(key) {
-            let put = Put::new(&key, self.0.below(1_000).to_string());
+            let put = Put::new(&key, value.to_string());
             let lease = Some(self.lease());
             let operation = match self.0.below(3) {
                 0 => Operation::Range(Range::of(Keys::One(key))),
@@ -96,5 +105,5 @@ impl Commands {
 }
 
 fn key(number: u64) -> Payload {
-    format!("{UNRECORDED}{number}").as_bytes().into()
+    format!("{PREFIX}{number}").as_bytes().into()
 }

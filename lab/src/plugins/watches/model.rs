@@ -1,36 +1,34 @@
-//! What watches and lists must return, according to the plain state machine of the world.
+//! The events that a watch must return, according to the reference store.
 //!
 //! An update must equal the next events of the model that the client asked for. That one comparison
 //! covers etcd's guarantees: ordered, unique, no gap, whole revisions, resumable, the right previous
-//! version and create revision, filters respected. A report of progress moves the client on, so no
+//! version and create revision, filters respected. A progress notification advances the client, so no
 //! event may be missing before it or arrive after it. Only how far a node has compacted is taken
 //! from its store.
 
-use raftwerk_kv::{Change, Event, KeyValue, Keys, Payload, Store, Update, Watch};
+use raftwerk_kv::{Change, Event, Payload, Store, Update, Watch};
 use raftwerk_sim::{ModelChange, World};
-use std::collections::BTreeMap;
 
 /// Every change of the run, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     events: Vec<Event>,
-    /// The keys that have left or arrived in hand-overs, each behind its revision.
-    handed: Vec<(u64, Payload)>,
+    /// The keys that migrations have added or removed, with their revisions.
+    migrated: Vec<(u64, Payload)>,
 }
 
 impl Model {
     /// Adds the new changes.
     pub fn follow(&mut self, world: &World) {
-        while let Some(next) = world.model_change(self.events.len() + self.handed.len()) {
+        while let Some(next) = world.model_change(self.events.len() + self.migrated.len()) {
             self.add(next);
         }
     }
 
-    /// Adds one.
-    pub fn add(&mut self, next: ModelChange) {
+    fn add(&mut self, next: ModelChange) {
         let revision = next.revision;
         if let Some(item) = next.after.or(next.before).filter(|_| next.is_handed) {
-            self.handed.push((revision, item.key.clone()));
+            self.migrated.push((revision, item.key.clone()));
             return;
         }
         let change = match next.after {
@@ -43,26 +41,12 @@ impl Model {
         let previous = next.before.cloned();
         self.events.push(Event { change, previous });
     }
-
-    /// Some keys as they were at a revision, in ascending order.
-    pub fn list(&self, keys: &Keys, revision: u64) -> Vec<KeyValue> {
-        let changes = self.events.iter().map(|event| &event.change);
-        let until = changes.take_while(|change| change.revision() <= revision);
-        let mut items = BTreeMap::new();
-        for change in until.filter(|change| keys.contains(change.key())) {
-            match change {
-                Change::Put(item) => items.insert(&item.key, item),
-                Change::Deleted { key, .. } => items.remove(key),
-            };
-        }
-        items.into_values().cloned().collect()
-    }
 }
 
-/// How far a client has come.
+/// A client's position in the event stream.
 #[derive(Clone, Debug)]
 pub(super) struct Position {
-    /// What it would ask for to resume. This watch never reads.
+    /// The request that would resume the watch. This watch never reads.
     pub request: Watch,
     /// The events of the next revision that came in fragments.
     received: usize,
@@ -90,16 +74,16 @@ impl Position {
             .skip(self.received)
     }
 
-    /// No event shows that a key is handed over, so its watches must not get past that revision. One
+    /// No event shows that a key has migrated, so its watches must not get past that revision. One
     /// may begin with it, as with the revision of any compaction.
     fn may_reach(&self, model: &Model, until: u64) -> Result<(), String> {
         let first = self.request.progress() + 1;
         let mut passed = model
-            .handed
+            .migrated
             .iter()
             .filter(|(at, _)| first < *at && *at <= until);
         match passed.find(|(_, key)| self.request.keys.contains(key)) {
-            Some((at, _)) => Err(format!("misses the hand-over at revision {at}")),
+            Some((at, _)) => Err(format!("misses the migration at revision {at}")),
             None => Ok(()),
         }
     }
@@ -108,15 +92,15 @@ impl Position {
     pub fn update(&mut self, model: &Model, update: &Update, store: &Store) -> Result<(), String> {
         let (revision, events) = (update.revision, &update.events);
         self.may_reach(model, revision)?;
-        let mut right: Vec<Event> = self.missing(model, revision).cloned().collect();
+        let mut expected: Vec<Event> = self.missing(model, revision).cloned().collect();
         if !self.request.previous || revision <= store.oldest_revision() {
-            right.iter_mut().for_each(|event| event.previous = None);
+            expected.iter_mut().for_each(|event| event.previous = None);
         }
-        let is_right = events.first().map(|first| first.change.revision()) == Some(revision)
-            && right.starts_with(events)
-            && update.fragment == (events.len() < right.len());
-        if !is_right {
-            return Err(format!("returns {update:?}, not {right:?}"));
+        let is_expected = events.first().map(|first| first.change.revision()) == Some(revision)
+            && expected.starts_with(events)
+            && update.fragment == (events.len() < expected.len());
+        if !is_expected {
+            return Err(format!("returns {update:?}, not {expected:?}"));
         }
         self.received += events.len();
         if !update.fragment {
@@ -138,9 +122,9 @@ impl Position {
 
     /// The watch has read everything in this store, and reports this revision.
     pub fn caught_up(&mut self, model: &Model, revision: u64, store: &Store) -> Result<(), String> {
-        let right = store.revision().max(self.request.progress());
-        if revision != right {
-            return Err(format!("stops at revision {revision}, not {right}"));
+        let expected = store.revision().max(self.request.progress());
+        if revision != expected {
+            return Err(format!("stops at revision {revision}, not {expected}"));
         }
         self.progress(model, revision)
     }

@@ -1,0 +1,300 @@
+//! The client library of the workloads: sends requests to nodes, and collects responses and replica events.
+//!
+//! Every call gets exactly one [`Response`], which is available for one tick.
+
+use super::ledger::awaits_keys;
+use crate::runner::{Context, Phase};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Answer, Store};
+use raftwerk_node::forward::{End, RetryWindow};
+use raftwerk_node::node::{Call, Failure, LockStep};
+use raftwerk_node::{AppliedWrite, Reply, Request, Subject, WriteOutcome};
+use raftwerk_sim::{CallNews, NodeEvent, Stream};
+use std::collections::BTreeMap;
+
+/// How long a client waits by default, microseconds.
+pub const TIMEOUT: u64 = 600_000;
+/// Lower lease IDs are left to the workloads that reuse them.
+const FIRST_ID: u64 = 100;
+
+/// A group, and the ID of one of its replicas.
+pub type Target = (u32, u64);
+
+/// The outcome of a call. A store is that of the replica that served it.
+pub enum Response {
+    Written(AppliedWrite, Store),
+    Read(Store),
+    NotExecuted,
+    Unknown,
+}
+
+/// A replica event, with the replica's store right after it.
+pub struct Observation {
+    pub group: u32,
+    pub replica: u64,
+    pub event: NodeEvent,
+    pub store: Store,
+    /// The group's previous store, if this replica is the first to apply an entry.
+    pub previous: Option<Store>,
+}
+
+#[derive(Default)]
+pub struct Clients {
+    /// The events of this tick. Those of one group are in order.
+    pub observations: Vec<Observation>,
+    /// The last step that each lock waiter has requested in this tick.
+    pub lock_steps: BTreeMap<u64, LockStep>,
+    /// The most advanced store of each group.
+    pub stores: BTreeMap<u32, Store>,
+    responses: BTreeMap<u64, Response>,
+    pending: BTreeMap<u64, Pending>,
+    /// Calls that have yet to reach their node, by arrival time and ID.
+    delayed: BTreeMap<(u64, u64), (u64, Call)>,
+    issued_ids: u64,
+}
+
+struct Pending {
+    replica: u64,
+    is_write: bool,
+    deadline: u64,
+}
+
+impl Clients {
+    /// A number that is unique in the run, for calls, leases and values.
+    pub fn next_id(&mut self) -> u64 {
+        self.issued_ids += 1;
+        FIRST_ID + self.issued_ids
+    }
+
+    pub fn response(&mut self, call: u64) -> Option<Response> {
+        self.responses.remove(&call)
+    }
+
+    /// The entries that were applied for the first time in this tick.
+    pub fn applied(&self) -> impl Iterator<Item = (&Observation, &[u8], &Answer)> {
+        self.observations.iter().filter_map(|it| match &it.event {
+            NodeEvent::Applied(entry, answer) if it.previous.is_some() => {
+                Some((it, &**entry, answer))
+            }
+            _ => None,
+        })
+    }
+
+    fn observe(&mut self, (group, replica): Target, event: NodeEvent, store: Store) {
+        let newest = self.stores.entry(group).or_default();
+        let is_first =
+            matches!(event, NodeEvent::Applied(..)) && store.applied() > newest.applied();
+        let previous = is_first.then(|| std::mem::replace(newest, store.clone()));
+        self.observations.push(Observation {
+            group,
+            replica,
+            event,
+            store,
+            previous,
+        });
+    }
+}
+
+impl Context {
+    /// Whether workloads may start operations. Calls need replicas with the server's options.
+    pub(super) fn is_under_load(&self) -> bool {
+        self.phase == Phase::Faults && self.cluster.world(0).setup().as_server
+    }
+
+    /// Prefixes for the workloads' keys. Without migrations, keys in `main` would block new ranges.
+    pub(super) fn key_prefixes(&self) -> Vec<&str> {
+        match self.cluster.storm_keys() {
+            [] => self
+                .cluster
+                .map()
+                .ranges
+                .iter()
+                .map(|it| &*it.from)
+                .collect(),
+            keys => keys.to_vec(),
+        }
+    }
+
+    pub(super) fn leader(&self, group: u32) -> Option<Target> {
+        Some((group, self.cluster.world(group).newest_leader()?))
+    }
+
+    /// A random running replica, biased towards current and deposed leaders.
+    pub(super) fn any_replica(&self, group: u32, rng: &mut Stream) -> Option<Target> {
+        let view = self.cluster.world(group);
+        let running = (1..=view.setup().nodes).filter(|id| view.raft(*id).is_some());
+        let replicas = Vec::from_iter(running.chain(view.leaders().map(|id| id.0)));
+        Some((group, pick(rng, &replicas)?))
+    }
+
+    /// Sends a request to a replica's node, which forwards and retries it. Returns the call ID, or `None`
+    /// if the replica is unavailable.
+    pub(super) fn send(&mut self, (group, replica): Target, request: Request) -> Option<u64> {
+        self.send_call(
+            replica,
+            Call::new(group, request, RetryWindow::Election),
+            TIMEOUT,
+        )
+    }
+
+    /// Like [`send`](Self::send), with a custom policy and timeout.
+    pub(super) fn send_call(&mut self, replica: u64, call: Call, timeout: u64) -> Option<u64> {
+        let id = self.register(replica, &call.request, timeout);
+        self.deliver(id, replica, call, timeout).then_some(id)
+    }
+
+    /// Like [`send`](Self::send), but the request is delayed, possibly beyond the client's timeout.
+    pub(super) fn send_after(
+        &mut self,
+        delay: u64,
+        (group, replica): Target,
+        request: Request,
+    ) -> u64 {
+        let id = self.register(replica, &request, TIMEOUT);
+        let call = Call::new(group, request, RetryWindow::Election);
+        self.clients
+            .delayed
+            .insert((self.cluster.now() + delay, id), (replica, call));
+        id
+    }
+
+    /// Bypasses forwarding and retries, so that consecutive writes keep their order.
+    pub(super) fn send_direct(
+        &mut self,
+        (group, replica): Target,
+        request: Request,
+    ) -> Option<u64> {
+        let id = self.register(replica, &request, TIMEOUT);
+        self.cluster
+            .in_world(group, |it| it.call(replica, id, request))
+            .then_some(id)
+    }
+
+    fn register(&mut self, replica: u64, request: &Request, timeout: u64) -> u64 {
+        let (id, deadline) = (self.clients.next_id(), self.cluster.now() + timeout);
+        let is_write = matches!(request, Request::Write(_));
+        self.clients.pending.insert(
+            id,
+            Pending {
+                replica,
+                is_write,
+                deadline,
+            },
+        );
+        id
+    }
+
+    fn deliver(&mut self, id: u64, replica: u64, call: Call, timeout: u64) -> bool {
+        let (cluster, group) = (&mut self.cluster, call.group);
+        let deadline = cluster.now() + timeout;
+        // The server's API rejects requests until a recovered range has its keys.
+        !cluster
+            .map()
+            .group(group)
+            .is_some_and(|it| awaits_keys(cluster, it))
+            && cluster.in_world(group, |it| it.begin_call(replica, id, call, deadline))
+    }
+
+    /// Replaces the responses and events of the previous tick, and delivers the delayed calls that are due.
+    pub(super) fn poll_clients(&mut self) -> Result<(), String> {
+        let (now, clients) = (self.cluster.now(), &mut self.clients);
+        clients.observations.clear();
+        clients.lock_steps.clear();
+        clients
+            .stores
+            .retain(|group, _| !self.recovered.contains(group));
+        let expired = clients.pending.extract_if(.., |_, it| it.deadline < now);
+        clients.responses = expired.map(|(id, _)| (id, Response::Unknown)).collect();
+        let due = Vec::from_iter(clients.delayed.extract_if(..(now + 1, 0), |_, _| true));
+        for ((_, id), (replica, call)) in due {
+            self.deliver(id, replica, call, TIMEOUT);
+        }
+        for group in self.cluster.groups() {
+            for (replica, event, store) in self.cluster.in_world(group, |it| it.take_node_events())
+            {
+                match event {
+                    NodeEvent::Replied(id, reply) => self.on_reply(id, replica, reply, store)?,
+                    event => self.clients.observe((group, replica), event, store),
+                }
+            }
+            for news in self.cluster.in_world(group, |it| it.take_call_news()) {
+                match news {
+                    CallNews::Ended(id, end) => self.on_failure(id, &end),
+                    CallNews::Lock(id, step) => drop(self.clients.lock_steps.insert(id, step)),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn on_reply(
+        &mut self,
+        id: u64,
+        replica: u64,
+        reply: Reply,
+        store: Store,
+    ) -> Result<(), String> {
+        let Some(call) = self.clients.pending.remove(&id) else {
+            return Ok(());
+        };
+        self.count("calls.forwarded", (replica != call.replica).into());
+        let response = match (call.is_write, reply) {
+            (true, Reply::Write(WriteOutcome::Applied(write))) => Response::Written(write, store),
+            (true, Reply::Write(WriteOutcome::Unknown)) => Response::Unknown,
+            (false, Reply::Read(Ok(_))) => Response::Read(store),
+            (true, Reply::Write(_)) | (false, Reply::Read(_)) => Response::NotExecuted,
+            (_, reply) => return Err(format!("a call gets another call's response: {reply:?}")),
+        };
+        self.clients.responses.insert(id, response);
+        Ok(())
+    }
+
+    fn on_failure(&mut self, id: u64, end: &End<Box<Failure>>) {
+        let (counter, response) = match end {
+            End::Failed(why) if may_have_executed(why) => ("calls.unknown", Response::Unknown),
+            End::Failed(why) if matches!(**why, Failure::StaleSettings) => {
+                ("calls.stale_settings", Response::NotExecuted)
+            }
+            _ => ("calls.rejected", Response::NotExecuted),
+        };
+        if self.clients.pending.remove(&id).is_some() {
+            self.count(counter, 1);
+            self.clients.responses.insert(id, response);
+        }
+    }
+}
+
+/// Whether the server reports this failure as "outcome unknown".
+fn may_have_executed(failure: &Failure) -> bool {
+    match failure {
+        Failure::Replied(reply) => *reply == Reply::Write(WriteOutcome::Unknown),
+        Failure::Reported(problem) => problem.error_kind().may_have_executed(),
+        Failure::TimedOut | Failure::Silent | Failure::Replaced => true,
+        Failure::Stopped(has_begun) => *has_begun,
+        Failure::Retired | Failure::Outside | Failure::StaleSettings => false,
+    }
+}
+
+pub fn write(request: impl Into<raftwerk_kv::Request>) -> Request {
+    Request::Write(request.into().encode().into())
+}
+
+/// A linearizable read at the leader, which uses its lease if that is enabled.
+pub fn leader_read(cx: &Context, subject: Subject) -> Request {
+    let path = match cx.cluster.world(0).setup().switches.lease_reads {
+        true => Some(ReadPath::Lease),
+        false => Some(ReadPath::Leader),
+    };
+    Request::Read { path, subject }
+}
+
+/// A linearizable read from the receiving replica's own store.
+pub fn local_read() -> Request {
+    let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+    Request::Read { path, subject }
+}
+
+pub fn pick<T: Copy>(rng: &mut Stream, all: &[T]) -> Option<T> {
+    all.get(rng.below(all.len().max(1) as u64) as usize)
+        .copied()
+}

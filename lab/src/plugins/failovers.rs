@@ -1,0 +1,93 @@
+//! Leader changes in any group: failover hints, leadership transfers, and faults that target a leader.
+
+use super::schedule::{Choice, Picker, Schedule};
+use crate::runner::{Context, Plugin};
+use raftwerk_sim::ranges::Event;
+use raftwerk_sim::{Intervention, Purpose, Stream};
+
+/// Tells followers that their leader has stopped, which is sometimes false. Otherwise crashes are silent.
+pub struct Hints(Stream);
+
+impl Hints {
+    pub fn new(seed: u64) -> Hints {
+        Hints(Stream::new(seed, Purpose::Ranges, 213))
+    }
+}
+
+impl Plugin for Hints {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if !cx.is_under_load() {
+            return Ok(());
+        }
+        for group in cx.cluster.groups() {
+            let lies = self.0.below(64) == 0;
+            for replica in 1..=cx.cluster.world(group).setup().nodes {
+                let view = cx.cluster.world(group);
+                let leader = view.raft(replica).and_then(|it| it.view().leader());
+                let Some(leader) = leader.map(|id| id.0).filter(|id| *id != replica) else {
+                    continue;
+                };
+                let is_true = view.raft(leader).is_none();
+                if (is_true || lies) && self.0.below(4) > 0 {
+                    cx.cluster
+                        .in_world(group, |it| it.hint_stopped(replica, leader));
+                    cx.count(if is_true { "hints.true" } else { "hints.false" }, 1);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Asks each leader to transfer its leadership, about once in 1.5 seconds.
+pub struct Transfers(Stream);
+
+impl Transfers {
+    pub fn new(seed: u64) -> Transfers {
+        Transfers(Stream::new(seed, Purpose::Ranges, 214))
+    }
+}
+
+impl Plugin for Transfers {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        for group in cx.cluster.groups() {
+            if cx.is_under_load()
+                && self.0.below(60) == 0
+                && let Some((_, node)) = cx.leader(group)
+            {
+                let to = cx
+                    .any_replica(group, &mut self.0)
+                    .map(|it| it.1)
+                    .filter(|it| *it != node);
+                let result = cx
+                    .cluster
+                    .in_world(group, |it| it.act(&Intervention::Transfer { node, to }));
+                cx.count("transfers.requested", result.is_ok().into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Crashes, pauses or isolates the leader of `main`. The `outages` plug-in repairs these faults.
+pub fn leader_faults(seed: u64) -> Schedule {
+    fn leader(pick: &Picker) -> u64 {
+        pick.cluster.world(0).newest_leader().unwrap_or(1)
+    }
+    let faults: [Choice; 3] = [
+        (6, |pick| vec![Event::Crash(leader(pick))]),
+        (6, |pick| vec![Event::Freeze(leader(pick))]),
+        (15, |pick| vec![Event::CutOff(vec![leader(pick)])]),
+    ];
+    Schedule::new(seed, 20, &[], &faults)
+}
+
+/// Moves clocks forward. This exceeds the drift bound, so it is skipped if lease reads are enabled.
+pub fn clock_jumps(seed: u64) -> Schedule {
+    let jump: Choice = (15, |pick| {
+        let (node, by) = (pick.node(), pick.rng.within(1_000, 1_000_000));
+        let is_safe = !pick.cluster.world(0).setup().switches.lease_reads;
+        Vec::from_iter(is_safe.then_some(Event::Machine(Intervention::JumpClock { node, by })))
+    });
+    Schedule::new(seed, 21, &[jump], &[])
+}

@@ -1,0 +1,113 @@
+//! Writes through any node, without sessions or client retries.
+//!
+//! A write executes at most once unless it is idempotent, and never if it is reported as not executed. Its
+//! response must come from its own log entry.
+
+use super::clients::{Response, pick, write};
+use crate::runner::{Context, Plugin};
+use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_node::forward::{ELECTION, Effect, RetryWindow};
+use raftwerk_node::node::Call;
+use raftwerk_sim::{Purpose, Stream};
+
+pub struct ForwardedWrites {
+    writes: Vec<Write>,
+    rng: Stream,
+}
+
+#[derive(Debug)]
+struct Write {
+    call: u64,
+    command: Command,
+    effect: Effect,
+    /// The result of each execution.
+    results: Vec<Answer>,
+    is_rejected: bool,
+}
+
+impl ForwardedWrites {
+    pub fn new(seed: u64) -> ForwardedWrites {
+        ForwardedWrites {
+            writes: Vec::new(),
+            rng: Stream::new(seed, Purpose::Ranges, 211),
+        }
+    }
+
+    /// Sends a few writes through one node.
+    fn send(&mut self, cx: &mut Context) -> Option<()> {
+        use RetryWindow::{Election, Short, WithLeader};
+        let rng = &mut self.rng;
+        let key = format!("{}-forwarded", pick(rng, &cx.key_prefixes())?);
+        let (group, replica) = cx.any_replica(cx.cluster.map().group_of(key.as_bytes()), rng)?;
+        for _ in 0..rng.within(1, 3) {
+            let id = cx.clients.next_id();
+            let (effect, command) = match rng.below(2) {
+                0 => (Effect::Once, Command::put(&key, id.to_string())),
+                _ => (Effect::Idempotent, Command::delete(format!("{key}/{id}"))),
+            };
+            let mut call = Call::new(
+                group,
+                write(command.clone()),
+                pick(rng, &[Short, Election, WithLeader])?,
+            );
+            call.policy.effect = effect;
+            self.writes.push(Write {
+                call: cx.send_call(replica, call, 2 * ELECTION.0)?,
+                command,
+                effect,
+                results: Vec::new(),
+                is_rejected: false,
+            });
+        }
+        Some(())
+    }
+}
+
+impl Plugin for ForwardedWrites {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        for (_, entry, answer) in cx.clients.applied() {
+            if !matches!(answer, Answer::Refused(_))
+                && let Ok(request) = Request::decode(entry)
+                && let Some(write) = self
+                    .writes
+                    .iter_mut()
+                    .rfind(|it| it.command == request.command)
+            {
+                write.results.push(answer.clone());
+            }
+        }
+        for write in &mut self.writes {
+            write.check(cx.clients.response(write.call))?;
+        }
+        if cx.is_under_load() && self.rng.below(6) == 0 {
+            self.send(cx);
+        }
+        Ok(())
+    }
+}
+
+impl Write {
+    fn check(&mut self, response: Option<Response>) -> Result<(), String> {
+        match response {
+            Some(Response::NotExecuted) => self.is_rejected = true,
+            Some(Response::Written(write, _)) => match &write.answer {
+                // The key is migrating. This says nothing about earlier attempts of an idempotent write.
+                Answer::Refused(_) => self.is_rejected = self.effect == Effect::Once,
+                answer if self.results.contains(answer) => {}
+                answer => {
+                    return Err(format!(
+                        "a call gets another call's response: {answer:?} for {self:?}"
+                    ));
+                }
+            },
+            _ => {}
+        }
+        match self.results.len() {
+            1.. if self.is_rejected => Err(format!("a rejected write is executed: {self:?}")),
+            2.. if self.effect == Effect::Once => {
+                Err(format!("a key gets one write twice: {self:?}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}

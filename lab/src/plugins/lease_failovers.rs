@@ -1,0 +1,150 @@
+//! A final check: abandoned leases must expire although the leader of `main` keeps changing.
+//!
+//! In a third of the seeds, each node restarts just before it becomes leader, as in a rolling upgrade. In
+//! another third, there is first no leader for a whole TTL, which must not expire the leases. In the
+//! rest, a renewal first races with a leadership transfer.
+
+use super::clients::{Response, leader_read, write};
+use super::ledger::{Incarnation, LedgerChecker};
+use crate::runner::{Context, Plugin};
+use raftwerk_kv::Command;
+use raftwerk_node::{Request, Subject};
+use raftwerk_sim::ranges::Event;
+use raftwerk_sim::{HEALING_TIME, Intervention};
+
+const TTL: u64 = 2_000_000;
+/// A TTL may restart once. The rest is for elections and commits.
+const MAX_LIFETIME: u64 = 2 * TTL + 1_000_000;
+/// Half of the time between leadership transfers.
+const PAUSE: u64 = 200_000;
+
+pub struct LeaseFailovers;
+
+impl Plugin for LeaseFailovers {
+    fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
+        LedgerChecker.tick(cx)?;
+        if cx.seed.is_multiple_of(3) {
+            check_renewal_during_transfer(cx)?;
+        }
+        let leases = [grant(cx)?, grant(cx)?];
+        renew(cx, leases[0])?;
+        if cx.seed % 3 == 2 {
+            check_outage(cx, leases.to_vec())?;
+        }
+        let deadline = cx.cluster.now() + MAX_LIFETIME;
+        while let Some(lease) = leases.iter().find(|it| !cx.ledger.leases.has_ended(**it)) {
+            if cx.cluster.now() > deadline {
+                return Err(format!("leader changes keep a lease alive: {lease}"));
+            }
+            transfer_leadership(cx, cx.seed % 3 == 1)?;
+        }
+        Ok(())
+    }
+}
+
+fn grant(cx: &mut Context) -> Result<i64, String> {
+    let (lease, seconds) = (cx.clients.next_id().cast_signed(), TTL / 1_000_000);
+    cx.ledger.leases.register(lease, seconds);
+    start_ttl(cx, lease, &write(Command::GrantLease { lease, seconds }))?;
+    Ok(lease)
+}
+
+fn renew(cx: &mut Context, lease: i64) -> Result<(), String> {
+    start_ttl(cx, lease, &leader_read(cx, Subject::Renewal(lease)))
+}
+
+/// Retries a grant or a renewal until it is acknowledged.
+fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), String> {
+    let (sent, mut call) = (cx.ledger.leases.now, None);
+    run_until(cx, |cx| {
+        match call.map(|call| cx.clients.response(call)) {
+            Some(Some(Response::Written(..) | Response::Read(_))) => return true,
+            Some(None) => {}
+            _ => call = cx.leader(0).and_then(|it| cx.send(it, request.clone())),
+        }
+        false
+    })?;
+    cx.ledger
+        .leases
+        .renewed(lease, sent, Incarnation::of(&cx.cluster, 0, None))
+}
+
+/// The TTLs that a leader logs for its successor must not undo a later renewal.
+fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
+    let lease = grant(cx)?;
+    renew(cx, lease)?;
+    sleep(cx, 2 * PAUSE)?;
+    request_transfer(cx, None);
+    renew(cx, lease)?;
+    sleep(cx, TTL)
+}
+
+fn request_transfer(cx: &mut Context, to: Option<u64>) {
+    let node = leader(cx);
+    cx.cluster
+        .in_world(0, |it| it.act(&Intervention::Transfer { node, to }).ok());
+}
+
+/// Crashes the leader, and isolates all other nodes for a TTL.
+fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
+    // Lets the followers apply the grants.
+    sleep(cx, PAUSE)?;
+    leases.retain(|it| cx.ledger.leases.time_left(*it) > TTL / 2);
+    cx.act(Event::Crash(leader(cx)));
+    for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
+        cx.cluster
+            .in_world(0, |it| it.act(&Intervention::Isolate(node)).ok());
+    }
+    sleep(cx, TTL)?;
+    cx.cluster.heal();
+    let committed = cx.cluster.world(0).committed();
+    run_until(cx, |cx| cx.cluster.world(0).committed() > committed)?;
+    sleep(cx, PAUSE)?;
+    match leases.iter().find(|it| cx.ledger.leases.has_ended(**it)) {
+        Some(lease) => Err(format!("a lease expires before it can be renewed: {lease}")),
+        None => Ok(()),
+    }
+}
+
+fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
+    let (node, voters) = (leader(cx), cx.cluster.world(0).members().voters);
+    let next = voters.iter().find(|it| it.0 > node).unwrap_or(&voters[0]).0;
+    if restarts {
+        cx.act(Event::Crash(next));
+        cx.act(Event::Start(next));
+    }
+    sleep(cx, PAUSE)?;
+    let applied = cx.clients.stores[&0].applied();
+    run_until(cx, |cx| {
+        cx.cluster
+            .world(0)
+            .store(next)
+            .is_some_and(|it| it.applied() >= applied)
+    })?;
+    request_transfer(cx, Some(next));
+    sleep(cx, PAUSE)
+}
+
+fn leader(cx: &Context) -> u64 {
+    cx.leader(0).expect("a leader has granted the leases").1
+}
+
+fn sleep(cx: &mut Context, time: u64) -> Result<(), String> {
+    let end = cx.cluster.now() + time;
+    run_until(cx, |cx| cx.cluster.now() >= end)
+}
+
+fn run_until(
+    cx: &mut Context,
+    mut is_done: impl FnMut(&mut Context) -> bool,
+) -> Result<(), String> {
+    let deadline = cx.cluster.now() + HEALING_TIME;
+    while !is_done(cx) {
+        if cx.cluster.now() > deadline {
+            return Err("`main` makes no progress after healing".into());
+        }
+        cx.tick()?;
+        LedgerChecker.tick(cx)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,251 @@
+//! Checks that leases last for their TTL, and that no copy outlives a shared lease.
+//!
+//! An acknowledged grant or renewal guarantees the TTL from the time at which it was sent. Clocks drift and
+//! jump, so time advances with the fastest clock of each tick.
+
+use crate::plugins::clients::Clients;
+use raftwerk_core::Time;
+use raftwerk_kv::{Answer, Lease, SharedLease};
+use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ranges::{KeyRange, RangeMap};
+use std::collections::BTreeMap;
+
+/// A leader must release a copy within this many consecutive commits. The first shows that it accepts
+/// proposals, and the second would include the release.
+const RELEASE_ROUNDS: u64 = 3;
+
+/// A recovery can restore an old version of a lease, which then expires independently.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Incarnation {
+    Shared(SharedLease),
+    Local { group: u32, recoveries: u64 },
+}
+
+impl Incarnation {
+    pub fn of(cluster: &Cluster, group: u32, shared: Option<SharedLease>) -> Incarnation {
+        let recoveries = cluster.map().group(group).map_or(0, |it| it.recoveries);
+        shared.map_or(
+            Incarnation::Local { group, recoveries },
+            Incarnation::Shared,
+        )
+    }
+}
+
+#[derive(Default)]
+struct Record {
+    ttl: u64,
+    /// When the last acknowledged grant or renewal was sent.
+    renewed: Option<(u64, Incarnation)>,
+    /// When each copy was removed.
+    ends: Vec<(u64, Incarnation)>,
+    predates_recovery: bool,
+}
+
+/// A copy of a lease whose end is known to the node that leads the range.
+struct StaleCopy {
+    term: u64,
+    lease: i64,
+    rounds: u64,
+    /// The leader's last log index at the start of the round.
+    index: u64,
+}
+
+#[derive(Default)]
+pub struct LeaseLedger {
+    /// The time by the fastest clocks, microseconds.
+    pub now: u64,
+    /// The last reading of each machine's clock.
+    clocks: BTreeMap<u64, u64>,
+    records: BTreeMap<i64, Record>,
+    /// The number of migrations when the copies were last checked.
+    migrations: u64,
+    stale_copies: BTreeMap<u32, StaleCopy>,
+}
+
+impl LeaseLedger {
+    /// Starts to track a lease, before its grant is sent. The ID must be new.
+    pub fn register(&mut self, lease: i64, seconds: u64) {
+        self.record(lease).ttl = seconds * 1_000_000;
+    }
+
+    /// Records an acknowledged grant or renewal.
+    pub fn renewed(&mut self, lease: i64, sent: u64, which: Incarnation) -> Result<(), String> {
+        self.record(lease).renewed = Some((sent, which));
+        self.check(lease)
+    }
+
+    /// Records an expiry or a revocation.
+    pub fn ended(&mut self, lease: i64, which: Incarnation) -> Result<(), String> {
+        let now = self.now;
+        self.record(lease).ends.push((now, which));
+        self.check(lease)
+    }
+
+    /// Allows a lease to end early, before its revocation is sent.
+    pub fn revoking(&mut self, lease: i64) {
+        self.record(lease).renewed = None;
+    }
+
+    /// How long a lease is still guaranteed to last.
+    pub fn time_left(&self, lease: i64) -> u64 {
+        let record = &self.records[&lease];
+        record
+            .renewed
+            .map_or(0, |(sent, _)| (sent + record.ttl).saturating_sub(self.now))
+    }
+
+    pub fn has_guarantees(&self) -> bool {
+        self.records.keys().any(|lease| self.time_left(*lease) > 0)
+    }
+
+    pub fn has_ended(&self, lease: i64) -> bool {
+        !self.records[&lease].ends.is_empty()
+    }
+
+    /// Whether a recovery may have lost or restored copies and keys of a lease.
+    pub fn predates_recovery(&self, lease: i64) -> bool {
+        self.records[&lease].predates_recovery
+    }
+
+    pub(super) fn count_ended(&self) -> u64 {
+        self.records
+            .keys()
+            .filter(|it| self.has_ended(**it))
+            .count() as u64
+    }
+
+    pub(super) fn recover(&mut self) {
+        self.records
+            .values_mut()
+            .for_each(|it| it.predates_recovery = true);
+    }
+
+    pub(super) fn follow(&mut self, cluster: &Cluster, clients: &Clients) -> Result<(), String> {
+        let main = cluster.world(0);
+        let elapsed = (1..=main.setup().nodes).filter_map(|node| {
+            let time = main.own_time(node, Time(cluster.now())).0;
+            Some(time - self.clocks.insert(node, time)?)
+        });
+        self.now += elapsed.max().unwrap_or(0);
+        for (seen, _, answer) in clients.applied() {
+            if matches!(answer, Answer::Staged { .. } | Answer::Imported { .. }) {
+                continue;
+            }
+            for lease in seen.previous.iter().flat_map(|it| it.leases()) {
+                if seen.store.lease(lease.id).is_none() && self.records.contains_key(&lease.id) {
+                    self.ended(
+                        lease.id,
+                        Incarnation::of(cluster, seen.group, lease.shared()),
+                    )?;
+                }
+            }
+        }
+        let map = cluster.map();
+        if map.hand_over.is_none() && map.hand_overs > self.migrations {
+            self.migrations = map.hand_overs;
+            self.check_copies(map, clients)?;
+        }
+        map.ranges
+            .iter()
+            .try_for_each(|it| self.check_release(cluster, it))
+    }
+
+    fn record(&mut self, lease: i64) -> &mut Record {
+        self.records.entry(lease).or_default()
+    }
+
+    fn check(&self, lease: i64) -> Result<(), String> {
+        let record = &self.records[&lease];
+        let Some((sent, which)) = record.renewed else {
+            return Ok(());
+        };
+        match record
+            .ends
+            .iter()
+            .find(|it| !record.predates_recovery || it.1 == which)
+        {
+            Some((end, _)) if *end < sent => {
+                Err(format!("a lease is renewed after its end: {lease}"))
+            }
+            Some((end, _)) if *end < sent + record.ttl => {
+                let early = sent + record.ttl - end;
+                Err(format!(
+                    "a lease ends before its TTL: {lease}, by {early} µs"
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// After a migration, every guaranteed lease must exist, with a copy at each of its anchors.
+    fn check_copies(&self, map: &RangeMap, clients: &Clients) -> Result<(), String> {
+        let is_guaranteed = |id: &i64| self.time_left(*id) > 0 && !self.predates_recovery(*id);
+        for id in self.records.keys().copied().filter(is_guaranteed) {
+            let copy_in = |group: u32| clients.stores.get(&group)?.lease(id);
+            let groups = map.ranges.iter().map(|it| it.group).chain([0]);
+            let copies = Vec::from_iter(groups.filter_map(copy_in));
+            let mut anchors = copies.iter().flat_map(|it| it.anchors());
+            if copies.is_empty() || anchors.any(|key| copy_in(map.group_of(key)).is_none()) {
+                return Err(format!("lease {id} has lost a copy: {copies:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The final checks would miss a stale copy, because the next leader releases it.
+    fn check_release(&mut self, cluster: &Cluster, range: &KeyRange) -> Result<(), String> {
+        let known = self.stale_copies.remove(&range.group);
+        let Some((mut copy, applied)) = stale_copy(cluster, range) else {
+            return Ok(());
+        };
+        if let Some(known) = known.filter(|it| (it.term, it.lease) == (copy.term, copy.lease)) {
+            match applied > known.index {
+                true => copy.rounds = known.rounds + 1,
+                false => copy = known,
+            }
+        }
+        if copy.rounds == RELEASE_ROUNDS {
+            return Err(format!(
+                "a copy outlives its lease: {} in group {}",
+                copy.lease, range.group
+            ));
+        }
+        self.stale_copies.insert(range.group, copy);
+        Ok(())
+    }
+}
+
+/// Also returns the leader's applied index.
+fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
+    let (main, group) = (cluster.world(0), cluster.world(range.group));
+    let leader = group.leaders().next()?.0;
+    let (node, raft, store) = (
+        range.node_of(leader)?,
+        group.raft(leader)?,
+        group.store(leader)?,
+    );
+    let is_migrating = cluster
+        .map()
+        .hand_over
+        .as_ref()
+        .is_some_and(|it| [it.source, it.target].contains(&range.group));
+    if is_migrating || main.raft(node)?.view().leader().is_none() {
+        return None;
+    }
+    let log = main.store(node)?.lease_log()?;
+    let has_ended = |lease: &Lease| {
+        log.after(0)
+            .any(|it| it.has_ended && Some(it.lease) == lease.shared())
+    };
+    let copy = StaleCopy {
+        term: raft.view().term().0,
+        lease: store
+            .leases()
+            .filter(|it| it.copies.is_some())
+            .find(has_ended)?
+            .id,
+        rounds: 0,
+        index: raft.view().last().index.0,
+    };
+    Some((copy, store.applied()))
+}

@@ -1,0 +1,77 @@
+//! Linearizable prefix reads at any replica, which must match the reference store at a current revision.
+
+use super::clients::{Response, local_read, pick};
+use super::ledger::items_at;
+use crate::runner::{Context, Plugin};
+use raftwerk_kv::{Keys, Range, Store};
+use raftwerk_sim::{Purpose, Stream};
+
+pub struct Lists {
+    pending: Option<List>,
+    rng: Stream,
+}
+
+struct List {
+    call: u64,
+    group: u32,
+    keys: Keys,
+    /// The group's revision when the request was sent.
+    floor: u64,
+}
+
+impl Lists {
+    pub fn new(seed: u64) -> Lists {
+        Lists {
+            pending: None,
+            rng: Stream::new(seed, Purpose::Ranges, 212),
+        }
+    }
+
+    fn send(&mut self, cx: &mut Context) -> Option<List> {
+        let prefix = pick(&mut self.rng, &cx.key_prefixes())?.as_bytes();
+        let group = cx.cluster.map().group_of(prefix);
+        Some(List {
+            group,
+            keys: Keys::prefix(prefix),
+            floor: cx.clients.stores.get(&group)?.revision(),
+            call: cx.send(cx.any_replica(group, &mut self.rng)?, local_read())?,
+        })
+    }
+}
+
+impl Plugin for Lists {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if let Some(list) = self.pending.take() {
+            match cx.clients.response(list.call) {
+                Some(Response::Read(store)) if store.check_keys(&list.keys).is_ok() => {
+                    list.check(cx, &store)?
+                }
+                Some(_) => {}
+                None => self.pending = Some(list),
+            }
+        } else if cx.is_under_load() && self.rng.below(4) == 0 {
+            self.pending = self.send(cx);
+        }
+        Ok(())
+    }
+}
+
+impl List {
+    fn check(self, cx: &mut Context, store: &Store) -> Result<(), String> {
+        let (revision, floor) = (store.revision(), self.floor);
+        if revision < floor {
+            return Err(format!(
+                "a list is stale: revision {revision} after {floor}"
+            ));
+        }
+        let expected = items_at(&cx.cluster, self.group, &self.keys, revision);
+        let items = store.read(&Range::of(self.keys)).map(|page| page.items);
+        if items.as_ref() != Ok(&expected) {
+            return Err(format!(
+                "a list is wrong: {items:?} instead of {expected:?} at revision {revision}"
+            ));
+        }
+        cx.count("reads.lists", 1);
+        Ok(())
+    }
+}

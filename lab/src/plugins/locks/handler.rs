@@ -1,0 +1,206 @@
+//! Stands in for the server's lock handlers, which perform the reads and writes that a waiter requests.
+//!
+//! A handler pauses while its node is frozen. Some calls and writes arrive after their client has left.
+
+use crate::plugins::clients::{Response, TIMEOUT, Target, local_read, write};
+use crate::runner::Context;
+use raftwerk_kv::{Answer, Command, Operation, Range, StoreError};
+use raftwerk_node::locks::{KeyUpdate, Waiter, revision_of};
+use raftwerk_node::node::LockStep;
+use raftwerk_sim::{LockInput, Stream};
+use raftwerk_wire::view::NodeCondition::Frozen;
+
+pub enum Job {
+    /// `None` once the node has the waiter.
+    Lock(Option<Waiter>),
+    Unlock(KeyUpdate),
+}
+
+pub enum Outcome {
+    Granted {
+        group: u32,
+        revision: u64,
+        token: u64,
+    },
+    Unlocked,
+    NoLease,
+    Failed,
+}
+
+pub struct Handler {
+    /// The client that waits for the outcome.
+    pub client: Option<usize>,
+    pub is_done: bool,
+    id: u64,
+    target: Target,
+    job: Job,
+    next_step: Option<LockStep>,
+    /// The request in progress, with its range if it is a read.
+    call: Option<(u64, Option<Range>)>,
+    response: Option<Response>,
+    /// The handler takes steps between these times.
+    pub starts_at: u64,
+    stops_at: u64,
+    /// A cleanup can only do harm if it arrives after a later call has acquired the lock.
+    cleanup_delay: u64,
+}
+
+impl Handler {
+    pub fn new(
+        cx: &mut Context,
+        rng: &mut Stream,
+        client: usize,
+        target: Target,
+        job: Job,
+    ) -> Handler {
+        Handler {
+            client: Some(client),
+            is_done: false,
+            id: cx.clients.next_id(),
+            target,
+            job,
+            next_step: None,
+            call: None,
+            response: None,
+            starts_at: cx.cluster.now(),
+            stops_at: u64::MAX,
+            cleanup_delay: rng.below(TIMEOUT),
+        }
+    }
+
+    /// A waiter may notice late that its client has left. An unlock must notice at once: it names only the
+    /// key, so a later read could make it release the client's next acquisition.
+    pub fn disconnect(&mut self, now: u64, rng: &mut Stream) {
+        self.client = None;
+        self.stops_at = match self.job {
+            Job::Lock(_) => now.max(self.starts_at) + rng.below(TIMEOUT * 2 / 3),
+            Job::Unlock(_) => now,
+        };
+    }
+
+    /// Returns the client and its outcome when the call completes.
+    pub fn tick(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<(usize, Outcome)> {
+        let (now, (group, replica)) = (cx.cluster.now(), self.target);
+        if let Some(step) = cx.clients.lock_steps.remove(&self.id) {
+            self.next_step = Some(step);
+        }
+        if let (Some((call, _)), None) = (&self.call, &self.response) {
+            self.response = Some(cx.clients.response(*call)?);
+        }
+        if now < self.starts_at
+            || matches!(cx.cluster.world(group).glance(replica), Some((.., Frozen)))
+        {
+            return None;
+        }
+        let mut outcome = self.complete_request(cx);
+        if now < self.stops_at {
+            outcome = outcome.or_else(|| self.step(cx, rng));
+        } else if now >= self.stops_at + self.cleanup_delay {
+            self.tell(cx, LockInput::Leave);
+            self.is_done = true;
+        }
+        let outcome = outcome?;
+        self.stops_at = self.stops_at.min(now);
+        Some((self.client.take()?, outcome))
+    }
+
+    fn step(&mut self, cx: &mut Context, rng: &mut Stream) -> Option<Outcome> {
+        let (group, replica) = self.target;
+        if cx.cluster.world(group).raft(replica).is_none() {
+            return Some(Outcome::Failed);
+        }
+        let step = match (self.next_step.take(), &mut self.job) {
+            (Some(step), _) => step,
+            (None, Job::Unlock(update)) => LockStep::Read(update.range()),
+            (None, Job::Lock(waiter)) => {
+                let begin = LockInput::Begin(waiter.take()?);
+                self.tell(cx, begin);
+                return None;
+            }
+        };
+        let (call, range) = match step {
+            LockStep::Read(range) => (cx.send(self.target, local_read()), Some(range)),
+            LockStep::Write(command) => {
+                let request = write(with_value(command, cx.clients.next_id()));
+                let one_in = if matches!(self.job, Job::Unlock(_)) {
+                    3
+                } else {
+                    8
+                };
+                match rng.below(one_in) {
+                    0 => (
+                        Some(cx.send_after(rng.below(2 * TIMEOUT), self.target, request)),
+                        None,
+                    ),
+                    _ => (cx.send(self.target, request), None),
+                }
+            }
+            LockStep::Sleeps { .. } => return None,
+            LockStep::Granted {
+                revision,
+                created: token,
+            } => {
+                return Some(Outcome::Granted {
+                    group,
+                    revision,
+                    token,
+                });
+            }
+            LockStep::Expired => return Some(Outcome::Failed),
+        };
+        self.call = call.map(|call| (call, range));
+        call.is_none().then_some(Outcome::Failed)
+    }
+
+    fn complete_request(&mut self, cx: &mut Context) -> Option<Outcome> {
+        match (self.call.take()?.1, self.response.take()?) {
+            (Some(range), Response::Read(store)) if store.check_keys(&range.keys).is_ok() => {
+                let items = store
+                    .read(&range)
+                    .expect("the latest revision is readable")
+                    .items;
+                match &mut self.job {
+                    Job::Lock(_) => self.tell(cx, LockInput::Read(store.revision(), items)),
+                    Job::Unlock(update) => {
+                        self.next_step = Some(LockStep::Write(update.command(items.first())))
+                    }
+                }
+                None
+            }
+            (Some(_), _) => Some(Outcome::Failed),
+            (None, Response::Written(write, _)) => {
+                let revision = revision_of(&write.answer);
+                self.tell(cx, LockInput::Wrote(revision));
+                match (&write.answer, &self.job) {
+                    (Answer::Refused(StoreError::NoSuchLease), _) => Some(Outcome::NoLease),
+                    (_, Job::Unlock(update)) if revision.is_some() || !update.is_same_turn() => {
+                        Some(Outcome::Unlocked)
+                    }
+                    _ => None,
+                }
+            }
+            (None, _) => {
+                self.tell(cx, LockInput::Wrote(None));
+                None
+            }
+        }
+    }
+
+    /// The node ignores the input unless it has this handler's waiter.
+    fn tell(&self, cx: &mut Context, input: LockInput) {
+        let (group, replica) = self.target;
+        cx.cluster.in_world(0, |world| {
+            world.in_replica(group, replica, |it| it.tell_lock(replica, self.id, input));
+        });
+    }
+}
+
+/// A waiter may write its key several times. Distinct values let the ledger detect a duplicated write.
+fn with_value(mut command: Command, value: u64) -> Command {
+    if let Command::Transaction(transaction) = &mut command
+        && let [Operation::Put(put)] = &mut transaction.success[..]
+    {
+        put.value = Some(value.to_string().as_bytes().into());
+    }
+    command
+}

@@ -1,0 +1,228 @@
+//! An administrator who revokes and restores a user's permissions, while that user writes through any node.
+//!
+//! As in the server, a node authorizes a write by its local settings. Either the leader confirms their
+//! revision, or the node does a linearizable read first. The checks do not evaluate permissions: every odd
+//! change grants everything, and every even change revokes something that the user needs.
+
+use super::clients::{Observation, Response, TIMEOUT, local_read, pick, write};
+use crate::runner::{Context, Plugin};
+use raftwerk_kv::{Command, Request, Store};
+use raftwerk_node::access::{Access, Caller, Change, Permission, Permissions, ROOT, Secret};
+use raftwerk_node::forward::{Executor, RetryWindow};
+use raftwerk_node::node::Call;
+use raftwerk_node::settings::Settings;
+use raftwerk_sim::{Purpose, Stream, World};
+use raftwerk_wire::access::{AccessError, Right};
+
+const USER: &str = "ada";
+const ROLE: &str = "shop";
+/// Stays in `main`. Its value is an index into [`Users::writes`].
+const KEY: &str = "shared/guarded";
+
+/// The committed permission changes. An epoch is a number of such changes.
+#[derive(Default)]
+pub struct AccessHistory {
+    settings: Settings,
+    /// The settings revision and the store revision of each change.
+    changes: Vec<(u64, u64)>,
+}
+
+impl AccessHistory {
+    pub fn observe(&mut self, seen: &Observation) {
+        if seen.group == 0 && Settings::revision_in(&seen.store) > self.settings.revision {
+            let next = Settings::of(&seen.store);
+            if next.access != self.settings.access {
+                self.changes.push((next.revision, seen.store.revision()));
+            }
+            self.settings = next;
+        }
+    }
+
+    /// Whether a replica with this store must withhold the events of a revision from the user.
+    pub fn forbids_events(&self, revision: u64, store: &Store) -> bool {
+        let epoch = self.changes.partition_point(|it| it.1 < revision);
+        epoch > 0 && !is_granted(epoch) && epoch == self.epoch_of(store)
+    }
+
+    fn epoch(&self) -> usize {
+        self.changes.len()
+    }
+
+    fn epoch_of(&self, store: &Store) -> usize {
+        self.changes
+            .partition_point(|it| it.0 <= Settings::revision_in(store))
+    }
+}
+
+pub struct Users {
+    history: AccessHistory,
+    /// The epoch in which each write was sent.
+    writes: Vec<usize>,
+    /// The call ID, node and write of each read that precedes an authorization.
+    reads: Vec<(u64, u64, usize)>,
+    rng: Stream,
+}
+
+impl Plugin for Users {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        self.check_applied(cx)?;
+        for (call, node, number) in std::mem::take(&mut self.reads) {
+            match cx.clients.response(call) {
+                Some(Response::Read(store)) => self.write_after_read(cx, node, number, &store)?,
+                Some(_) => {}
+                None => self.reads.push((call, node, number)),
+            }
+        }
+        let Some((_, node)) = cx
+            .any_replica(0, &mut self.rng)
+            .filter(|_| cx.is_under_load())
+        else {
+            return Ok(());
+        };
+        if self.rng.below(16) == 0 {
+            self.change_permissions(cx, node);
+        } else if self.history.epoch() > 0 && self.rng.below(2) == 0 {
+            let number = self.writes.len();
+            self.writes.push(self.history.epoch());
+            if self.rng.below(2) == 0 || self.write_without_read(cx, node, number).is_none() {
+                let call = cx.send((0, node), local_read());
+                self.reads.extend(call.map(|call| (call, node, number)));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Users {
+    pub fn new(seed: u64) -> Users {
+        Users {
+            history: AccessHistory::default(),
+            writes: Vec::new(),
+            reads: Vec::new(),
+            rng: Stream::new(seed, Purpose::Ranges, 215),
+        }
+    }
+
+    /// The change fails if the settings are outdated by the time it is applied.
+    fn change_permissions(&mut self, cx: &mut Context, node: u64) {
+        let mut settings = self.history.settings.clone();
+        let changes = match is_granted(self.history.epoch()) {
+            true => vec![revocations()[self.rng.below(4) as usize].clone()],
+            false => grants().to_vec(),
+        };
+        for change in changes {
+            // Repeating a grant that is still in effect may be rejected.
+            let _ = settings.access.change(change);
+        }
+        let json = serde_json::to_vec(&settings).expect("all keys are strings or numbers");
+        let (expect, value) = (settings.revision, json.into());
+        cx.send((0, node), write(Command::SetSettings { expect, value }));
+    }
+
+    /// Sends a write to any leader, if a node's possibly stale settings allow it.
+    fn write_without_read(&mut self, cx: &mut Context, node: u64, number: usize) -> Option<u64> {
+        let (put, revision) = authorize(cx, node, number)?;
+        let leader = pick(
+            &mut self.rng,
+            &Vec::from_iter(cx.cluster.world(0).leaders()),
+        )?;
+        let mut call = Call::new(0, write(put), RetryWindow::Short);
+        (call.settings, call.policy.executor) = (Some(revision), Executor::LeaderHere);
+        cx.send_call(leader.0, call, TIMEOUT)
+    }
+
+    fn write_after_read(
+        &self,
+        cx: &mut Context,
+        node: u64,
+        number: usize,
+        read: &Store,
+    ) -> Result<(), String> {
+        // A node that has restarted since has lost the request.
+        if cx.cluster.world(0).store(node).map(Store::applied) < Some(read.applied()) {
+            return Ok(());
+        }
+        let epoch = self.writes[number];
+        if let Some((put, _)) = authorize(cx, node, number) {
+            cx.send((0, node), write(put));
+        } else if is_granted(epoch) && epoch == self.history.epoch() {
+            return Err(format!(
+                "stale permissions deny a write: at S{node} in epoch {epoch}"
+            ));
+        } else {
+            cx.count("users.denied", 1);
+        }
+        Ok(())
+    }
+
+    fn check_applied(&mut self, cx: &mut Context) -> Result<(), String> {
+        let mut written = 0;
+        for (seen, entry, _) in cx.clients.applied() {
+            self.history.observe(seen);
+            if let Ok(Command::Put { key, value }) = Request::decode(entry).map(|it| it.command)
+                && *key == *KEY.as_bytes()
+                && let Ok(number) = String::from_utf8_lossy(&value).parse::<usize>()
+            {
+                let epoch = self.writes[number];
+                if !is_granted(epoch) && epoch == self.history.epoch() {
+                    return Err(format!("stale permissions allow a write: in epoch {epoch}"));
+                }
+                written += 1;
+            }
+        }
+        cx.count("users.written", written);
+        Ok(())
+    }
+}
+
+/// Returns the write and the node's settings revision, if those settings allow it.
+fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64)> {
+    let put = Command::put(KEY, number.to_string());
+    cx.cluster.in_world(0, |world| {
+        let (store, revision) = (world.store(node)?, world.settings_of(node)?.revision);
+        is_allowed(world, node, |it| it.command(&put, store)).then_some((put, revision))
+    })
+}
+
+fn is_granted(epoch: usize) -> bool {
+    epoch % 2 == 1
+}
+
+/// Enables authentication, and lets the user read and write all keys.
+fn grants() -> [Change; 7] {
+    let everything = Permission {
+        key: vec![0],
+        end: vec![0],
+        right: Right::ReadWrite,
+    };
+    [
+        Change::AddUser(ROOT.into(), None),
+        Change::GrantRole(ROOT.into(), ROOT.into()),
+        Change::Enable(Secret::default()),
+        Change::AddUser(USER.into(), None),
+        Change::AddRole(ROLE.into()),
+        Change::GrantRole(USER.into(), ROLE.into()),
+        Change::Permit(ROLE.into(), everything),
+    ]
+}
+
+fn revocations() -> [Change; 4] {
+    [
+        Change::DeleteUser(USER.into()),
+        Change::DeleteRole(ROLE.into()),
+        Change::RevokeRole(USER.into(), ROLE.into()),
+        Change::Forbid(ROLE.into(), vec![0], vec![0]),
+    ]
+}
+
+/// Whether the user passes a check by the settings of a running node.
+pub fn is_allowed(
+    world: &World,
+    node: u64,
+    check: impl Fn(Permissions) -> Result<(), AccessError>,
+) -> bool {
+    let access: &Access = &world.settings_of(node).expect("it runs").access;
+    let since = access.users.get(USER).map_or(0, |user| user.since);
+    let permissions = access.permissions(&Caller::User(USER.into(), since));
+    permissions.and_then(check).is_ok()
+}

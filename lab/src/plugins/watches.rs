@@ -1,0 +1,103 @@
+//! Runs watch clients on every group, and checks that an isolated replica reports the loss of its leader.
+//!
+//! The server cancels idle watches on that report. Without it, a partition would look like a quiet store.
+
+mod model;
+mod watchers;
+
+use super::users::AccessHistory;
+use crate::runner::{Context, Plugin};
+use raftwerk_sim::{NodeEvent, World};
+use raftwerk_wire::view::NodeCondition::Up;
+use std::collections::BTreeMap;
+use watchers::Watchers;
+
+/// A leader steps down within two election timeouts. The rest is for slow hosts and clocks.
+const ELECTION_TIMEOUTS: u64 = 4;
+
+#[derive(Default)]
+pub struct Watches(BTreeMap<u32, GroupWatches>);
+
+struct GroupWatches {
+    watchers: Watchers,
+    access: AccessHistory,
+    /// For each replica that claims to know a leader, the last time at which that was plausible.
+    last_contact: BTreeMap<u64, u64>,
+}
+
+impl Plugin for Watches {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        if !cx.cluster.world(0).setup().as_server {
+            return Ok(());
+        }
+        self.0.retain(|group, _| !cx.recovered.contains(group));
+        for group in cx.cluster.groups() {
+            let state = self.0.entry(group).or_insert_with(|| GroupWatches {
+                watchers: Watchers::new(cx.cluster.world(group).setup().seed),
+                access: AccessHistory::default(),
+                last_contact: BTreeMap::new(),
+            });
+            for seen in cx
+                .clients
+                .observations
+                .iter()
+                .filter(|it| it.group == group)
+            {
+                state.watchers.observe(seen.replica, &seen.event);
+                state.access.observe(seen);
+                match seen.event {
+                    NodeEvent::KnowsLeader(true) => {
+                        state.last_contact.insert(seen.replica, cx.cluster.now())
+                    }
+                    NodeEvent::KnowsLeader(false) | NodeEvent::Started => {
+                        state.last_contact.remove(&seen.replica)
+                    }
+                    _ => None,
+                };
+            }
+            cx.cluster.in_world(group, |world| {
+                state.check_isolated(world)?;
+                state.watchers.tick(world, &state.access)
+            })?;
+            for (name, count) in std::mem::take(&mut state.watchers.counters).iter() {
+                match (group, name) {
+                    (0, "watches.events") => cx.count("watches.events_in_main", count),
+                    (0, "watches.compacted") => cx.count("watches.compacted_in_main", count),
+                    _ => cx.count(name, count),
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl GroupWatches {
+    fn check_isolated(&mut self, world: &World) -> Result<(), String> {
+        let setup = world.setup();
+        let timeout = ELECTION_TIMEOUTS * setup.timing.election_max.0 + 2 * setup.host.apply_max;
+        for (&replica, since) in &mut self.last_contact {
+            let needs_peers = world.raft(replica).is_some_and(|raft| {
+                raft.view()
+                    .membership()
+                    .is_some_and(|it| it.members.voters != [raft.view().id()])
+            });
+            let is_reachable =
+                (1..=setup.nodes).any(|peer| peer != replica && world.reaches(peer, replica));
+            let keeps_leading =
+                !setup.switches.check_quorum && world.leaders().any(|it| it.0 == replica);
+            if is_reachable
+                || keeps_leading
+                || !needs_peers
+                || !matches!(world.glance(replica), Some((.., Up)))
+            {
+                *since = world.now();
+            } else if world.now() > *since + timeout {
+                return Err(format!(
+                    "a watch stays open at an isolated replica: S{replica} of group {}",
+                    setup.group
+                ));
+            }
+        }
+        Ok(())
+    }
+}
