@@ -24,6 +24,7 @@ pub mod inspect;
 pub mod limits;
 pub mod older_versions;
 mod progress;
+#[cfg(not(feature = "sabotage"))]
 pub mod recover;
 pub mod snapshots;
 #[cfg(not(feature = "sabotage"))]

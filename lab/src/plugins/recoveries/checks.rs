@@ -5,9 +5,10 @@
 //! every revision of its lost groups.
 
 use super::driver::{Content, replica_on};
+use crate::plugins::backups::Backup;
 use crate::plugins::ledger::Ledger;
 use raftwerk_core::{Index, Raft};
-use raftwerk_kv::{KeyValue, Keys, Store, StoreError};
+use raftwerk_kv::{KeyValue, Keys, Lease, Store, StoreError};
 use raftwerk_sim::GroupView;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{HandOver, RangesView, without};
@@ -49,6 +50,44 @@ impl Content {
             )),
             None => Ok(()),
         }
+    }
+
+    /// A restored lease must come from the saved data, and know its copies in other groups.
+    pub fn check_leases(
+        &self,
+        view: &RangesView,
+        file: Option<&Backup>,
+        copies: &[Lease],
+    ) -> Result<(), String> {
+        for copy in copies {
+            let is_anchored = copy
+                .anchors()
+                .iter()
+                .any(|key| view.map.group_of(key) == self.range.group);
+            let Some(lease) = self
+                .leases
+                .iter()
+                .find(|it| is_anchored && it.id == copy.id)
+            else {
+                continue;
+            };
+            let mut saved = file.into_iter().flat_map(|it| it.ranges.iter().chain([it]));
+            if self.migration.is_none() && saved.all(|it| it.store.lease(lease.id).is_none()) {
+                return Err(format!("a recovery recreates a lease: {lease:?}"));
+            }
+            let is_related = lease.mark().is_none() || lease.mark() == copy.mark();
+            if is_related
+                && copy
+                    .anchors()
+                    .iter()
+                    .any(|key| !lease.anchors().contains(key))
+            {
+                return Err(format!(
+                    "a recovery unlinks a lease: {lease:?} from {copy:?}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     pub fn check_arriving(

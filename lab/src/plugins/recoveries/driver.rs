@@ -32,8 +32,8 @@ const PROPOSAL_TIMEOUT: u64 = 500_000;
 pub struct Content {
     /// The range and its incoming migration, as the command saw them.
     pub range: KeyRange,
-    migration: Option<u64>,
-    leases: Vec<Lease>,
+    pub migration: Option<u64>,
+    pub leases: Vec<Lease>,
     pub items: Vec<KeyValue>,
     revision: u64,
     /// The intervals that the operator is warned about.
@@ -185,6 +185,9 @@ impl Driver for Recovery {
             revision: plan.revision(),
             missing: plan.missing.clone(),
         };
+        content
+            .check_leases(&self.view, self.file.as_ref(), &copies.leases)
+            .map_err(Stop::Violation)?;
         let (view, data) = (Rc::clone(&self.view), Rc::clone(&self.data));
         let (file, needs_source) = (self.file.take(), self.needs_source);
         let checked = self.sim.with(move |cx, state| {
