@@ -263,6 +263,22 @@ fn a_range_without_its_majority_waits_for_it() {
 }
 
 #[test]
+fn healing_a_majority_keeps_a_quorum_of_a_range_that_has_not_started() {
+    let mut cluster = Cluster::new(Setup::playground(7, 1), 0);
+    cluster.after_rest(vec![Event::add("r", "a", "g")]);
+    until(&mut cluster, |it| !it.map().ranges.is_empty());
+    let holders = holders(&cluster);
+    for node in &holders {
+        act(&mut cluster, Event::Crash(*node));
+    }
+    // The group itself knows no membership yet, so it would accept any loss.
+    assert!(cluster.world(1).has_quorum_without(&[1, 2, 3]));
+    let down = cluster.heal_majority();
+    assert_eq!(holders.iter().filter(|it| down.contains(it)).count(), 1);
+    until(&mut cluster, |it| it.world(1).committed() > 0);
+}
+
+#[test]
 fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
     let cluster = loaded();
     let (mut world, mut view) = (

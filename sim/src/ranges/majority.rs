@@ -1,6 +1,7 @@
 //! Heals only a majority of each group, for liveness checks.
 
 use super::{Cluster, Event};
+use raftwerk_wire::ranges::KeyRange;
 
 impl Cluster {
     /// Ends all faults, but keeps as many machines down as the groups' memberships allow, and returns them.
@@ -33,11 +34,18 @@ impl Cluster {
             .groups()
             .map(|it| self.world(it))
             .filter(|it| !self.map().is_retired(it.number));
-        groups.all(|group| {
-            let lost = (1..)
-                .zip(&group.nodes)
-                .filter(|(_, host)| is_down(host.machine));
-            group.has_quorum_without(&Vec::from_iter(lost.map(|(id, _)| id)))
-        })
+        // Before its first commit, only the map may know a range's members.
+        let can_start = |range: &KeyRange| {
+            let founders = range.replicas.iter().filter(|it| it.id <= range.founders);
+            let up = founders.clone().filter(|it| !is_down(it.node));
+            self.world(range.group).committed() > 0 || 2 * up.count() > founders.count()
+        };
+        self.map().groups().all(can_start)
+            && groups.all(|group| {
+                let lost = (1..)
+                    .zip(&group.nodes)
+                    .filter(|(_, host)| is_down(host.machine));
+                group.has_quorum_without(&Vec::from_iter(lost.map(|(id, _)| id)))
+            })
     }
 }
