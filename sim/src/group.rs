@@ -7,7 +7,7 @@ use crate::checks::Checks;
 use crate::clients::{Client, Env};
 use crate::machine::Machine;
 use crate::node::{Node, NodeMut};
-use crate::{Act, CallNews, Onlooker, Setup};
+use crate::{Act, CallNews, Setup};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 pub use view::GroupView;
@@ -40,8 +40,6 @@ pub struct Group {
     /// For a range: the cut links that its journal has recorded.
     pub(crate) recorded_cuts: Vec<(u64, u64)>,
     pub(crate) call_news: Vec<CallNews>,
-    /// Called after every event. A trait object, because `raftwerk-lab` supplies the checkers.
-    pub(crate) onlooker: Option<Box<dyn Onlooker>>,
 }
 
 impl Group {
@@ -65,7 +63,6 @@ impl Group {
             journal: None,
             recorded_cuts: Vec::new(),
             call_news: Vec::new(),
-            onlooker: None,
         }
     }
 

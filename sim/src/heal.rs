@@ -13,7 +13,6 @@ mod pilot;
 mod proof;
 
 use crate::intervention::{Intervention, Op};
-use crate::watch::Watch;
 use crate::world::World;
 use raftwerk_core::NodeId;
 
@@ -25,13 +24,8 @@ pub const HEALING_EVENTS: u64 = 200_000;
 /// Ends every fault and runs the liveness checks. After membership changes, all nodes first become voters
 /// again, or as many as the autopilot's target.
 pub fn heal(world: &mut World) {
-    heal_watched(world, &mut ());
-}
-
-/// The same with a watcher.
-pub fn heal_watched(world: &mut World, watch: &mut impl Watch) {
     let copy = world.clone();
-    heal_all(world, watch);
+    heal_all(world);
     if world.violation().is_none()
         && let Some(detail) = majority::failure(copy)
     {
@@ -39,34 +33,31 @@ pub fn heal_watched(world: &mut World, watch: &mut impl Watch) {
     }
 }
 
-fn heal_all(world: &mut World, watch: &mut impl Watch) {
-    if !pilot::replaces(world, watch) {
+fn heal_all(world: &mut World) {
+    if !pilot::replaces(world) {
         return;
     }
     let _ = world.act(&Intervention::Calm);
-    watch.look(world);
-    let is_healthy = becomes_idle(world, watch)
-        && outsiders::know(world, watch)
-        && are_voters_again(world, watch);
+    let is_healthy = becomes_idle(world) && outsiders::know(world) && are_voters_again(world);
     let _ = is_healthy
-        && accepts_write(world, watch)
-        && becomes_idle(world, watch)
-        && proof::every_node_serves(world, watch)
-        && becomes_idle(world, watch)
-        && proof::survives_restart(world, watch)
-        && proof::logs_are_trusted(world, watch);
+        && accepts_write(world)
+        && becomes_idle(world)
+        && proof::every_node_serves(world)
+        && becomes_idle(world)
+        && proof::survives_restart(world)
+        && proof::logs_are_trusted(world);
 }
 
 /// Waits until no request is pending and every member has applied all committed entries. Joint consensus
 /// must have ended (trap M9), and the leader must be a voter (trap M6).
-fn becomes_idle(world: &mut World, watch: &mut impl Watch) -> bool {
+fn becomes_idle(world: &mut World) -> bool {
     let at_rest = |world: &mut World| {
         world.is_quiet() && world.applied_everywhere(world.committed()) && {
             let members = world.members();
             !members.is_joint() && world.leaders().all(|leader| members.is_voter(leader))
         }
     };
-    if run_until(world, watch, at_rest) {
+    if run_until(world, at_rest) {
         return true;
     }
     if world.applied_everywhere(world.committed()) {
@@ -83,11 +74,11 @@ fn becomes_idle(world: &mut World, watch: &mut impl Watch) -> bool {
     false
 }
 
-fn are_voters_again(world: &mut World, watch: &mut impl Watch) -> bool {
+fn are_voters_again(world: &mut World) -> bool {
     if world.setup().autopilot.is_some() {
-        return pilot::reaches_target(world, watch) && becomes_idle(world, watch);
+        return pilot::reaches_target(world) && becomes_idle(world);
     }
-    all_are_voters(world) || readmit(world, watch)
+    all_are_voters(world) || readmit(world)
 }
 
 fn all_are_voters(world: &World) -> bool {
@@ -102,10 +93,10 @@ fn all_are_voters(world: &World) -> bool {
 }
 
 /// Makes every node a voter again, and waits until the group is idle.
-fn readmit(world: &mut World, watch: &mut impl Watch) -> bool {
+fn readmit(world: &mut World) -> bool {
     let nodes: Vec<u64> = world.present().collect();
     let mut again = world.now();
-    let done = run_until(world, watch, |world| {
+    let done = run_until(world, |world| {
         let leader = world.leaders().next().filter(|_| world.now() >= again);
         // Rejected during another change, or before the leader's first commit.
         if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
@@ -123,13 +114,13 @@ fn readmit(world: &mut World, watch: &mut impl Watch) -> bool {
     if !done {
         stuck(world, "not all nodes became voters again");
     }
-    done && becomes_idle(world, watch)
+    done && becomes_idle(world)
 }
 
 /// Retries a new write until it is acknowledged.
-fn accepts_write(world: &mut World, watch: &mut impl Watch) -> bool {
+fn accepts_write(world: &mut World) -> bool {
     let mut asked: Option<u64> = None;
-    let proven = run_until(world, watch, |world| {
+    let proven = run_until(world, |world| {
         if !world.is_idle(1) {
             return false;
         }
@@ -152,26 +143,19 @@ fn accepts_write(world: &mut World, watch: &mut impl Watch) -> bool {
 }
 
 /// Runs until a condition holds. Returns false after a timeout or a violation.
-fn run_until(
-    world: &mut World,
-    watch: &mut impl Watch,
-    mut holds: impl FnMut(&mut World) -> bool,
-) -> bool {
+fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bool {
     let (deadline, most) = (world.now() + time(world), world.events() + HEALING_EVENTS);
     loop {
         if world.violation().is_some() {
             return false;
         }
-        let done = holds(world);
-        watch.look(world);
-        if done {
+        if holds(world) {
             return true;
         }
         let late = world.now() > deadline || world.events() > most;
         if late || !world.step() {
             return false;
         }
-        watch.look(world);
     }
 }
 

@@ -26,7 +26,7 @@
 //! | `node_events`  | replica events for the lab's workloads                            |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
-//! | `world`        | the cluster and its event loop; `watch`: observers                |
+//! | `world`        | the cluster and its event loop                                    |
 //! | `checks`       | invariants, checked after every event                             |
 //! | `heal`         | all faults end, and the cluster must show that it works           |
 //! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |
@@ -68,7 +68,6 @@ pub mod text;
 mod timeline;
 mod trail;
 mod transact;
-mod watch;
 mod workload;
 mod world;
 
@@ -79,7 +78,7 @@ pub use checks::{HARM, ModelChange, Violation};
 pub use clients::{Ending, FinishedOperation};
 pub use faults::FaultCounts;
 pub use group::{Group, GroupView};
-pub use heal::{HEALING_EVENTS, HEALING_TIME, heal, heal_watched};
+pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
 pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent, Simulation};
 pub use intervention::{Intervention, Op};
 pub use node_events::{HostState, NodeEvent};
@@ -101,7 +100,6 @@ pub use timeline::{
     Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Note, Span, Subject, Timeline,
 };
 pub use trail::{hash_trail, hash_trail_digest};
-pub use watch::{Onlooker, Watch};
 pub use world::{
     CallNews, Counts, Handshake, HostAction, LockInput, Platform, Roster, SnapshotFiles, World,
 };

@@ -293,14 +293,10 @@ impl World {
             .drop_stale(|place, seq| network.is_on_the_way(place, seq));
     }
 
-    /// Ends an event and notifies the observer.
+    /// Ends an event and notifies the observers.
     fn settle(&mut self) {
         self.notify_observers();
         self.drop_stale();
-        if let Some(mut onlooker) = self.onlooker.take() {
-            onlooker.look(self);
-            self.onlooker = Some(onlooker);
-        }
     }
 
     fn fire(&mut self, slot: usize) {

@@ -27,7 +27,7 @@ pub(super) fn failure(mut world: World) -> Option<String> {
             down.pop();
         }
     }
-    if down.is_empty() || accepts_write(&mut world, &mut ()) {
+    if down.is_empty() || accepts_write(&mut world) {
         return None;
     }
     let violation = world.violation()?;

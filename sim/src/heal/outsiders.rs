@@ -8,15 +8,14 @@
 
 use super::{run_until, stuck};
 use crate::node::NodeRef;
-use crate::watch::Watch;
 use crate::world::World;
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
 
 /// Waits until every removed node that can be notified knows of its removal.
-pub(super) fn know(world: &mut World, watch: &mut impl Watch) -> bool {
-    if run_until(world, watch, |world| uninformed(world).is_none()) {
+pub(super) fn know(world: &mut World) -> bool {
+    if run_until(world, |world| uninformed(world).is_none()) {
         return true;
     }
     if let Some(node) = uninformed(world) {

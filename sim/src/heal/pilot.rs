@@ -3,7 +3,6 @@
 
 use super::{run_until, stuck};
 use crate::intervention::Intervention;
-use crate::watch::Watch;
 use crate::world::World;
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{Members, NodeId};
@@ -11,7 +10,7 @@ use raftwerk_wire::view::NodeCondition;
 
 /// Ends all faults except a node's permanent failure, and waits for the target number of running voters.
 /// Returns true if there is nothing to check.
-pub(super) fn replaces(world: &mut World, watch: &mut impl Watch) -> bool {
+pub(super) fn replaces(world: &mut World) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
     };
@@ -20,12 +19,11 @@ pub(super) fn replaces(world: &mut World, watch: &mut impl Watch) -> bool {
         return true;
     }
     let _ = world.act(&Intervention::CalmButGone);
-    watch.look(world);
     let all_run = |world: &World, members: &Members| {
         let mut voters = members.voters.iter();
         voters.all(|node| matches!(world.glance(node.0), Some((_, _, NodeCondition::Up))))
     };
-    let done = run_until(world, watch, |world| {
+    let done = run_until(world, |world| {
         let members = world.members();
         is_full(&policy, &members) && all_run(world, &members)
     });
@@ -41,12 +39,12 @@ pub(super) fn replaces(world: &mut World, watch: &mut impl Watch) -> bool {
 
 /// Waits for the target number of voters. A removed node first returns as a learner, because without leader
 /// stickiness it would disrupt every leader (thesis 4.2.3).
-pub(super) fn reaches_target(world: &mut World, watch: &mut impl Watch) -> bool {
+pub(super) fn reaches_target(world: &mut World) -> bool {
     let Some(policy) = world.setup().autopilot else {
         return true;
     };
     let mut again = world.now();
-    let done = run_until(world, watch, |world| {
+    let done = run_until(world, |world| {
         let left_out = left_out(world);
         let leader = world.leaders().next().filter(|_| world.now() >= again);
         if let Some(NodeId(node)) = leader.filter(|_| !left_out.is_empty()) {

@@ -2,7 +2,6 @@
 
 use super::{becomes_idle, run_until, stuck};
 use crate::intervention::{Intervention, Op};
-use crate::watch::Watch;
 use crate::world::World;
 use raftwerk_core::NodeId;
 use raftwerk_wire::client::ReadMode;
@@ -14,7 +13,7 @@ const MOST_KEYS: usize = 16;
 /// Through each node, reads every key, reads one key in every other enabled mode, and writes one. The
 /// invariants verify the responses. This check requires that they arrive, and from that node unless only
 /// the leader can respond.
-pub(super) fn every_node_serves(world: &mut World, watch: &mut impl Watch) -> bool {
+pub(super) fn every_node_serves(world: &mut World) -> bool {
     let keys = world.keys(MOST_KEYS);
     let nodes: Vec<u64> = world.present().collect();
     for node in nodes {
@@ -30,7 +29,7 @@ pub(super) fn every_node_serves(world: &mut World, watch: &mut impl Watch) -> bo
             let value = format!("through S{node}");
             ops.push_back(Op::Put { key, value });
         }
-        if !serves(world, watch, node, ops) {
+        if !serves(world, node, ops) {
             stuck(world, &format!("not every key was served through S{node}"));
             return false;
         }
@@ -53,10 +52,10 @@ fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
 }
 
 /// Sends all these operations to one node, with as many clients as there are.
-fn serves(world: &mut World, watch: &mut impl Watch, node: u64, mut ops: VecDeque<Op>) -> bool {
+fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
     let clients = world.setup().clients;
     let mut asked: Vec<Option<Op>> = vec![None; clients as usize + 1];
-    run_until(world, watch, |world| {
+    run_until(world, |world| {
         // At most one request is sent per event. Links depend on this order.
         for client in 1..=clients {
             if !world.is_idle(client) {
@@ -86,20 +85,20 @@ fn serves(world: &mut World, watch: &mut impl Watch, node: u64, mut ops: VecDequ
 }
 
 /// Crashes all nodes at once. Their disks alone must restore every committed entry.
-pub(super) fn survives_restart(world: &mut World, watch: &mut impl Watch) -> bool {
-    each_node(world, watch, Intervention::Crash);
+pub(super) fn survives_restart(world: &mut World) -> bool {
+    each_node(world, Intervention::Crash);
     world.check_everything();
-    each_node(world, watch, Intervention::Restart);
-    world.violation().is_none() && becomes_idle(world, watch)
+    each_node(world, Intervention::Restart);
+    world.violation().is_none() && becomes_idle(world)
 }
 
 /// A node whose log was damaged has recovered everything it promised, and is trusted (trap D3).
-pub(super) fn logs_are_trusted(world: &mut World, watch: &mut impl Watch) -> bool {
+pub(super) fn logs_are_trusted(world: &mut World) -> bool {
     let trusted = |world: &World| world.suspects().next().is_none();
     if trusted(world) {
         return true;
     }
-    let done = run_until(world, watch, |world| trusted(world));
+    let done = run_until(world, |world| trusted(world));
     if !done {
         let suspects: Vec<String> = world.suspects().map(|node| format!("S{node}")).collect();
         let message = format!("the logs of {} were not trusted again", suspects.join(" "));
@@ -108,9 +107,8 @@ pub(super) fn logs_are_trusted(world: &mut World, watch: &mut impl Watch) -> boo
     done
 }
 
-fn each_node(world: &mut World, watch: &mut impl Watch, what: fn(u64) -> Intervention) {
+fn each_node(world: &mut World, what: fn(u64) -> Intervention) {
     for node in 1..=world.setup().nodes {
         let _ = world.act(&what(node));
-        watch.look(world);
     }
 }

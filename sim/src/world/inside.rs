@@ -7,7 +7,6 @@ use crate::intervention::Op;
 use crate::network::{Content, Place};
 
 use crate::node_events::{HostState, NodeEvent};
-use crate::watch::Onlooker;
 use raftwerk_core::{Message, Raft};
 use raftwerk_kv::{Command, Store};
 use raftwerk_node::settings::Settings;
@@ -104,16 +103,6 @@ impl World {
     pub fn let_disk_lie(&mut self, node: u64, syncs: u32) {
         let disk = &mut self.nodes[node as usize - 1].disk;
         *disk = std::mem::take(disk).lying(syncs);
-    }
-
-    /// Installs an observer and returns the previous one.
-    pub fn watched_by(&mut self, onlooker: Option<Box<dyn Onlooker>>) -> Option<Box<dyn Onlooker>> {
-        std::mem::replace(&mut self.onlooker, onlooker)
-    }
-
-    /// The installed observer.
-    pub fn onlooker(&mut self) -> Option<&mut (dyn Onlooker + 'static)> {
-        self.onlooker.as_deref_mut()
     }
 
     /// Mutes the built-in checks, so that only external checkers report violations.
