@@ -37,6 +37,12 @@ pub struct HostState {
 }
 
 impl HostState {
+    /// Whether the replica has exhausted its apply budget, or runs a command in the background.
+    #[must_use]
+    pub fn is_executing(&self) -> bool {
+        self.turns.as_ref().is_some_and(Turns::is_executing)
+    }
+
     /// Creates the state for a starting node.
     #[must_use]
     pub fn new(setup: &Setup) -> HostState {

@@ -146,7 +146,7 @@ impl Ledger {
             ..
         } = change;
         let item = after.or(before).expect("a change has one of the two");
-        let is_routed = is_handed || self.is_routed(cluster, group, &item.key);
+        let is_routed = is_handed || self.is_routed(cluster, group, &item.key, change.index);
         let history = self.keys.entry(item.key.clone()).or_default();
         let arrives = is_handed && before.is_none();
         let wrong = if history.holder.is_some_and(|holder| holder != group) {
@@ -187,7 +187,10 @@ impl Ledger {
     }
 
     /// Whether a group could accept a write in this tick. A seal and a map switch may have followed the write.
-    fn is_routed(&self, cluster: &Cluster, group: u32, key: &Payload) -> bool {
+    fn is_routed(&self, cluster: &Cluster, group: u32, key: &Payload, index: u64) -> bool {
+        if group == 0 {
+            return is_stray(key) || cluster.map_at(index).group_of(key) == 0;
+        }
         let is_fenced = |store: &Store| store.check_keys(&Keys::One(key.clone())).is_err();
         is_stray(key)
             || cluster.map().group_of(key) == group

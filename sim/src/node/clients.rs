@@ -150,8 +150,7 @@ impl Host for CheckedHost<'_> {
     }
 
     fn is_executing(&self) -> bool {
-        let turns = self.state.as_ref().and_then(|state| state.turns.as_ref());
-        turns.is_some_and(Turns::is_executing)
+        self.state.as_ref().is_some_and(|it| it.is_executing())
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
