@@ -64,3 +64,25 @@ fn signed(meta: &SnapshotMeta, state: &[u8]) -> SnapshotMeta {
     sign(&mut meta, state);
     meta
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::ClusterId;
+
+    #[test]
+    fn a_snapshot_that_is_first_seen_complete_gets_a_file() {
+        let mut writer = SnapshotWriter::new(Folder::new(MemFiles::default(), ClusterId(1)), None);
+        let meta = SnapshotMeta {
+            last: LogId::new(1, 5),
+            ..SnapshotMeta::default()
+        };
+        let wanted = SnapshotFiles {
+            in_force: Some((&meta, b"state")),
+            own: None,
+            received: Vec::new(),
+        };
+        writer.follow(&wanted).unwrap();
+        assert_eq!(writer.folder.in_force().unwrap(), [meta.last]);
+    }
+}
