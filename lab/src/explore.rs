@@ -5,7 +5,7 @@
 //! budgets. A step is one event at one node: a message delivery, a completed write, a timer, a
 //! client or admin request, or a crash that keeps any prefix of the pending writes. Messages may be
 //! delayed, duplicated or lost. Each step is checked against the core's invariants, the durability
-//! rules (`promise`) and the cross-node invariants (`judge`). The first violation found has a
+//! rules (`durability`) and the cross-node invariants (`cluster_checks`). The first violation found has a
 //! shortest path, which is reported with the core's own trace ([`Counterexample`]).
 //!
 //! **What a search proves.** An exhausted scope has no violation within its budgets, in any event
@@ -16,9 +16,9 @@
 //! States are identified by 128-bit fingerprints.
 //!
 //! **Trace validation.** [`refine`](crate::refine) is a reference machine written from the paper.
-//! It validates the nodes' trace on every path through a scope ([`Judging::Ways`]), and a rejected
+//! It validates the nodes' trace on every path through a scope ([`Validation::Paths`]), and a rejected
 //! event is a violation. If there are too many paths, it validates each step only on the first path
-//! to it ([`Judging::Steps`]). It also validates several hundred random walks after the search, and
+//! to it ([`Validation::Steps`]). It also validates several hundred random walks after the search, and
 //! every counterexample.
 //!
 //! **Time.** Except in the lease scopes, clocks stand still, and the search decides when timers
@@ -36,54 +36,54 @@
 //!   append is a delayed message.
 //! - *Disk stall detection* and *learner catch-up timeouts* are not modeled.
 //!
-//! | file      | content                                                             |
-//! |-----------|---------------------------------------------------------------------|
-//! | `scope`   | a small cluster and what may happen to it; `scopes`: the named ones |
-//! | `start`   | the steps before the search                                         |
-//! | `action`  | the kinds of steps                                                  |
-//! | `host`    | one node and its disk; `step`: the effect of an input on it         |
-//! | `table`   | every node state, message and node step, stored once                |
-//! | `group`   | renamings of nodes                                                  |
-//! | `world`   | a world as a row of numbers; `chain`: the committed sequence        |
-//! | `options` | the possible steps; `moves`: their results                          |
-//! | `judge`   | checks between nodes; `facts`: their input                          |
-//! | `conduct` | checks of one node; `promise`: checks of its disk                   |
-//! | `shots`   | snapshots at a host, and how they travel                            |
-//! | `search`  | the search, layer by layer; `index`, `fingerprint`: visited worlds  |
-//! | `reading` | the state of the reference machine on each path                     |
-//! | `walks`   | random walks, read by the reference machine                         |
-//! | `replay`  | replays a path with its trace; `narrate`: a counterexample in words |
+//! | file             | content                                                             |
+//! |------------------|---------------------------------------------------------------------|
+//! | `scope`          | a small cluster and what may happen to it; `scopes`: the named ones |
+//! | `start`          | the steps before the search                                         |
+//! | `action`         | the kinds of steps                                                  |
+//! | `host`           | one node and its disk; `step`: the effect of an input on it         |
+//! | `table`          | every node state, message and node step, stored once                |
+//! | `group`          | renamings of nodes                                                  |
+//! | `world`          | a world as a row of numbers; `chain`: the committed sequence        |
+//! | `options`        | the possible steps; `moves`: their results                          |
+//! | `cluster_checks` | checks between nodes; `facts`: their input                          |
+//! | `node_checks`    | checks of one node; `durability`: checks of its disk                   |
+//! | `snapshots`      | snapshots at a host, and how they travel                            |
+//! | `search`         | the search, layer by layer; `index`, `fingerprint`: visited worlds  |
+//! | `validator`      | the state of the reference machine on each path                     |
+//! | `walks`          | random walks, read by the reference machine                         |
+//! | `replay`         | replays a path with its trace; `counterexample`: a counterexample in words |
 
 mod action;
 mod chain;
-mod conduct;
+mod cluster_checks;
+mod counterexample;
+mod durability;
 mod facts;
 mod fingerprint;
 mod group;
 mod host;
 mod index;
-mod judge;
 mod moves;
-mod narrate;
+mod node_checks;
 mod options;
-mod promise;
-mod reading;
 mod replay;
 mod scope;
 mod scopes;
 mod search;
-mod shots;
+mod snapshots;
 mod start;
 mod step;
 mod table;
+mod validator;
 mod walks;
 mod world;
 
+pub use counterexample::{Counterexample, PathStep};
 pub use host::{Finding, HostFault};
-pub use narrate::{Counterexample, PathStep};
-pub use scope::{Judging, Order, Scope, Target};
+pub use scope::{Order, Scope, Target, Validation};
 pub use scopes::{broken_scopes, scopes};
 pub use search::{Maxima, Progress, Report, explore};
-pub use start::{ALL, Before, FRESH, LED};
+pub use start::{ALL, FRESH, LED, PreludeStep};
 pub use walks::Coverage;
 pub use world::Budgets;

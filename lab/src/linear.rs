@@ -22,18 +22,18 @@
 //! | file        | content                                                       |
 //! |-------------|---------------------------------------------------------------|
 //! | `record`    | records client operations and their responses                 |
-//! | `answers`   | converts the simulator's operations and the store's responses |
+//! | `responses` | converts the simulator's operations and the store's responses |
 //! | `model`     | what is known about a key, and how an operation changes it    |
 //! | `pending`   | writes with an unknown outcome                                |
 //! | `translate` | hands one key's operations to `porcupine-rs`, within a limit  |
-//! | `words`     | the report of a failure                                       |
+//! | `describe`  | the report of a failure                                       |
 
-mod answers;
+mod describe;
 mod model;
 mod pending;
 mod record;
+mod responses;
 mod translate;
-mod words;
 
 pub use raftwerk_kv::{Expect, Payload};
 pub use record::Recorder;

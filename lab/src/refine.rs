@@ -25,28 +25,28 @@
 //! - Missing vote and pre-vote rejections, which are harmless. A reported rejection is accepted if
 //!   its reason is true.
 //!
-//! | file          | rules                                                        |
-//! |---------------|--------------------------------------------------------------|
-//! | `state`       | the machine's state: nodes, leaders, the committed log       |
-//! | `disk`        | what a node can find on its disk after a crash               |
-//! | `persistent`  | persistent state: starts, promises, the disk                 |
-//! | `election`    | terms, campaigns, leaders; `votes`: giving and counting them |
-//! | `silence`     | the quiet period that leases rely on                         |
-//! | `replication` | appending, accepting, rejecting, truncating, matching        |
-//! | `commit`      | committing, applying, reading                                |
-//! | `membership`  | members and transfers                                        |
-//! | `snapshot`    | snapshots                                                    |
-//! | `suspect`     | recovery from log corruption                                 |
-//! | `renamed`     | the machine with permuted node IDs                           |
+//! | file           | rules                                                        |
+//! |----------------|--------------------------------------------------------------|
+//! | `state`        | the machine's state: nodes, leaders, the committed log       |
+//! | `disk`         | what a node can find on its disk after a crash               |
+//! | `persistent`   | persistent state: starts, promises, the disk                 |
+//! | `election`     | terms, campaigns, leaders; `votes`: giving and counting them |
+//! | `quiet_period` | the quiet period that leases rely on                         |
+//! | `replication`  | appending, accepting, rejecting, truncating, matching        |
+//! | `commit`       | committing, applying, reading                                |
+//! | `membership`   | members and transfers                                        |
+//! | `snapshot`     | snapshots                                                    |
+//! | `suspect`      | recovery from log corruption                                 |
+//! | `renamed`      | the machine with permuted node IDs                           |
 
 mod commit;
 mod disk;
 mod election;
 mod membership;
 mod persistent;
+mod quiet_period;
 mod renamed;
 mod replication;
-mod silence;
 mod snapshot;
 mod state;
 mod suspect;
@@ -74,7 +74,7 @@ pub fn rules() -> Vec<Rule> {
         persistent::RULES,
         election::RULES,
         votes::RULES,
-        silence::RULES,
+        quiet_period::RULES,
         replication::RULES,
         commit::RULES,
         membership::RULES,
@@ -98,18 +98,18 @@ pub struct Rejection {
 }
 
 /// The verdict of the rules about an event.
-type Ruling = Result<(), Breach>;
+type RuleResult = Result<(), RuleViolation>;
 
 /// A broken rule, and the details.
 #[derive(Clone, Debug)]
-struct Breach(Rule, String);
+struct RuleViolation(Rule, String);
 
 /// Requires that a condition holds.
-fn must(holds: bool, rule: Rule, detail: impl FnOnce() -> String) -> Ruling {
+fn must(holds: bool, rule: Rule, detail: impl FnOnce() -> String) -> RuleResult {
     if holds {
         return Ok(());
     }
-    Err(Breach(rule, detail()))
+    Err(RuleViolation(rule, detail()))
 }
 
 /// The state of the machine after some events.
@@ -150,8 +150,8 @@ impl Machine {
 
     /// Sets the length of the quiet period for lease reads. With `None` it is not checked.
     #[must_use]
-    pub fn with_silence(mut self, silence: Option<Span>) -> Machine {
-        self.state.silence = silence;
+    pub fn with_quiet_period(mut self, quiet_period: Option<Span>) -> Machine {
+        self.state.quiet_period = quiet_period;
         self
     }
 
@@ -172,8 +172,8 @@ impl Machine {
 
     /// The state of a node; `None` if it never started.
     #[must_use]
-    pub fn look(&self, node: NodeId) -> Option<Look> {
-        self.state.nodes.get(&node).map(|node| Look {
+    pub fn node_state(&self, node: NodeId) -> Option<NodeState> {
+        self.state.nodes.get(&node).map(|node| NodeState {
             term: node.term,
             vote: node.vote,
             role: node.role,
@@ -196,13 +196,13 @@ impl Machine {
     /// # Errors
     /// If the event violates a rule.
     pub fn accept(&mut self, event: &Event) -> Result<(), Box<Rejection>> {
-        match judge(&mut self.state, event) {
+        match validate(&mut self.state, event) {
             Ok(()) => {
-                silence::note(&mut self.state, event);
+                quiet_period::note(&mut self.state, event);
                 self.accepted += 1;
                 Ok(())
             }
-            Err(Breach(rule, detail)) => Err(Box::new(Rejection {
+            Err(RuleViolation(rule, detail)) => Err(Box::new(Rejection {
                 number: self.accepted,
                 event: event.clone(),
                 rule,
@@ -214,7 +214,7 @@ impl Machine {
 
 /// The state of a node, as the machine knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Look {
+pub struct NodeState {
     /// Its term.
     pub term: Term,
     /// Its vote in this term.
@@ -248,7 +248,7 @@ impl fmt::Display for Rejection {
 }
 
 /// Checks one event: first by the rules for all events, then by those for its kind.
-fn judge(state: &mut State, event: &Event) -> Ruling {
+fn validate(state: &mut State, event: &Event) -> RuleResult {
     let (node, kind) = (event.node, &event.kind);
     if let Kind::FoundRot { suspicion, .. } = *kind {
         return suspect::found(state, node, suspicion);
@@ -259,31 +259,31 @@ fn judge(state: &mut State, event: &Event) -> Ruling {
     persistent::runs(state, event)?;
     election::term_of(state, event)?;
     suspect::silent(state, node, kind)?;
-    silence::judge(state, event)?;
+    quiet_period::validate(state, event)?;
     own_rules(state, node, kind)
 }
 
 /// Applies the rules for the kind of the event.
-fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> Ruling {
+fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> RuleResult {
     match kind {
         Kind::Booted { .. } | Kind::FoundRot { .. } => Ok(()),
         Kind::ElectionForgone { .. }
         | Kind::Trusted { .. }
         | Kind::PeerSuspect { .. }
-        | Kind::PeerTrusted { .. } => suspect::judge(state, node, kind),
+        | Kind::PeerTrusted { .. } => suspect::validate(state, node, kind),
         Kind::HeldForDisk { .. }
         | Kind::Released { .. }
         | Kind::Persisted { .. }
-        | Kind::Fenced { .. } => persistent::judge(state, node, kind),
+        | Kind::Fenced { .. } => persistent::validate(state, node, kind),
         Kind::BecameFollower { .. }
         | Kind::ElectionTimedOut { .. }
         | Kind::StartedPreVote { .. }
         | Kind::StartedElection { .. }
         | Kind::BecameLeader { .. }
         | Kind::FoundLeader { .. }
-        | Kind::Ignored { .. } => election::judge(state, node, kind),
+        | Kind::Ignored { .. } => election::validate(state, node, kind),
         Kind::GrantedVote { .. } | Kind::RefusedVote { .. } | Kind::CountedVote { .. } => {
-            votes::judge(state, node, kind)
+            votes::validate(state, node, kind)
         }
         Kind::AppendedNoop { .. }
         | Kind::AppendedCommand { .. }
@@ -292,7 +292,7 @@ fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> Ruling {
         | Kind::CutLog { .. }
         | Kind::Matched { .. }
         | Kind::Backtracked { .. }
-        | Kind::ChangedPace { .. } => replication::judge(state, node, kind),
+        | Kind::ChangedPace { .. } => replication::validate(state, node, kind),
         Kind::Committed { .. }
         | Kind::CommitWithheld { .. }
         | Kind::Applying { .. }
@@ -305,7 +305,7 @@ fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> Ruling {
         | Kind::ReadFellBack { .. }
         | Kind::ReadConfirmed { .. }
         | Kind::ReadServed { .. }
-        | Kind::ReadFailed { .. } => commit::judge(state, node, kind),
+        | Kind::ReadFailed { .. } => commit::validate(state, node, kind),
         Kind::MembershipInForce { .. }
         | Kind::AppendedMembership { .. }
         | Kind::MembershipCommitted { .. }
@@ -317,7 +317,7 @@ fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> Ruling {
         | Kind::Parted { .. }
         | Kind::TransferStarted { .. }
         | Kind::SentTimeoutNow { .. }
-        | Kind::TransferAborted { .. } => membership::judge(state, node, kind),
+        | Kind::TransferAborted { .. } => membership::validate(state, node, kind),
         Kind::SnapshotTaken { .. }
         | Kind::SnapshotIgnored { .. }
         | Kind::SnapshotDue { .. }
@@ -325,6 +325,6 @@ fn own_rules(state: &mut State, node: NodeId, kind: &Kind) -> Ruling {
         | Kind::SnapshotUnsent { .. }
         | Kind::Trimmed { .. }
         | Kind::InstallingSnapshot { .. }
-        | Kind::SnapshotInstalled { .. } => snapshot::judge(state, node, kind),
+        | Kind::SnapshotInstalled { .. } => snapshot::validate(state, node, kind),
     }
 }

@@ -18,7 +18,7 @@ struct Checkers {
 
 impl Checkers {
     fn observe(&mut self, world: &mut World) {
-        self.history.look(world);
+        self.history.after_event(world);
         self.trace.observe(world);
     }
 }

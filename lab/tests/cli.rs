@@ -3,7 +3,7 @@
 
 use std::process::{Command, Output};
 
-fn storm(args: &[&str]) -> Output {
+fn run_binary(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_storm"))
         .args(args)
         .output()
@@ -12,7 +12,7 @@ fn storm(args: &[&str]) -> Output {
 
 #[test]
 fn the_last_line_is_one_object() {
-    let output = storm(&["--seeds", "4", "--steps", "3000", "--json"]);
+    let output = run_binary(&["--seeds", "4", "--steps", "3000", "--json"]);
     assert!(output.status.success());
     let text = String::from_utf8(output.stdout).unwrap();
     let last: serde_json::Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
@@ -30,7 +30,7 @@ fn the_last_line_is_one_object() {
 
 #[test]
 fn one_seed_runs_alone() {
-    let output = storm(&["--seed", "7", "--steps", "2000", "--refine", "0", "--json"]);
+    let output = run_binary(&["--seed", "7", "--steps", "2000", "--refine", "0", "--json"]);
     let text = String::from_utf8(output.stdout).unwrap();
     let last: serde_json::Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
     assert_eq!(last["seeds"], 1);
@@ -39,7 +39,7 @@ fn one_seed_runs_alone() {
 
 #[test]
 fn zero_steps_are_rejected() {
-    let output = storm(&["--seed", "7", "--steps", "0"]);
+    let output = run_binary(&["--seed", "7", "--steps", "0"]);
     assert_eq!(output.status.code(), Some(2));
     let message = String::from_utf8(output.stderr).unwrap();
     assert!(message.contains("invalid value '0' for '--steps"));
@@ -47,7 +47,7 @@ fn zero_steps_are_rejected() {
 
 #[test]
 fn a_run_without_commits_fails() {
-    let output = storm(&["--seed", "7", "--steps", "5"]);
+    let output = run_binary(&["--seed", "7", "--steps", "5"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(
         String::from_utf8(output.stdout)
@@ -66,7 +66,7 @@ fn invalid_arguments_are_named() {
         (vec!["--duration", "soon"], "such as 90s"),
         (vec!["--script", "missing.sim"], "cannot read missing.sim"),
     ] {
-        let output = storm(&args);
+        let output = run_binary(&args);
         assert_eq!(output.status.code(), Some(2));
         assert!(String::from_utf8(output.stderr).unwrap().contains(message));
     }
@@ -75,7 +75,7 @@ fn invalid_arguments_are_named() {
 #[test]
 fn a_timed_search_uses_fresh_seeds() {
     let [first, second] = [(); 2].map(|()| {
-        let output = storm(&["--profile", "deaf", "--duration", "1s", "--seeds", "1"]);
+        let output = run_binary(&["--profile", "deaf", "--duration", "1s", "--seeds", "1"]);
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(text.starts_with("deaf: 1 seeds from "), "{text}");
         text.split(',').next().unwrap().to_string()
@@ -91,7 +91,7 @@ fn older_flags_select_profiles() {
         ("--course storm", vec!["classic"]),
     ] {
         let line = format!("--seed 7 --steps 2000 {flags}");
-        let output = storm(&Vec::from_iter(line.split(' ')));
+        let output = run_binary(&Vec::from_iter(line.split(' ')));
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(output.status.success(), "{text}");
         let ran = text
@@ -106,7 +106,7 @@ fn a_failing_script_is_shrunk_and_saved() {
     let out = env!("CARGO_TARGET_TMPDIR");
     let file = format!("{out}/failing.sim");
     std::fs::write(&file, "profile ranges\nat 50ms Crash 1\nexpect nothing").unwrap();
-    let output = storm(&["--script", &file, "--shrink", "--out", out]);
+    let output = run_binary(&["--script", &file, "--shrink", "--out", out]);
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stdout).unwrap();
     let saved = text
@@ -116,7 +116,7 @@ fn a_failing_script_is_shrunk_and_saved() {
         .1;
     assert!(!std::fs::read_to_string(saved).unwrap().contains("Crash"));
     assert_eq!(
-        storm(&["--script", saved, "--out", out]).status.code(),
+        run_binary(&["--script", saved, "--out", out]).status.code(),
         Some(1)
     );
 }

@@ -2,12 +2,12 @@
 
 use raftwerk_lab::profiles::Profile;
 use raftwerk_lab::runner::Script;
-use raftwerk_sim::{Intervention, Run, Setup};
+use raftwerk_sim::{Action, Run, Setup};
 
 /// The profile that finds no violation with clocks inside the bound finds two leases with clocks
 /// outside it.
 #[test]
-fn l6_leases_told_of_less_drift_than_there_is_do_harm() {
+fn l6_leases_are_unsafe_if_drift_exceeds_the_bound() {
     let profile = Profile::named("leases").unwrap();
     let setups = (0..60).map(profile.setup);
     let mut drifting = setups.filter(|setup| setup.faults.clocks.drift_ppm >= 400_000);
@@ -27,18 +27,18 @@ fn l6_leases_told_of_less_drift_than_there_is_do_harm() {
 #[test]
 fn clock_faults_replay_as_actions() {
     let drifting = (0..)
-        .map(Setup::storm)
+        .map(Setup::random)
         .filter(|setup| setup.faults.clocks.is_on());
     for setup in drifting.take(3) {
         let outcome = Script::classic(setup.clone()).generate(3_000);
         assert_eq!(outcome.failure(), None);
         let run = outcome.playground_run().unwrap();
         let clocks = |run: &Run| {
-            let is = |what: &Intervention| matches!(what, Intervention::RunClock { .. });
-            run.acts.iter().filter(|act| is(&act.what)).count() as u64
+            let is = |what: &Action| matches!(what, Action::RunClock { .. });
+            run.actions.iter().filter(|act| is(&act.what)).count() as u64
         };
         assert!(clocks(&run) >= setup.nodes, "{run:?}");
-        let run = Run::from_word(&run.to_word()).expect("it is a run");
+        let run = Run::from_token(&run.to_token()).expect("it is a run");
         let replayed = Script::of_run(&run).run();
         for name in ["run.microseconds", "raft.commits"] {
             assert_eq!(replayed.counters.get(name), outcome.counters.get(name));

@@ -1,7 +1,7 @@
 //! Model checker tests: exhaustiveness, fault detection and command-line output.
 
 use raftwerk_core::Body;
-use raftwerk_lab::explore::{Budgets, Judging, Report, Scope, broken_scopes, explore, scopes};
+use raftwerk_lab::explore::{Budgets, Report, Scope, Validation, broken_scopes, explore, scopes};
 use std::process::{Command, Output};
 
 fn search(scope: &Scope, limit: usize) -> Report {
@@ -24,14 +24,19 @@ fn the_first_worlds_of_every_scope_are_sound() {
         assert_eq!(message, None, "{}", scope.name);
         assert!(report.reached.leaders > 0, "{}", scope.name);
         // The reference machine validates every scope that has no injected host fault.
-        let (judged, broken) = (report.judged, scope.broken.is_some());
-        assert_eq!(judged.walks, scope.walks, "{}", scope.name);
+        let (validated, broken) = (report.validated, scope.broken.is_some());
+        assert_eq!(validated.walks, scope.walks, "{}", scope.name);
         assert_eq!(scope.walks > 0, !broken, "{}", scope.name);
-        assert!(judged.events >= 20 * judged.walks, "{}", scope.name);
-        assert_eq!(scope.judging == Judging::Nothing, broken, "{}", scope.name);
-        let apart = scope.judging == Judging::Ways;
-        assert_eq!(judged.ways >= report.states, apart, "{}", scope.name);
-        assert_eq!(judged.machines == 0, broken, "{}", scope.name);
+        assert!(validated.events >= 20 * validated.walks, "{}", scope.name);
+        assert_eq!(
+            scope.validation == Validation::Nothing,
+            broken,
+            "{}",
+            scope.name
+        );
+        let apart = scope.validation == Validation::Paths;
+        assert_eq!(validated.ways >= report.states, apart, "{}", scope.name);
+        assert_eq!(validated.machines == 0, broken, "{}", scope.name);
     }
 }
 
@@ -39,10 +44,13 @@ fn the_first_worlds_of_every_scope_are_sound() {
 /// path. Of the broken hosts and networks it detects those that make a node forget or believe
 /// something it must not.
 #[test]
-fn what_the_machine_of_the_paper_rejects_is_a_violation_of_the_search() {
-    let found = |judging| {
+fn a_trace_validation_failure_is_a_search_violation() {
+    let found = |validation| {
         let all = broken_scopes().into_iter();
-        let all = all.map(|scope| Scope { judging, ..scope });
+        let all = all.map(|scope| Scope {
+            validation,
+            ..scope
+        });
         let found = all.map(|scope| {
             let violation = search(&scope, 200_000).violation.expect(scope.name);
             let steps = violation.path.len();
@@ -58,7 +66,7 @@ fn what_the_machine_of_the_paper_rejects_is_a_violation_of_the_search() {
         });
         found.collect::<Vec<_>>()
     };
-    let ways = found(Judging::Ways);
+    let ways = found(Validation::Paths);
     let expected = [
         ("promises-early", "PromisesAreDurable", 1),
         ("votes-twice", "Refinement", 2),
@@ -68,7 +76,7 @@ fn what_the_machine_of_the_paper_rejects_is_a_violation_of_the_search() {
         ("forges-votes", "Refinement", 3),
     ];
     assert_eq!(ways, expected);
-    assert_eq!(found(Judging::Steps), expected);
+    assert_eq!(found(Validation::Steps), expected);
 }
 
 /// A scope that is small enough to be searched in several ways.
@@ -87,11 +95,11 @@ fn two_candidates() -> Scope {
 
 /// Tracking paths does not change the state count, and symmetry reduction also merges paths.
 #[test]
-fn reading_every_way_changes_no_world() {
+fn validating_every_path_does_not_change_the_states() {
     let small = two_candidates();
-    let search = |judging, symmetric| {
+    let search = |validation, symmetric| {
         let scope = Scope {
-            judging,
+            validation,
             symmetric,
             ..small.clone()
         };
@@ -99,15 +107,15 @@ fn reading_every_way_changes_no_world() {
         assert!(report.exhausted() && report.violation.is_none());
         report
     };
-    let nothing = search(Judging::Nothing, true);
-    let steps = search(Judging::Steps, true);
-    let ways = search(Judging::Ways, true);
-    let full = search(Judging::Ways, false);
+    let nothing = search(Validation::Nothing, true);
+    let steps = search(Validation::Steps, true);
+    let ways = search(Validation::Paths, true);
+    let full = search(Validation::Paths, false);
     assert_eq!((nothing.states, nothing.steps), (steps.states, steps.steps));
     assert_eq!((ways.states, ways.reached), (steps.states, steps.reached));
-    assert_eq!((nothing.judged.machines, steps.judged.ways), (0, 0));
-    assert!(ways.judged.ways > ways.states && ways.judged.steps > steps.judged.steps);
-    let (reduced, all) = (ways.judged.ways, full.judged.ways);
+    assert_eq!((nothing.validated.machines, steps.validated.ways), (0, 0));
+    assert!(ways.validated.ways > ways.states && ways.validated.steps > steps.validated.steps);
+    let (reduced, all) = (ways.validated.ways, full.validated.ways);
     assert!(
         5 * reduced < all && all <= 6 * reduced,
         "{reduced} of {all}"
@@ -117,7 +125,7 @@ fn reading_every_way_changes_no_world() {
 /// The reference machine validates the path to every violation. It detects what a node must not do,
 /// not what the node's host hid from it.
 #[test]
-fn the_way_to_a_violation_is_read_too() {
+fn the_path_to_a_violation_is_validated() {
     let rejected: Vec<(&str, Option<&str>)> = broken_scopes()
         .iter()
         .map(|scope| {
@@ -168,7 +176,7 @@ fn a_limit_is_kept_and_reported() {
 
 /// Each injected host or network fault is found on a shortest path.
 #[test]
-fn broken_hosts_and_networks_are_found_out() {
+fn faulty_hosts_and_networks_are_detected() {
     let expected = [
         ("promises-early", "PromisesAreDurable", 1),
         ("votes-twice", "ElectionSafety", 7),
@@ -189,7 +197,7 @@ fn broken_hosts_and_networks_are_found_out() {
 
 /// Control: the same scopes pass without the injected fault.
 #[test]
-fn sound_hosts_are_not_found_out() {
+fn correct_hosts_pass() {
     for scope in broken_scopes() {
         let mut sound = Scope {
             broken: None,
@@ -231,7 +239,7 @@ fn a_counterexample_reports_every_step_and_why() {
         .violation
         .expect("found")
         .to_string();
-    for words in [
+    for args in [
         "ElectionSafety: term 1 has two leaders, S1 and S3",
         "the path to it, 11 steps:",
         "   1. S1's election timer fires\n",
@@ -240,13 +248,13 @@ fn a_counterexample_reports_every_step_and_why() {
         "S1 wins term 1 with the votes of S1 and S2. [P5.2]\n",
         "S3 wins term 1 with the votes of S1 and S3. [P5.2]\n",
     ] {
-        assert!(message.contains(words), "{words:?} in\n{message}");
+        assert!(message.contains(args), "{args:?} in\n{message}");
     }
 }
 
-fn binary(words: &[&str]) -> Output {
+fn binary(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_explore"))
-        .args(words)
+        .args(args)
         .output()
         .expect("the binary runs")
 }
@@ -291,7 +299,7 @@ fn a_violation_is_reported_and_ends_with_status_one() {
 }
 
 #[test]
-fn a_search_that_shows_nothing_is_a_failure() {
+fn an_inconclusive_search_is_a_failure() {
     let output = binary(&["--scope", "votes", "--states", "5"]);
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stdout).unwrap();
@@ -299,12 +307,12 @@ fn a_search_that_shows_nothing_is_a_failure() {
 }
 
 #[test]
-fn scopes_are_listed_and_wrong_words_are_named() {
+fn scopes_are_listed_and_invalid_arguments_are_reported() {
     let listed = String::from_utf8(binary(&["--list"]).stdout).unwrap();
     for scope in scopes() {
         assert!(listed.contains(scope.name) && listed.contains(scope.about));
     }
-    for (words, message) in [
+    for (args, message) in [
         (vec!["--scopes"], "unexpected argument '--scopes'"),
         (vec!["--scope", "all"], "unknown scope all"),
         (vec!["--states", "0"], "invalid value '0' for '--states"),
@@ -314,7 +322,7 @@ fn scopes_are_listed_and_wrong_words_are_named() {
         ),
         (vec!["--delays", "16"], "16 is not in 1..16"),
     ] {
-        let output = binary(&words);
+        let output = binary(&args);
         assert_eq!(output.status.code(), Some(2));
         assert!(String::from_utf8(output.stderr).unwrap().contains(message));
     }

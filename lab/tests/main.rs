@@ -4,12 +4,12 @@
 mod cli;
 mod clocks;
 mod explore;
-mod late_yes;
+mod late_pre_vote;
 mod linear;
+mod mutation;
 mod profiles;
 mod ranges;
 mod refine;
-mod sabotage;
 mod scenarios;
 mod scripts;
 mod shrink;

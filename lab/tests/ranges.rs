@@ -68,7 +68,7 @@ fn a_read_by_an_old_map_finds_the_newest_value() {
 
 /// The worlds allow a stale read to be old, so only the readers can object.
 #[test]
-fn a_misrouted_read_and_a_stale_one_are_noticed() {
+fn a_misrouted_read_and_a_stale_one_are_detected() {
     let verdict = read_by_a_map_that_lacks_the_range(&ReadMode::Stale).unwrap_err();
     assert!(verdict.contains("is misrouted"), "{verdict}");
     let verdict = read_at_a_retired_replica(&ReadMode::Stale).unwrap_err();

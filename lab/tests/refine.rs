@@ -3,4 +3,4 @@
 mod broken;
 mod kinds;
 mod mutants;
-mod storms;
+mod simulated;

@@ -4,18 +4,18 @@
 //! difference before you keep it. Expectations inside the files are never rewritten.
 
 use raftwerk_lab::scenario::run;
-use raftwerk_sim::scenario::{Expression, Facts, File, Line, Order, Trace};
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::scenario::{Command, Expression, Facts, File, Line, Trace};
+use raftwerk_sim::{Action, Op};
 use raftwerk_wire::view::{ClusterView, LinkQuality, Timeouts};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../static/scenarios")
 }
 
 fn files() -> Vec<PathBuf> {
-    let found = fs::read_dir(folder()).expect("the folder is there");
+    let found = fs::read_dir(directory()).expect("the folder is there");
     let paths = found.map(|file| file.expect("readable").path());
     let is_scenario = |path: &PathBuf| path.extension().is_some_and(|end| end == "json");
     let mut files: Vec<PathBuf> = paths.filter(is_scenario).collect();
@@ -79,7 +79,7 @@ fn check(path: &Path, rewrite: bool) -> Result<(), String> {
 }
 
 #[test]
-fn every_scenario_goes_as_it_says() {
+fn every_scenario_matches_its_trace() {
     let rewrite = std::env::var_os("RAFTWERK_REWRITE").is_some();
     let results = files().into_iter().map(|path| check(&path, rewrite));
     let wrong: Vec<String> = results.filter_map(Result::err).collect();
@@ -88,7 +88,7 @@ fn every_scenario_goes_as_it_says() {
 
 #[test]
 fn no_trace_is_without_a_scenario() {
-    for file in fs::read_dir(folder()).unwrap() {
+    for file in fs::read_dir(directory()).unwrap() {
         let path = file.unwrap().path();
         let lone = path.extension().is_some_and(|end| end == "trace")
             && !path.with_extension("json").exists();
@@ -98,7 +98,7 @@ fn no_trace_is_without_a_scenario() {
 
 /// Every action round-trips through its script command.
 #[test]
-fn every_intervention_has_a_command() {
+fn every_action_has_a_command() {
     let op = |text: &str| Op::parse(text).unwrap();
     let asked = [
         "put x=1",
@@ -107,7 +107,7 @@ fn every_intervention_has_a_command() {
         "delete x",
         "get x stale",
     ];
-    let ask = |text: &&str| Intervention::Ask {
+    let ask = |text: &&str| Action::Ask {
         client: 1,
         node: 2,
         op: op(text),
@@ -123,79 +123,79 @@ fn every_intervention_has_a_command() {
         election_max: 5,
         heartbeat: 2,
     };
-    let change = |learners| Intervention::Reconfigure {
+    let change = |learners| Action::Reconfigure {
         node: 1,
         voters: vec![1, 2],
         learners,
     };
     let mut all = vec![
-        Intervention::Crash(1),
-        Intervention::Restart(1),
-        Intervention::Freeze(1),
-        Intervention::Thaw(1),
-        Intervention::TimeOut(1),
-        Intervention::Beat(1),
-        Intervention::CompleteWrite(1),
-        Intervention::StallDisk(1),
-        Intervention::ResumeDisk(1),
-        Intervention::Isolate(1),
-        Intervention::Reconnect(1),
-        Intervention::Cut { from: 1, to: 2 },
-        Intervention::Restore { from: 1, to: 2 },
-        Intervention::Partition(vec![vec![1, 2], vec![3]]),
-        Intervention::Heal,
-        Intervention::Drop(7),
-        Intervention::Deliver(7),
-        Intervention::Duplicate(7),
-        Intervention::Hold(7),
-        Intervention::Release(7),
-        Intervention::Transfer { node: 1, to: None },
-        Intervention::Transfer {
+        Action::Crash(1),
+        Action::Restart(1),
+        Action::Freeze(1),
+        Action::Thaw(1),
+        Action::TimeOut(1),
+        Action::Heartbeat(1),
+        Action::CompleteWrite(1),
+        Action::StallDisk(1),
+        Action::ResumeDisk(1),
+        Action::Isolate(1),
+        Action::Reconnect(1),
+        Action::Cut { from: 1, to: 2 },
+        Action::Restore { from: 1, to: 2 },
+        Action::Partition(vec![vec![1, 2], vec![3]]),
+        Action::Heal,
+        Action::Drop(7),
+        Action::Deliver(7),
+        Action::Duplicate(7),
+        Action::Hold(7),
+        Action::Release(7),
+        Action::Transfer { node: 1, to: None },
+        Action::Transfer {
             node: 1,
             to: Some(2),
         },
         change(vec![]),
         change(vec![3, 4]),
-        Intervention::RunClock {
+        Action::RunClock {
             node: 1,
             rate: 900_000,
         },
-        Intervention::JumpClock {
+        Action::JumpClock {
             node: 1,
             by: 250_000,
         },
-        Intervention::FillDisk { node: 1, left: 500 },
-        Intervention::FreeDisk(1),
-        Intervention::Wipe(1),
-        Intervention::Rot { node: 1, before: 2 },
-        Intervention::Misdirect { node: 1, before: 3 },
-        Intervention::LoseWrite(1),
-        Intervention::RotVote(1),
-        Intervention::RotSnapshot(1),
-        Intervention::Clog { from: 1, to: 2 },
-        Intervention::Unclog { from: 1, to: 2 },
-        Intervention::Join(6),
-        Intervention::Link {
+        Action::FillDisk { node: 1, left: 500 },
+        Action::FreeDisk(1),
+        Action::Wipe(1),
+        Action::Rot { node: 1, before: 2 },
+        Action::Misdirect { node: 1, before: 3 },
+        Action::LoseWrite(1),
+        Action::RotVote(1),
+        Action::RotSnapshot(1),
+        Action::Clog { from: 1, to: 2 },
+        Action::Unclog { from: 1, to: 2 },
+        Action::Join(6),
+        Action::Link {
             ends: None,
             quality: None,
         },
-        Intervention::Link {
+        Action::Link {
             ends: Some((1, 2)),
             quality: Some(quality),
         },
-        Intervention::Timeouts(None),
-        Intervention::Timeouts(Some(timeouts)),
+        Action::Timeouts(None),
+        Action::Timeouts(Some(timeouts)),
     ];
     all.extend(asked.iter().map(ask));
     for what in all {
         let line = Line(&what).to_string();
-        assert_eq!(Intervention::parse(&line), Ok(what.clone()), "{line}");
-        assert_eq!(Order::parse(&line), Ok(Order::Act(what)), "{line}");
+        assert_eq!(Action::parse(&line), Ok(what.clone()), "{line}");
+        assert_eq!(Command::parse(&line), Ok(Command::Act(what)), "{line}");
     }
 }
 
 #[test]
-fn a_question_has_an_end() {
+fn expression_size_is_limited() {
     for text in [
         "(".repeat(100_000),
         "not ".repeat(100_000),
@@ -308,7 +308,7 @@ fn mistakes_are_reported_with_file_step_and_remedy() {
 }
 
 #[test]
-fn what_does_not_come_true_ends_the_run_with_the_step() {
+fn a_failed_expectation_names_its_step() {
     for (step, expected) in [
         (
             r#"{ "expect": ["S1.role = 'leader'"] }"#,

@@ -119,7 +119,7 @@ fn a_majority_must_elect_the_first_leader() {
 #[cfg(feature = "sabotage")]
 mod mutants {
     use super::*;
-    use raftwerk_lab::sabotage::Mutant;
+    use raftwerk_lab::mutation::Mutant;
 
     /// A comment `# Catches NAME...` lists the mutants that a script must detect.
     #[test]

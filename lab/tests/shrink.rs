@@ -1,7 +1,7 @@
 //! Single-group runs replay from their actions, and failures shrink to playground links.
 
 use raftwerk_lab::runner::{Outcome, Script};
-use raftwerk_sim::{History, Intervention, Run, Setup, World, heal};
+use raftwerk_sim::{Action, History, Run, Setup, World, heal};
 
 fn generate(setup: Setup) -> Outcome {
     Script::classic(setup).without("trace").generate(20_000)
@@ -9,7 +9,7 @@ fn generate(setup: Setup) -> Outcome {
 
 /// The web UI reaches the same state and violation from the run's link.
 fn assert_opens(run: &Run) {
-    let read = Run::from_word(&run.to_word()).expect("the link is valid");
+    let read = Run::from_token(&run.to_token()).expect("the link is valid");
     assert_eq!(&read, run);
     let claim = run.claim.as_ref().expect("it fails");
     let history = History::of_run(&read);
@@ -33,7 +33,7 @@ fn assert_opens(run: &Run) {
 
 #[test]
 fn the_runner_and_its_checkers_do_not_change_a_classic_run() {
-    for setup in (0..10).map(Setup::storm) {
+    for setup in (0..10).map(Setup::random) {
         let mut world = World::new(&setup);
         while world.events() < 3_000 && world.step() {}
         heal(&mut world);
@@ -45,7 +45,7 @@ fn the_runner_and_its_checkers_do_not_change_a_classic_run() {
 fn random_faults_replay_as_actions() {
     let (mut faults, mut asked) = (0, 0);
     for seed in 0..60 {
-        let first = Script::classic(Setup::storm(seed))
+        let first = Script::classic(Setup::random(seed))
             .without("trace")
             .generate(3_000);
         assert_eq!(first.failure(), None);
@@ -65,18 +65,15 @@ fn random_faults_replay_as_actions() {
         }
         let [run, replayed] = [&first, &second].map(|it| it.playground_run().unwrap());
         // Only actions that no node would accept are skipped.
-        let mut done = replayed.acts.iter().peekable();
-        for act in &run.acts {
+        let mut done = replayed.actions.iter().peekable();
+        for act in &run.actions {
             let asks = matches!(
                 act.what,
-                Intervention::Transfer { .. } | Intervention::Reconfigure { .. }
+                Action::Transfer { .. } | Action::Reconfigure { .. }
             );
-            let fires = matches!(act.what, Intervention::TimeOut(_));
-            let stalls = matches!(
-                act.what,
-                Intervention::StallDisk(_) | Intervention::ResumeDisk(_)
-            );
-            let fails = matches!(act.what, Intervention::FailDisk(_));
+            let fires = matches!(act.what, Action::TimeOut(_));
+            let stalls = matches!(act.what, Action::StallDisk(_) | Action::ResumeDisk(_));
+            let fails = matches!(act.what, Action::FailDisk(_));
             let may_go = asks || fires || stalls || fails;
             let same = done.next_if_eq(&act).is_some();
             assert!(same || may_go, "seed {seed}: {act:?} {:?}", done.peek());
@@ -85,21 +82,21 @@ fn random_faults_replay_as_actions() {
         // The web UI replays the healing actions too.
         let history = History::of_run(&replayed);
         assert_eq!(history.hash(), second.hash, "seed {seed}");
-        let is_ask = |what: &Intervention| matches!(what, Intervention::Ask { .. });
-        let asks = run.acts.iter().filter(|act| is_ask(&act.what)).count();
-        (faults, asked) = (faults + run.acts.len() - asks, asked + asks);
+        let is_ask = |what: &Action| matches!(what, Action::Ask { .. });
+        let asks = run.actions.iter().filter(|act| is_ask(&act.what)).count();
+        (faults, asked) = (faults + run.actions.len() - asks, asked + asks);
     }
     assert!(faults > 500 && asked > 1_000, "{faults} {asked}");
 }
 
 #[test]
 fn lost_synced_writes_shrink_to_a_few_actions() {
-    let mut setup = Setup::storm(4);
+    let mut setup = Setup::random(4);
     setup.disk.lies = 8;
     let failed = generate(setup);
     assert!(failed.script.actions.len() > 20);
     let run = failed.shrink(600).unwrap().playground_run().unwrap();
-    assert!(run.deeds() <= 8, "{:?}", run.acts);
+    assert!(run.fault_phase_len() <= 8, "{:?}", run.actions);
     assert_opens(&run);
 }
 
@@ -112,11 +109,11 @@ fn core_mutants_shrink_to_a_few_actions() {
         ("d1-ack-early", 3),
         ("r23-boot-commits", 12),
     ] {
-        let mutant = raftwerk_lab::sabotage::Mutant::named(name).unwrap();
+        let mutant = raftwerk_lab::mutation::Mutant::named(name).unwrap();
         let mut outcomes = (0..50).map(|seed| generate(mutant.setup(seed).unwrap().1));
         let failed = outcomes.find(|it| it.violation.is_some()).unwrap();
         let run = failed.shrink(600).unwrap().playground_run().unwrap();
-        assert!(run.acts.len() <= limit, "{name}: {:?}", run.acts);
+        assert!(run.actions.len() <= limit, "{name}: {:?}", run.actions);
         assert_opens(&run);
     }
 }

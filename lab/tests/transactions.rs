@@ -7,7 +7,7 @@ use raftwerk_sim::Setup;
 fn transactions_are_linearizable_under_faults() {
     let mut installed = 0;
     for seed in 0..12 {
-        let mut setup = Setup::storm(seed);
+        let mut setup = Setup::random(seed);
         setup.workload.transactions = true;
         setup.workload.compare = 8;
         let outcome = Script::classic(setup).generate(6_000);

@@ -25,7 +25,7 @@ fn main() {
         .filter_map(|word| word.parse::<u64>().ok());
     let events = words.next().unwrap_or(100_000);
     let setup = match words.next() {
-        Some(seed) => Setup::storm(seed),
+        Some(seed) => Setup::random(seed),
         None => {
             let mut setup = Setup::playground(5, 7);
             setup.workload = Workload {

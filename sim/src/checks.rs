@@ -7,11 +7,8 @@
 //! rechecks the full logs. A crashed node's disk still counts toward quorums (pitfall X2), and an
 //! operation without a response may have taken effect.
 
-mod ages;
-mod answers;
+mod durability;
 mod elections;
-mod halves;
-mod handover;
 mod leading;
 mod leases;
 mod ledger;
@@ -19,29 +16,32 @@ mod list;
 mod members;
 mod node;
 mod oracle;
-mod promises;
-mod silence;
+mod quiet_period;
+mod quorum;
+mod responses;
 mod snapshots;
+mod staleness;
 #[cfg(test)]
 mod tests;
 mod tickets;
 mod timers;
+mod transfer;
 
 use crate::node_events::NodeEvents;
 use crate::setup::Setup;
-use ages::FinishTimes;
-pub(crate) use answers::{ReadAnswer, WriteAnswer};
-use leading::Reign;
+use leading::LeaderState;
 use ledger::Ledger;
 use list::ALL;
 pub(crate) use list::Check;
 pub(crate) use node::NodeSummary;
 pub use oracle::ModelChange;
 use oracle::Oracle;
-pub(crate) use oracle::is_turned_away;
+pub(crate) use oracle::is_rejected_as_sealed;
+use quiet_period::QuietPeriod;
 use raftwerk_core::{LogId, Members, NodeId, Output, Time};
 use raftwerk_wire::view::{CheckView, ViolationView};
-use silence::Silence;
+pub(crate) use responses::{ReadResponse, WriteResponse};
+use staleness::FinishTimes;
 use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use tickets::TicketKind;
 use tickets::Tickets;
@@ -85,11 +85,11 @@ pub(crate) struct Checks {
     /// Requests, as (session, sequence), whose clients were told that they failed.
     failed: BTreeSet<(u64, u64)>,
     tickets: Tickets,
-    silence: Silence,
+    quiet_period: QuietPeriod,
     /// By node: the writes its disk has not finished.
     writing: Vec<Writing>,
     /// By node: its leader state.
-    reigns: Vec<Reign>,
+    leader_states: Vec<LeaderState>,
     /// Snapshots already checked: their last entry, and the hash of their bytes.
     snapshots: BTreeMap<LogId, u64>,
     /// The number of snapshots installed.
@@ -102,7 +102,7 @@ pub(crate) struct Checks {
     /// Whether only external checkers report violations, to measure what they catch alone.
     pub muted: bool,
     /// Whether only safety violations are reported.
-    pub only_harm: bool,
+    pub only_safety: bool,
     /// Indexes into `ALL` of the failed checks, in order of failure.
     broken: Vec<usize>,
     /// Number of the current event, and its time.
@@ -117,7 +117,7 @@ impl Checks {
     pub fn of(setup: &Setup) -> Checks {
         Checks {
             #[cfg(feature = "sabotage")]
-            only_harm: setup.only_harm,
+            only_safety: setup.only_safety,
             node_events: NodeEvents::new(setup.as_server),
             ..Checks::default()
         }
@@ -135,7 +135,7 @@ impl Checks {
         }
         let place = ALL.iter().position(|(one, ..)| *one == check);
         let place = place.expect("every check is listed");
-        if self.only_harm && !HARM.contains(&ALL[place].1) {
+        if self.only_safety && !SAFETY_CHECKS.contains(&ALL[place].1) {
             return;
         }
         if !self.broken.contains(&place) {
@@ -163,7 +163,7 @@ impl Checks {
             statement: crate::text::get(statement).to_string(),
             holds: broken != Some(*name),
         };
-        let counts = |name: &str| !self.only_harm || HARM.contains(&name);
+        let counts = |name: &str| !self.only_safety || SAFETY_CHECKS.contains(&name);
         let everywhere = ALL
             .iter()
             .filter(|(check, name, _)| check.is_everywhere() && counts(name));
@@ -248,7 +248,7 @@ impl Checks {
 
 /// The safety checks: Raft's guarantees and client-visible behavior. The other checks cover the
 /// mechanisms behind them.
-pub const HARM: [&str; 9] = [
+pub const SAFETY_CHECKS: [&str; 9] = [
     "Election safety",
     "Log matching",
     "Leader completeness",

@@ -5,8 +5,8 @@
 //! at most once. When the client gives up, the outcome is *unknown* if any attempt may have been
 //! executed, and *failed* only if certainly none was (pitfall C3).
 
-use crate::checks::{Checks, ReadAnswer, WriteAnswer, is_turned_away};
-use crate::intervention::Op;
+use crate::action::Op;
+use crate::checks::{Checks, ReadResponse, WriteResponse, is_rejected_as_sealed};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::queue::NEVER;
 use crate::setup::Setup;
@@ -184,7 +184,7 @@ impl Client {
             first_attempt: self.attempt + 1,
             asked: false,
             wake: env.now,
-            give_up: env.now + env.setup.patience.operation,
+            give_up: env.now + env.setup.client_timeouts.operation,
             maybe: false,
             floor: env.checks.floor(),
             hops: 0,
@@ -195,7 +195,7 @@ impl Client {
     /// Handles a deadline: an attempt times out, a backoff ends, or a new operation begins.
     pub fn wake(&mut self, env: &mut Env) -> NextRequest {
         let Some(current) = &mut self.current else {
-            let (node, op) = self.work.invent(env.now, env.setup, self.id);
+            let (node, op) = self.work.generate(env.now, env.setup, self.id);
             return self.start(env, node, op);
         };
         if current.asked {
@@ -245,7 +245,7 @@ impl Client {
             }
         };
         current.asked = true;
-        current.wake = env.now + env.setup.patience.attempt;
+        current.wake = env.now + env.setup.client_timeouts.attempt;
         Some((
             current.node,
             ClientRequest {
@@ -258,7 +258,7 @@ impl Client {
 
     /// Handles a response.
     pub fn hear(&mut self, env: &mut Env, reply: Reply) -> NextRequest {
-        self.believe(&reply);
+        self.update_leader_hint(&reply);
         let tag = self.tag();
         let current = self.current.as_mut()?;
         if reply.attempt < current.first_attempt {
@@ -270,14 +270,14 @@ impl Client {
                 let opening = Command::OpenSession;
                 let own = current.command.as_ref().filter(|_| !current.opening);
                 let command = own.unwrap_or(&opening);
-                env.checks.on_acknowledged(WriteAnswer {
+                env.checks.on_acknowledged(WriteResponse {
                     id,
                     answer: &answer,
                     tag: tag.filter(|_| !current.opening),
                     command,
                     floor: current.floor,
                 });
-                if is_turned_away(command, &answer) {
+                if is_rejected_as_sealed(command, &answer) {
                     // The key migration may be aborted, so retry in the same session.
                     if newest {
                         self.held_at = id.index.0;
@@ -293,7 +293,7 @@ impl Client {
                 applied,
                 age,
             } => {
-                env.checks.on_read(ReadAnswer {
+                env.checks.on_read(ReadResponse {
                     node: reply.node,
                     key: current.op.key(),
                     item: item.as_ref(),
@@ -307,7 +307,7 @@ impl Client {
                 self.finish(env, Ending::Read { item, age });
                 None
             }
-            ReplyBody::Refused(refusal) if newest => self.refused(env, reply.node, refusal),
+            ReplyBody::Refused(rejection) if newest => self.on_rejected(env, reply.node, rejection),
             ReplyBody::Lost if newest => self.pause(env, env.setup.node_after(reply.node)),
             ReplyBody::Unknown if newest => {
                 current.maybe |= !current.opening;
@@ -327,7 +327,7 @@ impl Client {
     }
 
     /// Updates the presumed leader from a response.
-    fn believe(&mut self, reply: &Reply) {
+    fn update_leader_hint(&mut self, reply: &Reply) {
         let read_at_leader = |op: &Op| {
             matches!(
                 op,
@@ -385,9 +385,9 @@ impl Client {
         None
     }
 
-    fn refused(&mut self, env: &mut Env, node: u64, refusal: Refusal) -> NextRequest {
+    fn on_rejected(&mut self, env: &mut Env, node: u64, rejection: Refusal) -> NextRequest {
         let current = self.current.as_mut()?;
-        match refusal {
+        match rejection {
             Refusal::NotLeader {
                 hint: Some(leader), ..
             } if leader.0 != node && current.hops < MAX_HOPS => {
@@ -409,7 +409,7 @@ impl Client {
         current.node = next;
         current.asked = false;
         current.hops = 0;
-        current.wake = env.now + env.setup.patience.backoff;
+        current.wake = env.now + env.setup.client_timeouts.backoff;
         None
     }
 

@@ -104,7 +104,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_clock_that_nobody_touches_shows_the_worlds_time() {
+    fn a_default_clock_shows_simulated_time() {
         let clock = Clock::default();
         assert_eq!(clock.at(12_345), Time(12_345));
         assert_eq!(clock.when(Time(12_345)), 12_345);
@@ -126,7 +126,7 @@ mod tests {
     proptest! {
         /// The round trip is exact: a timer fires neither early nor late.
         #[test]
-        fn what_is_due_fires_at_the_first_moment_it_can(
+        fn a_deadline_fires_as_early_as_possible(
             rate in 1..4 * MILLION, since in 0..1_u64 << 40, shown in 0..1_u64 << 40,
             ahead in 1..1_u64 << 40,
         ) {

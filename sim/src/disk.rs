@@ -46,7 +46,7 @@ pub(crate) struct Disk {
     /// Injected corruption.
     pub damage: Damage,
     /// Counts of the faults injected into this disk.
-    pub struck: FaultCounts,
+    pub injected: FaultCounts,
 }
 
 /// The result of an fsync.
@@ -173,14 +173,14 @@ impl Disk {
     /// The core trusts the log again. Returns the first position that was lost.
     pub fn trusted(&mut self) -> Option<Index> {
         self.damage.held.clear();
-        self.struck.once(Class::Trusted);
+        self.injected.once(Class::Trusted);
         Some(self.damage.suspicion.take()?.from)
     }
 
     /// Whether the log or a snapshot is corrupt or still awaits repair.
     pub fn is_damaged(&self) -> bool {
         let mut snapshots = self.device.snapshot.iter().chain(&self.device.staged);
-        snapshots.any(|one| one.rotten) || self.damage.is_any()
+        snapshots.any(|one| one.corrupt) || self.damage.is_any()
     }
 
     /// Whether there is an active or staged snapshot.
@@ -189,10 +189,10 @@ impl Disk {
     }
 
     /// Corrupts a byte of the active snapshot or, if there is none, of a staged snapshot.
-    pub fn rot_snapshot(&mut self) {
+    pub fn corrupt_snapshot(&mut self) {
         let staged = self.device.staged.first_mut();
         if let Some(one) = self.device.snapshot.as_mut().or(staged) {
-            *one = Arc::new(one.rotted());
+            *one = Arc::new(one.corrupted());
         }
     }
 
@@ -211,8 +211,8 @@ impl Disk {
 
     /// Fails the running fsync. A prefix of its writes may persist; the rest and all queued writes
     /// are lost (pitfall D2). The result includes any truncation that took effect.
-    pub fn fail_sync(&mut self, luck: &mut Stream) -> Option<SyncResult> {
-        let mut whole = luck.below(self.syncing as u64) as usize;
+    pub fn fail_sync(&mut self, rng: &mut Stream) -> Option<SyncResult> {
+        let mut whole = rng.below(self.syncing as u64) as usize;
         let mut failed: Option<SyncResult> = None;
         for number in 0..std::mem::take(&mut self.syncing) {
             let (write, cause) = self.waiting.pop_front()?;
@@ -238,12 +238,12 @@ impl Disk {
     /// Recovers the durable state at startup. A torn tail is truncated, so it is reported only
     /// once. Corruption keeps the node suspect across restarts, until the core trusts the log.
     pub fn open(&mut self) -> Durable {
-        let whole = self.device.drop_rotten_snapshots(&mut self.damage);
-        self.struck.if_so(Class::FoundSnapshot, !whole);
+        let whole = self.device.drop_corrupt_snapshots(&mut self.damage);
+        self.injected.if_so(Class::FoundSnapshot, !whole);
         self.device.recover(&mut self.damage);
         let condition = match (self.damage.suspicion, self.torn.take()) {
             (Some(suspicion), _) => {
-                self.struck.once(Class::Suspect);
+                self.injected.once(Class::Suspect);
                 Condition::Suspect(suspicion)
             }
             (None, Some(cut_at)) => Condition::TornTail { cut_at },

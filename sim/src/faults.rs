@@ -7,33 +7,33 @@
 //! network, disks or clients. Several classes also have their own schedule, so that they neither
 //! replace nor delay other faults: disk stalls (pitfall D8), admin requests (`churn`), bursts of
 //! restarts and leadership transfers (`bursts`), clock faults (`clocks`), clogged links (`clogs`),
-//! write errors (`failures`) and full disks (`full`). `class` counts the injected faults.
+//! write errors (`failures`) and full disks (`disk_full`). `class` counts the injected faults.
 
-mod atlas;
 mod bursts;
 mod churn;
 mod class;
 mod clocks;
 mod clogs;
+mod corruption;
+mod disk_full;
 mod failures;
-mod full;
-mod rots;
+mod tolerance;
 mod wipe;
 
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{FaultPlan, Setup};
-pub(crate) use atlas::{survive_any, survives_without};
-use bursts::Storms;
+use bursts::BurstInjector;
 use churn::ChurnPlan;
 pub(crate) use churn::{AdminAction, AdminRequest};
 pub(crate) use class::Class;
 pub use class::FaultCounts;
-use clocks::Drifts;
+use clocks::DriftInjector;
 use clogs::ClogPlan;
+use corruption::CorruptionInjector;
+use disk_full::DiskFullInjector;
 use failures::Failures;
-use full::Fills;
-use rots::Damages;
+pub(crate) use tolerance::{survive_any, survives_without};
 pub(crate) use wipe::WipePlan;
 
 /// Maximum number of temporary faults active at once.
@@ -121,12 +121,12 @@ pub(crate) struct Faults {
     stall: Stream,
     churn: ChurnPlan,
     failures: Failures,
-    drifts: Drifts,
+    drifts: DriftInjector,
     clogged: ClogPlan,
-    storms: Storms,
-    fills: Fills,
+    bursts: BurstInjector,
+    fills: DiskFullInjector,
     pub wipe: WipePlan,
-    damages: Damages,
+    corruption: CorruptionInjector,
     /// The scheduled permanent failure as (time, node), and the node that has already failed.
     dies: Option<(u64, u64)>,
     gone: Option<u64>,
@@ -154,12 +154,12 @@ impl Faults {
             stall,
             churn: ChurnPlan::new(setup),
             failures: Failures::new(setup),
-            drifts: Drifts::new(setup),
+            drifts: DriftInjector::new(setup),
             clogged: ClogPlan::new(setup),
-            storms: Storms::new(setup),
-            fills: Fills::new(setup),
+            bursts: BurstInjector::new(setup),
+            fills: DiskFullInjector::new(setup),
             wipe: WipePlan::new(setup),
-            damages: Damages::new(setup),
+            corruption: CorruptionInjector::new(setup),
             dies: (plan.gone > 0).then_some((plan.gone_at, plan.gone)),
             gone: None,
         }
@@ -169,9 +169,9 @@ impl Faults {
     pub fn due(&self) -> u64 {
         let next = self.next.min(self.next_stall);
         let next = next.min(self.churn.next).min(self.failures.next);
-        let next = next.min(self.drifts.next).min(self.storms.next);
+        let next = next.min(self.drifts.next).min(self.bursts.next);
         let next = next.min(self.fills.next).min(self.wipe.due());
-        let next = next.min(self.damages.next).min(self.clogged.next);
+        let next = next.min(self.corruption.next).min(self.clogged.next);
         let next = next.min(self.dies.map_or(NEVER, |(when, _)| when));
         self.undo.iter().map(|(time, _)| *time).fold(next, u64::min)
     }
@@ -180,8 +180,8 @@ impl Faults {
     pub fn stop(&mut self) {
         (self.next, self.next_stall) = (NEVER, NEVER);
         (self.churn.next, self.failures.next) = (NEVER, NEVER);
-        (self.drifts.next, self.storms.next, self.fills.next) = (NEVER, NEVER, NEVER);
-        (self.damages.next, self.clogged.next) = (NEVER, NEVER);
+        (self.drifts.next, self.bursts.next, self.fills.next) = (NEVER, NEVER, NEVER);
+        (self.corruption.next, self.clogged.next) = (NEVER, NEVER);
         self.wipe.stop();
         self.dies = None;
         self.undo.clear();
@@ -193,12 +193,12 @@ impl Faults {
     }
 
     /// The node that has failed permanently, or is scheduled to.
-    pub fn doomed(&self) -> Option<u64> {
+    pub fn permanent_failure(&self) -> Option<u64> {
         self.gone.or(self.dies.map(|(_, node)| node))
     }
 
     /// Allows the permanently failed node to restart.
-    pub fn forgive(&mut self) {
+    pub fn allow_restart(&mut self) {
         self.gone = None;
     }
 
@@ -224,8 +224,8 @@ impl Faults {
             let (fault, lasts) = self.fills.draw(now, plan, state)?;
             return self.for_a_while(fault, now + lasts);
         }
-        if self.storms.next <= now {
-            let (fault, lasts) = self.storms.draw(now, &plan.bursts, state)?;
+        if self.bursts.next <= now {
+            let (fault, lasts) = self.bursts.draw(now, &plan.bursts, state)?;
             if matches!(fault, Fault::Urge(_)) {
                 return Some(fault);
             }
@@ -238,8 +238,8 @@ impl Faults {
         if self.drifts.next <= now {
             return Some(self.drifts.draw(now, &plan.clocks, state));
         }
-        if self.damages.next <= now {
-            return self.damages.draw(now, &plan.rots, state);
+        if self.corruption.next <= now {
+            return self.corruption.draw(now, &plan.corruption, state);
         }
         if self.wipe.due() <= now {
             return self.wipe.draw(now, state);
@@ -277,7 +277,7 @@ impl Faults {
             _ => Fault::TimeOut(random),
         };
         let stops = matches!(fault, Fault::Crash(_) | Fault::Freeze(_));
-        if self.undo.len() >= MAX_UNDO || (stops && down >= plan.most_down) {
+        if self.undo.len() >= MAX_UNDO || (stops && down >= plan.max_down) {
             return None;
         }
         if !matches!(fault, Fault::TimeOut(_)) {
@@ -301,7 +301,7 @@ impl Faults {
         let lasts = self.stall.within(plan.stall_min, plan.stall_max);
         let aimed = self.stall.chance(plan.aim_per_million);
         let random = self.stall.within(1, state.nodes);
-        if self.undo.len() >= MAX_UNDO || state.stalled >= plan.most_down {
+        if self.undo.len() >= MAX_UNDO || state.stalled >= plan.max_down {
             return None;
         }
         let fault = Fault::Stall(state.leader.filter(|_| aimed).unwrap_or(random));
@@ -362,7 +362,7 @@ mod tests {
     #[test]
     fn a_plan_without_pauses_never_comes() {
         assert_eq!(Faults::new(&Setup::playground(5, 1)).due(), NEVER);
-        assert!(Faults::new(&Setup::storm(1)).due() < NEVER);
+        assert!(Faults::new(&Setup::random(1)).due() < NEVER);
     }
 
     #[test]
@@ -373,7 +373,7 @@ mod tests {
             stall_pause_max: 20,
             stall_min: 5,
             stall_max: 5,
-            most_down: 1,
+            max_down: 1,
             ..FaultPlan::default()
         };
         let mut faults = Faults::new(&setup);

@@ -7,7 +7,7 @@ use crate::checks::Checks;
 use crate::clients::{Client, Env};
 use crate::machine::Machine;
 use crate::node::{Node, NodeMut};
-use crate::{Act, CallNews, Setup};
+use crate::{CallEvent, Setup, TimedAction};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 pub use view::GroupView;
@@ -36,10 +36,10 @@ pub struct Group {
     pub(crate) clients: Vec<Client>,
     pub(crate) checks: Checks,
     /// The actions so far, if recording is enabled.
-    pub(crate) journal: Option<Vec<Act>>,
+    pub(crate) journal: Option<Vec<TimedAction>>,
     /// For a range: the cut links that its journal has recorded.
     pub(crate) recorded_cuts: Vec<(u64, u64)>,
-    pub(crate) call_news: Vec<CallNews>,
+    pub(crate) call_events: Vec<CallEvent>,
 }
 
 impl Group {
@@ -62,7 +62,7 @@ impl Group {
             checks: Checks::of(setup),
             journal: None,
             recorded_cuts: Vec::new(),
-            call_news: Vec::new(),
+            call_events: Vec::new(),
         }
     }
 

@@ -1,18 +1,18 @@
 //! Ends a single group's faults and checks its liveness (trap X4).
 //!
 //! Every node must catch up without new writes, and removed nodes must learn of their removal
-//! (`outsiders`). Then a new write must be applied everywhere, every node must serve every key, and all
-//! nodes restart at once (`proof`). Each step may take [`HEALING_TIME`], plus the time to send the slowest
+//! (`removed`). Then a new write must be applied everywhere, every node must serve every key, and all
+//! nodes restart at once (`final_checks`). Each step may take [`HEALING_TIME`], plus the time to send the slowest
 //! node its missing entries one by one. No accepted request may stay pending.
 //!
 //! A copy of the world must also make progress with only a majority healed (`majority`).
 
+mod autopilot;
+mod final_checks;
 mod majority;
-mod outsiders;
-mod pilot;
-mod proof;
+mod removed;
 
-use crate::intervention::{Intervention, Op};
+use crate::action::{Action, Op};
 use crate::world::World;
 use raftwerk_core::NodeId;
 
@@ -34,18 +34,18 @@ pub fn heal(world: &mut World) {
 }
 
 fn heal_all(world: &mut World) {
-    if !pilot::replaces(world) {
+    if !autopilot::replaces(world) {
         return;
     }
-    let _ = world.act(&Intervention::Calm);
-    let is_healthy = becomes_idle(world) && outsiders::know(world) && are_voters_again(world);
+    let _ = world.act(&Action::StopFaults);
+    let is_healthy = becomes_idle(world) && removed::know(world) && are_voters_again(world);
     let _ = is_healthy
         && accepts_write(world)
         && becomes_idle(world)
-        && proof::every_node_serves(world)
+        && final_checks::every_node_serves(world)
         && becomes_idle(world)
-        && proof::survives_restart(world)
-        && proof::logs_are_trusted(world);
+        && final_checks::survives_restart(world)
+        && final_checks::logs_are_trusted(world);
 }
 
 /// Waits until no request is pending and every member has applied all committed entries. Joint consensus
@@ -76,7 +76,7 @@ fn becomes_idle(world: &mut World) -> bool {
 
 fn are_voters_again(world: &mut World) -> bool {
     if world.setup().autopilot.is_some() {
-        return pilot::reaches_target(world) && becomes_idle(world);
+        return autopilot::reaches_target(world) && becomes_idle(world);
     }
     all_are_voters(world) || readmit(world)
 }
@@ -85,7 +85,7 @@ fn all_are_voters(world: &World) -> bool {
     let members = world.members();
     if members.is_empty() {
         // Nothing is committed, so the members are the initial ones, unless a disk was wiped since.
-        let first = world.setup().first_members();
+        let first = world.setup().initial_members();
         return world.present().all(|node| first.contains(NodeId(node)));
     }
     let all = world.present().all(|node| members.is_voter(NodeId(node)));
@@ -102,7 +102,7 @@ fn readmit(world: &mut World) -> bool {
         if let Some(NodeId(node)) = leader.filter(|_| !all_are_voters(world)) {
             again = world.now() + world.setup().timing.heartbeat.0;
             let (voters, learners) = (nodes.clone(), Vec::new());
-            let change = Intervention::Reconfigure {
+            let change = Action::Reconfigure {
                 node,
                 voters,
                 learners,
@@ -131,7 +131,7 @@ fn accepts_write(world: &mut World) -> bool {
         let (key, value) = ("alive".to_string(), "yes".to_string());
         let op = Op::Put { key, value };
         let (client, node) = (1, 1);
-        if world.act(&Intervention::Ask { client, node, op }).is_ok() {
+        if world.act(&Action::Ask { client, node, op }).is_ok() {
             asked = Some(answered);
         }
         false

@@ -10,8 +10,8 @@
 
 mod branch;
 mod events;
-mod look;
 mod messages;
+mod queries;
 mod remarks;
 mod replay;
 mod simulation;
@@ -21,7 +21,7 @@ use crate::text::t;
 use crate::timeline::Recorder;
 use crate::world::World;
 use branch::Branch;
-pub use messages::{Messages, Passage, PassageEnd, Sent};
+pub use messages::{MessageOutcome, Messages, Sent, TracedMessage};
 pub use simulation::Simulation;
 use std::sync::Arc;
 
@@ -149,7 +149,7 @@ impl<S: Simulation> History<S> {
     /// # Errors
     /// The action is not possible. The history is unchanged.
     pub fn act(&mut self, what: S::Action, at: u64) -> Result<(), String> {
-        self.intervene(what, at, self.position() < self.end())
+        self.perform(what, at, self.position() < self.end())
     }
 
     /// Like [`History::act`], but always starts a branch.
@@ -157,10 +157,10 @@ impl<S: Simulation> History<S> {
     /// # Errors
     /// The action is not possible. The history is unchanged.
     pub fn act_aside(&mut self, what: S::Action, at: u64) -> Result<(), String> {
-        self.intervene(what, at, true)
+        self.perform(what, at, true)
     }
 
-    fn intervene(&mut self, what: S::Action, at: u64, aside: bool) -> Result<(), String> {
+    fn perform(&mut self, what: S::Action, at: u64, aside: bool) -> Result<(), String> {
         let position = self.position();
         if position >= MAX_POSITION {
             return Err(t!("error.run_full", MAX_POSITION));
@@ -181,7 +181,7 @@ impl<S: Simulation> History<S> {
         }
         self.record(Some(&what));
         self.branches[self.current]
-            .acts
+            .actions
             .insert(position, (at, what));
         Ok(())
     }
@@ -296,7 +296,7 @@ impl<S: Simulation> History<S> {
     /// The action that follows a position on this branch, with its time.
     #[must_use]
     pub fn act_at(&self, position: u64) -> Option<(u64, S::Action)> {
-        self.owner(position).acts.get(&position).cloned()
+        self.owner(position).actions.get(&position).cloned()
     }
 
     fn nearest(&self, position: u64) -> Option<&S> {

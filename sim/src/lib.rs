@@ -10,34 +10,35 @@
 //!
 //! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
 //!
-//! | file           | content                                                           |
-//! |----------------|-------------------------------------------------------------------|
-//! | `setup`        | what determines a run, and presets                                |
-//! | `intervention` | external actions on a run                                         |
-//! | `rng`          | one seed, with a random stream per purpose and place              |
-//! | `queue`        | future events, ordered by (time, sequence)                        |
-//! | `network`      | delay, loss, duplication, reordering, cuts                        |
-//! | `disk`         | ordered writes, group sync, loss in a crash                       |
-//! | `snapshot`     | a serialized state machine; hosts send it in chunks               |
-//! | `cache`        | a volatile write cache that acknowledges fsyncs early             |
-//! | `clock`        | a node's local clock                                              |
-//! | `machine`      | a process and its connections; `group`: one Raft group            |
-//! | `node`         | a replica's host: its disk, snapshots and apply pace              |
-//! | `node_events`  | replica events for the lab's workloads                            |
-//! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
-//! | `faults`       | random faults and when they end                                   |
-//! | `world`        | the cluster and its event loop                                    |
-//! | `checks`       | invariants, checked after every event                             |
-//! | `heal`         | all faults end, and the cluster must show that it works           |
-//! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |
-//! | `run`          | a setup and its actions; `replay`                                 |
-//! | `recording`    | the file and link formats                                         |
-//! | `trail`        | the state hashes of a run                                         |
-//! | `transact`     | comparisons as transactions                                       |
-//! | `picture`      | views for the web UI; `operations`: client views                  |
-//! | `scenario`     | scripts that serve as lessons and golden tests                    |
-//! | `ranges`       | a sharded cluster's operator, writers and cross-group checks      |
+//! | file          | content                                                           |
+//! |---------------|-------------------------------------------------------------------|
+//! | `setup`       | what determines a run, and presets                                |
+//! | `action`      | external actions on a run                                         |
+//! | `rng`         | one seed, with a random stream per purpose and place              |
+//! | `queue`       | future events, ordered by (time, sequence)                        |
+//! | `network`     | delay, loss, duplication, reordering, cuts                        |
+//! | `disk`        | ordered writes, group sync, loss in a crash                       |
+//! | `snapshot`    | a serialized state machine; hosts send it in chunks               |
+//! | `cache`       | a volatile write cache that acknowledges fsyncs early             |
+//! | `clock`       | a node's local clock                                              |
+//! | `machine`     | a process and its connections; `group`: one Raft group            |
+//! | `node`        | a replica's host: its disk, snapshots and apply pace              |
+//! | `node_events` | replica events for the lab's workloads                            |
+//! | `clients`     | sessions, timeouts, retries, hints; `workload`: random operations |
+//! | `faults`      | random faults and when they end                                   |
+//! | `world`       | the cluster and its event loop                                    |
+//! | `checks`      | invariants, checked after every event                             |
+//! | `heal`        | all faults end, and the cluster must show that it works           |
+//! | `history`     | snapshots, seek, branches, trace events; `timeline`: a summary    |
+//! | `run`         | a setup and its actions; `replay`                                 |
+//! | `recording`   | the file and link formats                                         |
+//! | `trail`       | the state hashes of a run                                         |
+//! | `transact`    | comparisons as transactions                                       |
+//! | `view`        | views for the web UI; `operations`: client views                  |
+//! | `scenario`    | scripts that serve as lessons and golden tests                    |
+//! | `ranges`      | a sharded cluster's operator, writers and cross-group checks      |
 
+mod action;
 mod cache;
 mod checks;
 mod clients;
@@ -47,13 +48,11 @@ mod faults;
 mod group;
 mod heal;
 mod history;
-mod intervention;
 mod machine;
 mod network;
 mod node;
 mod node_events;
 mod operations;
-mod picture;
 mod queue;
 pub mod ranges;
 mod recording;
@@ -68,38 +67,40 @@ pub mod text;
 mod timeline;
 mod trail;
 mod transact;
+mod view;
 mod workload;
 mod world;
 
+pub use action::{Action, Op};
 pub use checks::describe_check;
 #[cfg(feature = "sabotage")]
 pub use checks::statements;
-pub use checks::{HARM, ModelChange, Violation};
+pub use checks::{ModelChange, SAFETY_CHECKS, Violation};
 pub use clients::{Ending, FinishedOperation};
 pub use faults::FaultCounts;
 pub use group::{Group, GroupView};
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal};
-pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent, Simulation};
-pub use intervention::{Intervention, Op};
+pub use history::{BranchInfo, History, MessageOutcome, Messages, Sent, Simulation, TracedMessage};
 pub use node_events::{HostState, NodeEvent};
-pub use picture::PeerFlight;
 pub use recording::{
-    Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, seal,
+    Line, MAX_FILE, MAX_REMARK, Moment, Progress, RecordedAction, Recording, Remark, URL_FRAGMENT,
+    seal,
     text::{decode, unfenced},
     too_large, unseal,
 };
 pub use rng::{Purpose, Stream};
-pub use run::{Act, Claim, PANIC, Run};
+pub use run::{Claim, PANIC, Run, TimedAction};
 pub use setup::{
-    Bursts, Churn, Clocks, Clogs, DiskModel, FaultPlan, HostModel, MAX_CLIENTS, MAX_NODES,
-    NetworkModel, Patience, Rots, SPACE_RESERVE, Setup, SnapshotModel, Workload,
+    Bursts, Churn, ClientTimeouts, Clocks, Clogs, CorruptionPlan, DiskModel, FaultPlan, HostModel,
+    MAX_CLIENTS, MAX_NODES, NetworkModel, SPACE_RESERVE, Setup, SnapshotModel, Workload,
 };
 #[cfg(feature = "sabotage")]
-pub use setup::{HostRule, Sabotage};
+pub use setup::{CoreMutant, HostMutant};
 pub use timeline::{
     Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Note, Span, Subject, Timeline,
 };
 pub use trail::{hash_trail, hash_trail_digest};
+pub use view::PeerFlight;
 pub use world::{
-    CallNews, Counts, Handshake, HostAction, LockInput, Platform, Roster, SnapshotFiles, World,
+    CallEvent, Counts, Handshake, HostAction, LockInput, Platform, Roster, SnapshotFiles, World,
 };

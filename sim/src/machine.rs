@@ -21,12 +21,12 @@ use std::rc::Rc;
 /// How long a range map confirmation is valid, in microseconds.
 pub(crate) const CONFIRMED: u64 = 1_000_000;
 /// How long a heartbeat or leader report is valid, in microseconds.
-pub(crate) const LATELY: u64 = 250_000;
+pub(crate) const PEER_TIMEOUT: u64 = 250_000;
 
 /// Shorter than the server's timing, so that placement is easy to watch in the web UI.
 const TIMING: Timing = Timing {
     round: Span(TICK),
-    report_lifetime: Span(LATELY),
+    report_lifetime: Span(PEER_TIMEOUT),
     stable_after: Span::millis(750),
     dead_after: Span::millis(2_000),
     return_after: Span::millis(100),

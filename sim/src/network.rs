@@ -31,7 +31,7 @@ pub(crate) const MAX_FLIGHTS: usize = 4_096;
 
 /// Random streams of one sender.
 #[derive(Clone, Debug, Hash)]
-struct Luck {
+struct SenderRng {
     delay: Stream,
     loss: Stream,
     duplicate: Stream,
@@ -39,9 +39,9 @@ struct Luck {
     stranger: Stream,
 }
 
-impl Luck {
-    fn new(seed: u64, sender: u64) -> Luck {
-        Luck {
+impl SenderRng {
+    fn new(seed: u64, sender: u64) -> SenderRng {
+        SenderRng {
             delay: Stream::new(seed, Purpose::Delay, sender),
             loss: Stream::new(seed, Purpose::Loss, sender),
             duplicate: Stream::new(seed, Purpose::Duplicate, sender),
@@ -57,16 +57,16 @@ struct Endpoints {
     /// The machine of each replica.
     machines: Vec<u64>,
     /// Replicas first, then clients.
-    luck: Vec<Luck>,
+    rng: Vec<SenderRng>,
 }
 
 impl Endpoints {
-    fn luck_of(&mut self, sender: Place) -> &mut Luck {
+    fn rng_of(&mut self, sender: Place) -> &mut SenderRng {
         let number = match sender {
             Place::Node(node) => node as usize,
             Place::Client(client) => self.machines.len() + client as usize,
         };
-        &mut self.luck[number - 1]
+        &mut self.rng[number - 1]
     }
 
     /// Replaces replica IDs by machines, which are what links connect.
@@ -99,7 +99,7 @@ pub(crate) struct Network {
     /// Slots taken in this step, so that the cause can be recorded when the step is over.
     pub fresh: Vec<u32>,
     /// Counts of the injected message faults.
-    pub struck: FaultCounts,
+    pub injected: FaultCounts,
 }
 
 impl Network {
@@ -115,24 +115,27 @@ impl Network {
             last_id: 0,
             groups: Vec::new(),
             fresh: Vec::new(),
-            struck: FaultCounts::default(),
+            injected: FaultCounts::default(),
         }
     }
 
     /// Adds the next group, without replicas.
     pub fn add_group(&mut self, seed: u64, clients: u64) {
         // Client streams are numbered far above any node, so that another node shifts no draw.
-        let luck = (1..=clients).map(|client| Luck::new(seed, 1_000 + client));
+        let rng = (1..=clients).map(|client| SenderRng::new(seed, 1_000 + client));
         self.groups.push(Endpoints {
             machines: Vec::new(),
-            luck: luck.collect(),
+            rng: rng.collect(),
         });
     }
 
     /// Adds a group's next replica.
     pub fn add_replica(&mut self, group: usize, seed: u64, machine: u64) {
-        let Endpoints { machines, luck } = &mut self.groups[group];
-        luck.insert(machines.len(), Luck::new(seed, machines.len() as u64 + 1));
+        let Endpoints { machines, rng } = &mut self.groups[group];
+        rng.insert(
+            machines.len(),
+            SenderRng::new(seed, machines.len() as u64 + 1),
+        );
         machines.push(machine);
     }
 
@@ -152,26 +155,26 @@ impl Network {
         let (group, sender, receiver) = route;
         let (from, to) = self.groups[group].link(sender, receiver);
         let model = self.qualities.apply(self.model, from, to);
-        let luck = self.groups[group].luck_of(sender);
-        let mut delay = luck.delay.within(model.delay_min, model.delay_max);
-        let struck = &mut self.struck;
-        let lost = struck.if_so(Class::Lost, luck.loss.chance(model.loss_per_million));
-        let held_up = luck.reorder.chance(model.reorder_per_million);
-        if struck.if_so(Class::HeldUp, held_up) {
-            delay += luck.reorder.within(0, model.reorder_extra);
+        let rng = self.groups[group].rng_of(sender);
+        let mut delay = rng.delay.within(model.delay_min, model.delay_max);
+        let injected = &mut self.injected;
+        let lost = injected.if_so(Class::Lost, rng.loss.chance(model.loss_per_million));
+        let held_up = rng.reorder.chance(model.reorder_per_million);
+        if injected.if_so(Class::HeldUp, held_up) {
+            delay += rng.reorder.within(0, model.reorder_extra);
         }
-        let doubled = luck.duplicate.chance(model.duplicate_per_million);
-        let second = struck
+        let doubled = rng.duplicate.chance(model.duplicate_per_million);
+        let second = injected
             .if_so(Class::Doubled, doubled)
-            .then(|| luck.duplicate.within(model.delay_min, 3 * model.delay_max));
+            .then(|| rng.duplicate.within(model.delay_min, 3 * model.delay_max));
         let stray = match &content {
-            Content::Peer(message) if luck.stranger.chance(model.strangers_per_million) => {
-                let delay = luck.stranger.within(model.delay_min, model.delay_max);
-                Some((delay, Content::Peer(stray(message, luck.stranger.below(2)))))
+            Content::Peer(message) if rng.stranger.chance(model.strangers_per_million) => {
+                let delay = rng.stranger.within(model.delay_min, model.delay_max);
+                Some((delay, Content::Peer(stray(message, rng.stranger.below(2)))))
             }
             _ => None,
         };
-        struck.if_so(Class::Stranger, stray.is_some());
+        injected.if_so(Class::Stranger, stray.is_some());
         let lost = lost || self.is_cut(from, to);
         if let Some((delay, stray)) = stray {
             self.launch(queue, now, now + delay, route, lost, stray);
@@ -267,7 +270,7 @@ impl Network {
         let flight = flight.filter(|flight| flight.seq == seq)?;
         let ends = self.groups[flight.group].link(flight.from, flight.to);
         if self.clogs.holds_back(flight, ends) {
-            self.struck.once(Class::HeldBack);
+            self.injected.once(Class::HeldBack);
             (flight.due, flight.seq) = (NEVER, HELD);
             return None;
         }
@@ -277,7 +280,7 @@ impl Network {
     }
 
     /// Whether a scheduled arrival is still going to happen.
-    pub fn is_on_the_way(&self, place: u32, seq: u64) -> bool {
+    pub fn is_in_flight(&self, place: u32, seq: u64) -> bool {
         self.flights[place as usize]
             .as_ref()
             .is_some_and(|flight| flight.seq == seq)
@@ -302,7 +305,7 @@ impl Network {
     }
 
     /// Delivers a message now, even if it was marked as lost.
-    pub fn hurry(&mut self, queue: &mut Queue, now: u64, id: u64) {
+    pub fn deliver_now(&mut self, queue: &mut Queue, now: u64, id: u64) {
         let Some(place) = self.place_of(id) else {
             return;
         };
@@ -342,8 +345,8 @@ impl Network {
         };
 
         let model = self.qualities.apply(self.model, flight.from, flight.to);
-        let luck = &mut self.groups[flight.group].luck_of(flight.from).duplicate;
-        let delay = luck.within(model.delay_min, model.delay_max);
+        let rng = &mut self.groups[flight.group].rng_of(flight.from).duplicate;
+        let delay = rng.within(model.delay_min, model.delay_max);
         let (route, lost) = ((flight.group, flight.from, flight.to), self.blocks(&flight));
         self.launch(queue, now, now + delay, route, lost, flight.content);
         self.caused_by(flight.cause);
@@ -456,7 +459,7 @@ impl Network {
         if !self.qualities.is_default() {
             self.qualities.hash(to);
         }
-        self.groups[group].luck.hash(to);
+        self.groups[group].rng.hash(to);
         to.write_u64(self.last_id);
         for flight in self.flights(group) {
             (

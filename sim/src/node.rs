@@ -5,10 +5,10 @@
 //! the store is rebuilt from the active snapshot and the log after it.
 
 mod access;
+mod apply_limit;
 mod applying;
 mod clients;
 mod snapshots;
-mod turns;
 
 use crate::checks::NodeSummary;
 use crate::clock::Clock;
@@ -32,8 +32,8 @@ pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
+pub(crate) use apply_limit::ApplyLimiter;
 use std::sync::Arc;
-pub(crate) use turns::Turns;
 
 /// Most messages kept for a frozen or busy node; more are lost, as in a full socket buffer.
 pub(crate) const MAX_INBOX: usize = 1_024;
@@ -113,17 +113,17 @@ pub(crate) struct Node {
     pace: Stream,
     pub busy: Stream,
     /// Counts of the faults injected into this host.
-    pub struck: FaultCounts,
+    pub injected: FaultCounts,
     /// The mutant that is active on this host.
     #[cfg(feature = "sabotage")]
-    pub careless: Option<crate::setup::HostRule>,
+    pub host_mutant: Option<crate::setup::HostMutant>,
 }
 
 impl Node {
     /// A node with a new disk that is not running yet.
     pub fn new(setup: &Setup, id: u64) -> Node {
         let stream = |purpose| Stream::new(setup.seed, purpose, id);
-        let first = setup.first_members();
+        let first = setup.initial_members();
         let belongs = first.contains(raftwerk_core::NodeId(id));
         let (presence, durable) = if belongs {
             (Presence::Here, Durable::bootstrap(&first))
@@ -158,9 +158,9 @@ impl Node {
             failed: false,
             spoiled: false,
             has_lost_disk: false,
-            struck: FaultCounts::default(),
+            injected: FaultCounts::default(),
             #[cfg(feature = "sabotage")]
-            careless: setup.careless,
+            host_mutant: setup.host_mutant,
             boot: stream(Purpose::Boot),
             sync: stream(Purpose::Disk),
             tear: stream(Purpose::Tear),
@@ -222,9 +222,9 @@ impl Node {
 
     /// Replaces the disk, losing all durable state.
     pub fn wipe(&mut self, durable: Durable) {
-        let struck = self.disk.struck;
+        let injected = self.disk.injected;
         self.disk = Disk::new(durable);
-        self.disk.struck = struck;
+        self.disk.injected = injected;
         self.snapshots = Snapshots::new(self.snapshots.pace());
     }
 
@@ -274,7 +274,7 @@ impl Node {
         self.sync_at = NEVER;
         let synced = self.disk.finish_sync();
         let failed = synced.is_some_and(|synced| synced.failed);
-        self.failed |= self.struck.if_so(Class::NoSpace, failed);
+        self.failed |= self.injected.if_so(Class::NoSpace, failed);
         synced
     }
 
@@ -289,7 +289,7 @@ impl Node {
     /// everything.
     pub fn is_busy(&mut self, now: u64, model: &HostModel) -> bool {
         if self.busy_until.is_none() && self.busy.chance(model.busy_per_million) {
-            self.struck.once(Class::Busy);
+            self.injected.once(Class::Busy);
             self.busy_until = Some(now + self.busy.within(1, model.busy_max));
         }
         self.busy_until.is_some()

@@ -1,7 +1,7 @@
 //! Replica events and host state that the lease, watch and permission workloads of `raftwerk-lab`
 //! observe.
 
-use crate::node::Turns;
+use crate::node::ApplyLimiter;
 use crate::setup::Setup;
 use raftwerk_kv::{Answer, Payload, Store};
 use raftwerk_node::Reply;
@@ -33,14 +33,16 @@ pub struct HostState {
     pub watches: OpenWatches<usize>,
     /// The readers that the replica has woken, until the workload takes them.
     pub woken: Vec<usize>,
-    pub(crate) turns: Option<Turns>,
+    pub(crate) apply_limiter: Option<ApplyLimiter>,
 }
 
 impl HostState {
     /// Whether the replica has exhausted its apply budget, or runs a command in the background.
     #[must_use]
     pub fn is_executing(&self) -> bool {
-        self.turns.as_ref().is_some_and(Turns::is_executing)
+        self.apply_limiter
+            .as_ref()
+            .is_some_and(ApplyLimiter::is_executing)
     }
 
     /// Creates the state for a starting node.
@@ -50,7 +52,7 @@ impl HostState {
         HostState {
             watches,
             woken: Vec::new(),
-            turns: Turns::of(setup),
+            apply_limiter: ApplyLimiter::of(setup),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Web UI views of client operations and of in-flight requests, responses and snapshot chunks.
 
+use crate::action::Op;
 use crate::clients::{Client, Ending, FinishedOperation, Operation};
-use crate::intervention::Op;
 use crate::network::{ClientRequest, Content, Reply, ReplyBody, RequestBody};
 use crate::text::t;
 use crate::transact;

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_decides_then_the_order_of_arranging() {
+    fn events_are_ordered_by_time_then_sequence() {
         let mut queue = Queue::default();
         queue.add_group(2);
         queue.set(0, 1, 5);

@@ -24,7 +24,7 @@ pub use event::Event;
 pub use start::RANGES;
 pub use writers::{Receipt, Route};
 
-use crate::{GroupView, Intervention, Op, Platform, Purpose, Run, Setup, Stream, World};
+use crate::{Action, GroupView, Op, Platform, Purpose, Run, Setup, Stream, World};
 use callers::Member;
 use raftwerk_core::Members;
 use raftwerk_kv::Store;
@@ -77,9 +77,9 @@ pub struct Cluster {
     keys: &'static [&'static str],
     /// The latest chunk that a migration has read.
     copying: Option<Copying>,
-    luck: Stream,
+    rng: Stream,
     totals: Totals,
-    refusal: Option<String>,
+    rejection: Option<String>,
     violation: Option<String>,
 }
 
@@ -106,7 +106,7 @@ impl Cluster {
             world,
             machines: (1..=setup.nodes).map(Member::new).collect(),
             cut_off: Vec::new(),
-            members: setup.first_members(),
+            members: setup.initial_members(),
             is_membership_delegated: false,
             requests: Vec::new(),
             asked: 0,
@@ -114,9 +114,9 @@ impl Cluster {
             keys: &[],
 
             copying: None,
-            luck: Stream::new(setup.seed, Purpose::Ranges, 0),
+            rng: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),
-            refusal: None,
+            rejection: None,
             violation: None,
         }
     }
@@ -129,11 +129,11 @@ impl Cluster {
 
     /// The keys that [`with_keys`](Self::with_keys) was given.
     #[must_use]
-    pub fn storm_keys(&self) -> &'static [&'static str] {
+    pub fn workload_keys(&self) -> &'static [&'static str] {
         self.keys
     }
 
-    fn storms_hand_overs(&self) -> bool {
+    fn tests_migrations(&self) -> bool {
         !self.keys.is_empty()
     }
 
@@ -214,7 +214,7 @@ impl Cluster {
     /// If there is no such group.
     pub fn ask(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
         self.in_world(group, |world| {
-            world.act(&Intervention::Ask { client, node, op }).is_ok()
+            world.act(&Action::Ask { client, node, op }).is_ok()
         })
     }
 
@@ -306,8 +306,8 @@ impl Cluster {
     }
 
     /// Takes the reason for the latest rejected operator request.
-    pub fn take_refusal(&mut self) -> Option<String> {
-        self.refusal.take()
+    pub fn take_rejection(&mut self) -> Option<String> {
+        self.rejection.take()
     }
 
     /// The check that failed, with its details.

@@ -9,15 +9,15 @@
 //! |---|---|
 //! | `changes` | a setup as a diff against the playground's default |
 //! | `text` | text encodings and Markdown fences |
-//! | `first` | the version 1 formats |
+//! | `v1` | the version 1 formats |
 
 mod changes;
-mod first;
 pub mod text;
+mod v1;
 
+use crate::action::Action;
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
-use crate::intervention::Intervention;
-use crate::run::{Act, Claim, Run};
+use crate::run::{Claim, Run, TimedAction};
 use crate::setup::Setup;
 use crate::text::t;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
@@ -29,23 +29,23 @@ use serde_json::Value;
 use std::hash::Hasher;
 
 /// Precedes the token in a URL.
-pub const IN_ADDRESS: &str = "#run=";
+pub const URL_FRAGMENT: &str = "#run=";
 /// Maximum file size in bytes.
 pub const MAX_FILE: usize = 4 << 20;
 /// Maximum remark length in characters.
 pub const MAX_REMARK: usize = 500;
 /// Maximum token length in characters.
-const MAX_WORD: usize = 1 << 20;
-const MAX_DEEDS: u64 = 100_000;
+const MAX_TOKEN: usize = 1 << 20;
+const MAX_ACTIONS: u64 = 100_000;
 pub(crate) const MAX_REMARKS: usize = 100;
 /// The format version, which is also a token's first character.
 const VERSION: u8 = 2;
 /// Length of a token's trailing checksum, in bytes.
-const SUM: usize = 4;
+const CHECKSUM_BYTES: usize = 4;
 
 /// A saved run. `S` is its setup, possibly packed, and `A` is its action type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recording<S = Setup, A = Intervention> {
+pub struct Recording<S = Setup, A = Action> {
     /// The initial configuration.
     pub setup: S,
     /// The root branch first; every other branch follows its parent.
@@ -62,12 +62,12 @@ pub struct Recording<S = Setup, A = Intervention> {
 
 /// One branch, starting at its fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line<A = Intervention> {
+pub struct Line<A = Action> {
     /// The parent's index and the last shared event, or `None` for the root.
     pub from: Option<(usize, u64)>,
     /// The actions, in order.
-    #[serde(default = "Vec::new")]
-    pub deeds: Vec<Deed<A>>,
+    #[serde(default = "Vec::new", rename = "deeds")]
+    pub actions: Vec<RecordedAction<A>>,
     /// The user's notes, in order.
     #[serde(default)]
     pub remarks: Vec<Remark>,
@@ -80,7 +80,7 @@ impl Default for Line {
     fn default() -> Line {
         Line {
             from: None,
-            deeds: Vec::new(),
+            actions: Vec::new(),
             remarks: Vec::new(),
             end: 0,
         }
@@ -89,7 +89,7 @@ impl Default for Line {
 
 /// An action with its position and time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deed<A = Intervention> {
+pub struct RecordedAction<A = Action> {
     /// The action's event number. If 0, the action follows all events up to its time.
     #[serde(default)]
     pub event: u64,
@@ -163,8 +163,8 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
     ///
     /// # Errors
     /// The text is damaged or has another format.
-    pub fn decode(word: &str) -> Result<Self, &'static str> {
-        postcard::from_bytes(&unseal(word)?).map_err(|_| "This build cannot read this run.")
+    pub fn decode(token: &str) -> Result<Self, &'static str> {
+        postcard::from_bytes(&unseal(token)?).map_err(|_| "This build cannot read this run.")
     }
 
     /// Checks that the branches are consistent and, taken together, within these limits.
@@ -194,14 +194,14 @@ impl<S: Serialize + DeserializeOwned, A: Serialize + DeserializeOwned> Recording
         for (wrong, why) in [
             (
                 !(1..=MAX_BRANCHES).contains(&count)
-                    || sum(|line| line.deeds.len() as u64) > max_actions,
+                    || sum(|line| line.actions.len() as u64) > max_actions,
                 "it has too many branches or actions",
             ),
             (sum(events) > max_events, "it has too many events"),
             (
                 lines
                     .iter()
-                    .any(|line| line.deeds.iter().any(|deed| deed.event > line.end))
+                    .any(|line| line.actions.iter().any(|action| action.event > line.end))
                     || lines
                         .get(here.branch)
                         .is_some_and(|line| here.event > Some(line.end))
@@ -240,7 +240,7 @@ impl Recording {
 
     /// Encodes the recording as a URL-safe token.
     #[must_use]
-    pub fn to_word(&self) -> String {
+    pub fn to_token(&self) -> String {
         let packed = self.clone().with(changes::pack(&self.setup));
         format!("{VERSION}{}", packed.encode())
     }
@@ -250,16 +250,18 @@ impl Recording {
     ///
     /// # Errors
     /// The token is damaged or unsupported, or exceeds a limit.
-    pub fn from_word(text: &str) -> Result<Recording, String> {
-        let word = text.split_once(IN_ADDRESS).map_or(text, |(_, word)| word);
-        let letters = word.chars().filter(|letter| !letter.is_whitespace());
+    pub fn from_token(text: &str) -> Result<Recording, String> {
+        let token = text
+            .split_once(URL_FRAGMENT)
+            .map_or(text, |(_, token)| token);
+        let letters = token.chars().filter(|letter| !letter.is_whitespace());
         let is_base64 = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-        let word: String = letters.take_while(is_base64).collect();
-        let too_long = || format!("A run in a link has at most {MAX_WORD} characters.");
-        let recording = match word.chars().next() {
-            _ if word.len() > MAX_WORD => return Err(too_long()),
-            Some('1') => first::from_word(&word[1..])?,
-            Some('2') => Recording::unpack(&word[1..])?,
+        let token: String = letters.take_while(is_base64).collect();
+        let too_long = || format!("A run in a link has at most {MAX_TOKEN} characters.");
+        let recording = match token.chars().next() {
+            _ if token.len() > MAX_TOKEN => return Err(too_long()),
+            Some('1') => v1::from_token(&token[1..])?,
+            Some('2') => Recording::unpack(&token[1..])?,
             Some('3'..='9') => return Err(newer()),
             _ => return Err(t!("run.invalid").to_string()),
         };
@@ -267,8 +269,8 @@ impl Recording {
         Ok(recording)
     }
 
-    fn unpack(word: &str) -> Result<Recording, String> {
-        let packed = Recording::<PackedSetup>::decode(word)?;
+    fn unpack(token: &str) -> Result<Recording, String> {
+        let packed = Recording::<PackedSetup>::decode(token)?;
         let setup = changes::unpack(&packed.setup)?;
         Ok(packed.with(setup))
     }
@@ -296,9 +298,9 @@ impl Recording {
             return Err(t!("run.empty").to_string());
         }
         // A remark may contain a URL.
-        let is_json = text.contains('{') && !text.contains(IN_ADDRESS);
+        let is_json = text.contains('{') && !text.contains(URL_FRAGMENT);
         if !is_json && !text.starts_with('{') {
-            return Recording::from_word(text);
+            return Recording::from_token(text);
         }
         let wrong = |why: serde_json::Error| t!("run.malformed", why);
         let file: Value = serde_json::from_str(text).map_err(wrong)?;
@@ -310,14 +312,14 @@ impl Recording {
             let setup = changes::from_json(&file.setup)?;
             file.with(setup)
         } else {
-            first::from_json(text)?
+            v1::from_json(text)?
         };
         recording.validate()?;
         Ok(recording)
     }
 
     fn validate(&self) -> Result<(), String> {
-        self.check_limits(MAX_POSITION, MAX_DEEDS)?;
+        self.check_limits(MAX_POSITION, MAX_ACTIONS)?;
         self.setup.validate().map_err(|wrong| {
             let wrong = wrong.join("; ");
             format!("This run cannot be played: {wrong}.")
@@ -329,13 +331,17 @@ impl Recording {
     pub fn run(&self) -> Run {
         let mut branch = self.here.branch;
         let mut last = self.here.event.unwrap_or(u64::MAX);
-        let mut acts = Vec::new();
+        let mut actions = Vec::new();
         loop {
             let line = &self.branches[branch];
-            let deeds = line.deeds.iter().rev().filter(|deed| deed.event <= last);
-            acts.extend(deeds.map(|deed| Act {
-                at: deed.at,
-                what: deed.what.clone(),
+            let recorded = line
+                .actions
+                .iter()
+                .rev()
+                .filter(|action| action.event <= last);
+            actions.extend(recorded.map(|action| TimedAction {
+                at: action.at,
+                what: action.what.clone(),
             }));
             let Some((parent, event)) = line.from else {
                 break;
@@ -343,10 +349,10 @@ impl Recording {
             // A branch may fork before its parent's own fork.
             (branch, last) = (parent, last.min(event));
         }
-        acts.reverse();
+        actions.reverse();
         Run {
             setup: self.setup.clone(),
-            acts,
+            actions,
             until: self.here.at,
             claim: self.claim.clone(),
         }
@@ -356,13 +362,13 @@ impl Recording {
 impl From<Run> for Recording {
     /// The recording is positioned at the end of the run.
     fn from(run: Run) -> Recording {
-        let deed = |act: Act| Deed {
+        let action = |act: TimedAction| RecordedAction {
             event: 0,
             at: act.at,
             what: act.what,
         };
         let line = Line {
-            deeds: run.acts.into_iter().map(deed).collect(),
+            actions: run.actions.into_iter().map(action).collect(),
             ..Line::default()
         };
         let here = Moment {
@@ -400,16 +406,16 @@ pub fn seal(mut bytes: Vec<u8>) -> String {
 ///
 /// # Errors
 /// The token is damaged.
-pub fn unseal(word: &str) -> Result<Vec<u8>, &'static str> {
+pub fn unseal(token: &str) -> Result<Vec<u8>, &'static str> {
     let damaged = t!("run.damaged");
-    let bytes = BASE64_URL_SAFE_NO_PAD.decode(word).ok();
-    let bytes = bytes.filter(|bytes| bytes.len() > SUM);
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(token).ok();
+    let bytes = bytes.filter(|bytes| bytes.len() > CHECKSUM_BYTES);
     let mut bytes = bytes.ok_or(damaged)?;
-    let end = bytes.split_off(bytes.len() - SUM);
+    let end = bytes.split_off(bytes.len() - CHECKSUM_BYTES);
     (end == sum(&bytes)).then_some(bytes).ok_or(damaged)
 }
 
-fn sum(bytes: &[u8]) -> [u8; SUM] {
+fn sum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = StableHasher::new();
     hasher.write(bytes);
     (hasher.finish() as u32).to_le_bytes()

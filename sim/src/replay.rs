@@ -9,13 +9,16 @@ const MAX_EVENTS: u64 = 2_000_000;
 impl Run {
     /// The number of actions before healing.
     #[must_use]
-    pub fn deeds(&self) -> usize {
-        self.acts.iter().take_while(|act| !act.what.calms()).count()
+    pub fn fault_phase_len(&self) -> usize {
+        self.actions
+            .iter()
+            .take_while(|act| !act.what.stops_faults())
+            .count()
     }
 
     /// Replays the run in a new world with its setup, until healing starts or a check fails.
     pub fn replay(&self, world: &mut World) {
-        let (faults, healing) = self.acts.split_at(self.deeds());
+        let (faults, healing) = self.actions.split_at(self.fault_phase_len());
         let mut previous = None;
         for act in faults {
             if previous.replace(act.at) != Some(act.at) {

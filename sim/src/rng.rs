@@ -44,7 +44,7 @@ pub enum Purpose {
     /// When disks fail, and whose.
     DiskFailure = 17,
     /// A profile's adjustments to the setup.
-    Course = 18,
+    Profile = 18,
     /// How long a snapshot takes.
     Snapshot = 19,
     /// How fast clocks run.
@@ -163,7 +163,7 @@ mod tests {
 
     /// Pinned: another generator would change the meaning of every published seed.
     #[test]
-    fn the_generator_is_what_it_always_was() {
+    fn the_generator_output_is_pinned() {
         let mut stream = Stream::new(7, Purpose::Delay, 3);
         assert_eq!([stream.bits(), stream.bits()], PINNED);
     }

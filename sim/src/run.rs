@@ -3,8 +3,8 @@
 //! An action follows all events up to its time, and further actions at that time follow immediately. An
 //! impossible action is skipped.
 
+use crate::action::Action;
 use crate::group::GroupView;
-use crate::intervention::Intervention;
 use crate::recording::Recording;
 use crate::setup::{FaultPlan, Setup, Workload};
 use crate::world::World;
@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 
 /// A timed action.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Act {
+pub struct TimedAction {
     /// Microseconds.
     pub at: u64,
     /// The action.
-    pub what: Intervention,
+    pub what: Action,
 }
 
 /// The violation that a replay should reproduce.
@@ -38,7 +38,8 @@ pub struct Run {
     /// The setup.
     pub setup: Setup,
     /// The actions, in order.
-    pub acts: Vec<Act>,
+    #[serde(rename = "acts")]
+    pub actions: Vec<TimedAction>,
     /// The end time, in microseconds.
     pub until: u64,
     /// The expected violation.
@@ -77,7 +78,7 @@ impl Run {
         });
         Run {
             setup,
-            acts: world.journal().to_vec(),
+            actions: world.journal().to_vec(),
             until: world.world.now() - world.born,
             claim,
         }
@@ -85,24 +86,24 @@ impl Run {
 
     /// Encodes the run in URL-safe characters.
     #[must_use]
-    pub fn to_word(&self) -> String {
-        Recording::from(self.clone()).to_word()
+    pub fn to_token(&self) -> String {
+        Recording::from(self.clone()).to_token()
     }
 
     /// Decodes a run, or a URL that contains one.
     ///
     /// # Errors
     /// A message for the user if the input is invalid.
-    pub fn from_word(text: &str) -> Result<Run, String> {
-        Recording::from_word(text).map(|recording| recording.run())
+    pub fn from_token(text: &str) -> Result<Run, String> {
+        Recording::from_token(text).map(|recording| recording.run())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::intervention::Op;
-    use crate::recording::IN_ADDRESS;
+    use crate::action::Op;
+    use crate::recording::URL_FRAGMENT;
 
     fn run(seed: u64) -> Run {
         let op = Op::Put {
@@ -110,16 +111,14 @@ mod tests {
             value: "v".into(),
         };
         let (client, node) = (1, 2);
-        let ask = Intervention::Ask { client, node, op };
-        let acts = [
-            (5, Intervention::Crash(1)),
-            (5, ask),
-            (900, Intervention::Calm),
-        ];
-        let acts = acts.into_iter().map(|(at, what)| Act { at, what });
+        let ask = Action::Ask { client, node, op };
+        let actions = [(5, Action::Crash(1)), (5, ask), (900, Action::StopFaults)];
+        let actions = actions
+            .into_iter()
+            .map(|(at, what)| TimedAction { at, what });
         Run {
-            setup: Setup::storm(seed),
-            acts: acts.collect(),
+            setup: Setup::random(seed),
+            actions: actions.collect(),
             until: 1_000,
             claim: Some(Claim {
                 check: "One vote per term".into(),
@@ -134,12 +133,12 @@ mod tests {
     fn a_run_round_trips_through_links_and_files() {
         for seed in 0..50 {
             let run = run(seed);
-            let word = run.to_word();
-            assert_eq!(Run::from_word(&word).as_ref(), Ok(&run));
-            let link = format!("http://127.0.0.1:7878/?mode=playground{IN_ADDRESS}{word}");
-            assert_eq!(Run::from_word(&link).as_ref(), Ok(&run));
+            let token = run.to_token();
+            assert_eq!(Run::from_token(&token).as_ref(), Ok(&run));
+            let link = format!("http://127.0.0.1:7878/?mode=playground{URL_FRAGMENT}{token}");
+            assert_eq!(Run::from_token(&link).as_ref(), Ok(&run));
             let file = serde_json::to_string_pretty(&run).unwrap();
-            for text in [file, word] {
+            for text in [file, token] {
                 let read = Recording::from_file(text.as_bytes());
                 assert_eq!(read.map(|read| read.run()).as_ref(), Ok(&run));
             }
@@ -148,13 +147,20 @@ mod tests {
 
     #[test]
     fn invalid_runs_are_rejected() {
-        let word = run(1).to_word();
-        for text in ["", "1", "2abc", &word[..word.len() / 2], &word[1..], "{}"] {
-            assert!(Run::from_word(text).is_err(), "{text}");
+        let token = run(1).to_token();
+        for text in [
+            "",
+            "1",
+            "2abc",
+            &token[..token.len() / 2],
+            &token[1..],
+            "{}",
+        ] {
+            assert!(Run::from_token(text).is_err(), "{text}");
         }
         let mut wrong = run(1);
         wrong.setup.nodes = 20;
-        let error = Run::from_word(&wrong.to_word()).unwrap_err();
+        let error = Run::from_token(&wrong.to_token()).unwrap_err();
         assert!(error.contains("nodes must be from 1 to 9"), "{error}");
     }
 }

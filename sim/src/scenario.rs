@@ -13,12 +13,13 @@
 //! | `command` | the text syntax of actions |
 //! | `expression` | one-line conditions on a run |
 //! | `trace` | trace events as text |
-//! | `words` | localized text with interpolated values |
+//! | `captions` | localized text with interpolated values |
 //! | `player` | step-by-step execution |
 //! | `lesson` | interactive playback on a history |
 //! | `tempo` | playback speed between captions |
 
 mod broken;
+mod captions;
 mod challenge;
 mod command;
 mod expression;
@@ -28,15 +29,14 @@ mod player;
 mod show;
 mod tempo;
 mod trace;
-mod words;
 
 pub use broken::{Broken, KEPT, Source};
+pub use captions::Quote;
 pub use challenge::{Challenge, ChallengeView, Condition, SOLUTION, Verdict};
-pub use command::{COMMANDS, Line, Order, Pattern, Verb};
+pub use command::{COMMANDS, Command, Line, Pattern, Verb};
 pub use expression::{Expression, Facts, Value};
 pub use file::{Ask, Choice, File, Fork, Step, Times, Topic, When};
-pub use lesson::{Deed, Lesson, LessonView, Pace, Question, Standing};
+pub use lesson::{Lesson, LessonStatus, LessonView, Pace, Question, Task};
 pub use player::{Directive, Note, Player};
 pub use show::{Detail, Show};
 pub use trace::Trace;
-pub use words::Quote;

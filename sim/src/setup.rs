@@ -6,13 +6,13 @@
 //! gives the same run natively and in the browser. [`Setup::validate`] reports errors before a
 //! world is built.
 
-mod off;
+mod mutants;
 mod plans;
+mod random;
 mod snapshots;
-mod storm;
 mod validate;
 
-pub use plans::{Bursts, Churn, Clocks, Clogs, FaultPlan, Rots, SPACE_RESERVE, Workload};
+pub use plans::{Bursts, Churn, Clocks, Clogs, CorruptionPlan, FaultPlan, SPACE_RESERVE, Workload};
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{ClusterId, Config, Limits, Members, NodeId, Span, Switches, Timing};
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,8 @@ pub struct Setup {
     #[serde(default)]
     pub snapshots: SnapshotModel,
     /// Client timeouts.
-    pub patience: Patience,
+    #[serde(rename = "patience")]
+    pub client_timeouts: ClientTimeouts,
     /// Timing of the core.
     pub timing: Timing,
     /// Limits of the core.
@@ -89,22 +90,22 @@ pub struct Setup {
     pub gone: u32,
     /// A core mutant that is active on some nodes.
     #[cfg(feature = "sabotage")]
-    #[serde(default)]
-    pub sabotage: Option<Sabotage>,
+    #[serde(default, rename = "sabotage")]
+    pub core_mutant: Option<CoreMutant>,
     /// A host mutant that is active on all nodes.
     #[cfg(feature = "sabotage")]
-    #[serde(default)]
-    pub careless: Option<HostRule>,
-    /// Report only safety violations ([`HARM`](crate::HARM)).
+    #[serde(default, rename = "careless")]
+    pub host_mutant: Option<HostMutant>,
+    /// Report only safety violations ([`SAFETY_CHECKS`](crate::SAFETY_CHECKS)).
     #[cfg(feature = "sabotage")]
-    #[serde(default)]
-    pub only_harm: bool,
+    #[serde(default, rename = "only_harm")]
+    pub only_safety: bool,
 }
 
 /// The mutants outside the core that a link can carry, by their stored names.
 #[cfg(feature = "sabotage")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HostRule {
+pub enum HostMutant {
     /// The state machine caches each session's last response (thesis 6.3).
     Sessions,
     /// A request older than the last one of its session is not executed (thesis 6.3).
@@ -118,11 +119,11 @@ pub enum HostRule {
 }
 
 #[cfg(feature = "sabotage")]
-impl HostRule {
+impl HostMutant {
     /// The rule that the mutant with this name breaks.
     #[must_use]
-    pub fn named(name: &str) -> Option<HostRule> {
-        use HostRule::{LeaseAgain, NewId, Sessions, SnapshotSessions, StaleSequence};
+    pub fn named(name: &str) -> Option<HostMutant> {
+        use HostMutant::{LeaseAgain, NewId, Sessions, SnapshotSessions, StaleSequence};
         [Sessions, StaleSequence, SnapshotSessions, NewId, LeaseAgain]
             .into_iter()
             .find(|rule| rule.name_and_effect().0 == name)
@@ -137,23 +138,23 @@ impl HostRule {
     #[must_use]
     pub const fn name_and_effect(self) -> (&'static str, &'static str) {
         match self {
-            HostRule::Sessions => (
+            HostMutant::Sessions => (
                 "c1-no-sessions",
                 "The state machine executes a request as often as it is in the log.",
             ),
-            HostRule::StaleSequence => (
+            HostMutant::StaleSequence => (
                 "c1-stale-sequence",
                 "A request that is older than the last one of its session is executed.",
             ),
-            HostRule::SnapshotSessions => (
+            HostMutant::SnapshotSessions => (
                 "s11-no-sessions",
                 "A snapshot leaves out the sessions and what was answered in them.",
             ),
-            HostRule::NewId => (
+            HostMutant::NewId => (
                 "d9-old-id",
                 "A node whose disk was wiped comes back under its old id.",
             ),
-            HostRule::LeaseAgain => (
+            HostMutant::LeaseAgain => (
                 "l6-no-second-look",
                 "A value read from a lease is returned although the lease ended meanwhile.",
             ),
@@ -164,7 +165,7 @@ impl HostRule {
 /// A broken rule, and the nodes that break it.
 #[cfg(feature = "sabotage")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sabotage {
+pub struct CoreMutant {
     /// The rule.
     pub rule: raftwerk_core::Rule,
     /// The nodes that break it, as bits.
@@ -232,7 +233,7 @@ pub struct HostModel {
 
 /// Client timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Patience {
+pub struct ClientTimeouts {
     /// The timeout of one attempt, after which the client tries another node, microseconds.
     pub attempt: u64,
     /// The timeout of the whole operation, microseconds.
@@ -291,7 +292,7 @@ impl Setup {
                 busy_max: 0,
             },
             snapshots: SnapshotModel::default(),
-            patience: Patience {
+            client_timeouts: ClientTimeouts {
                 attempt: 600_000,
                 operation: 5_000_000,
                 backoff: 30_000,
@@ -313,11 +314,11 @@ impl Setup {
             has_more_ids: false,
             gone: 0,
             #[cfg(feature = "sabotage")]
-            sabotage: None,
+            core_mutant: None,
             #[cfg(feature = "sabotage")]
-            careless: None,
+            host_mutant: None,
             #[cfg(feature = "sabotage")]
-            only_harm: false,
+            only_safety: false,
         }
     }
 
@@ -339,7 +340,7 @@ impl Setup {
 
     /// The initial members of every node except newcomers.
     #[must_use]
-    pub fn first_members(&self) -> Members {
+    pub fn initial_members(&self) -> Members {
         let members = self.nodes.saturating_sub(self.newcomers);
         let voters = members.saturating_sub(self.learners);
         Members {
@@ -350,7 +351,7 @@ impl Setup {
 
     /// The quiet period after a node hears its leader, votes or starts; `None` without leases.
     #[must_use]
-    pub fn silence(&self) -> Option<Span> {
+    pub fn quiet_period(&self) -> Option<Span> {
         let leases = self.switches.lease_reads;
         leases.then_some(self.timing.election_min)
     }
@@ -373,7 +374,7 @@ impl Setup {
 
     #[cfg(feature = "sabotage")]
     fn broken_by(&self, node: u64) -> raftwerk_core::Broken {
-        let breaks = self.sabotage.filter(|one| one.nodes & (1 << node) != 0);
+        let breaks = self.core_mutant.filter(|one| one.nodes & (1 << node) != 0);
         raftwerk_core::Broken(breaks.map(|one| one.rule))
     }
 }

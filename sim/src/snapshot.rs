@@ -11,7 +11,7 @@ pub(crate) struct Snapshot {
     pub meta: SnapshotMeta,
     pub bytes: Arc<[u8]>,
     /// Whether corruption was injected. Only the simulator reads this; nodes verify the hash.
-    pub rotten: bool,
+    pub corrupt: bool,
 }
 
 impl Snapshot {
@@ -22,12 +22,12 @@ impl Snapshot {
         Snapshot {
             meta,
             bytes,
-            rotten: false,
+            corrupt: false,
         }
     }
 
     /// Returns a copy with one bit flipped.
-    pub fn rotted(&self) -> Snapshot {
+    pub fn corrupted(&self) -> Snapshot {
         let mut bytes = self.bytes.to_vec();
         let place = bytes.len() / 2;
         bytes
@@ -38,7 +38,7 @@ impl Snapshot {
         Snapshot {
             meta: self.meta.clone(),
             bytes: bytes.into(),
-            rotten: true,
+            corrupt: true,
         }
     }
 
@@ -52,7 +52,7 @@ impl Snapshot {
         let snapshot = Snapshot {
             meta,
             bytes: bytes.into(),
-            rotten: false,
+            corrupt: false,
         };
         snapshot.is_whole().then_some(snapshot)
     }
@@ -65,7 +65,7 @@ impl Snapshot {
 
 impl Hash for Snapshot {
     fn hash<H: Hasher>(&self, to: &mut H) {
-        (&self.meta, self.rotten).hash(to);
+        (&self.meta, self.corrupt).hash(to);
     }
 }
 
@@ -88,7 +88,7 @@ mod tests {
             again.load().map(|store| store.digest()),
             Ok(Store::new().digest())
         );
-        assert!(snapshot.is_whole() && !snapshot.rotted().is_whole());
+        assert!(snapshot.is_whole() && !snapshot.corrupted().is_whole());
         for at in 0..bytes.len() {
             let mut other = bytes.to_vec();
             other[at] ^= 1;

@@ -5,8 +5,8 @@
 
 mod writes;
 
+use crate::action::Action;
 use crate::history::Simulation;
-use crate::intervention::Intervention;
 use crate::text::t;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
@@ -69,7 +69,7 @@ pub struct Landmark {
     pub text: String,
     /// For a fault: the action.
     #[serde(default)]
-    pub what: Option<Intervention>,
+    pub what: Option<Action>,
 }
 
 /// Kinds of marks.
@@ -251,7 +251,7 @@ impl Recorder {
     }
 
     /// The timeline as it is now.
-    pub fn picture(&self) -> Timeline {
+    pub fn to_timeline(&self) -> Timeline {
         let mut timeline = self.timeline.clone();
         timeline.marks = self.marks.iter().map(Mark::landmark).collect();
         timeline
@@ -293,7 +293,7 @@ pub enum Subject {
     /// The entry with this index was committed.
     Commit(u64),
     /// A fault began or ended.
-    Fault(Intervention),
+    Fault(Action),
     /// The check with this name failed.
     Violation(&'static str),
     /// This node became leader.

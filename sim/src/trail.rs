@@ -22,7 +22,7 @@ pub fn hash_trail_digest(seed: u64, events: u64) -> u64 {
 }
 
 fn each_hash(seed: u64, events: u64, mut give: impl FnMut(u64)) {
-    let mut world = World::new(&Setup::storm(seed));
+    let mut world = World::new(&Setup::random(seed));
     while world.events() < events && world.step() {
         give(world.hash());
     }

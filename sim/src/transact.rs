@@ -1,7 +1,7 @@
 //! Encodes compare-and-set as a transaction when the workload asks for it, so that transactions are
 //! exposed to the same faults and checks as other commands.
 
-use crate::intervention::Op;
+use crate::action::Op;
 use raftwerk_kv::{
     Answer, Command, Compare, Keys, Operation, OperationAnswer, Put, Range, Relation, Target,
     Transaction,

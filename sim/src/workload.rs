@@ -1,6 +1,6 @@
 //! Generates random client operations. Every written value is unique.
 
-use crate::intervention::Op;
+use crate::action::Op;
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::Setup;
@@ -63,7 +63,7 @@ impl OperationSource {
     }
 
     /// A random operation, and the node to ask.
-    pub fn invent(&mut self, now: u64, setup: &Setup, client: u64) -> (u64, Op) {
+    pub fn generate(&mut self, now: u64, setup: &Setup, client: u64) -> (u64, Op) {
         debug_assert!(
             now >= self.next,
             "operations begin when their time has come"

@@ -9,33 +9,33 @@
 //! same run on every platform, because nothing here uses real time, threads, floats or hash maps. A
 //! world is cheap to clone, which makes rewinding possible.
 
-mod act;
+mod actions;
 mod admin;
 mod admission;
 mod calls;
 mod drain;
 mod host;
-mod inflict;
-mod inside;
+mod inject;
+mod instrumentation;
 mod journal;
-mod look;
 mod maps;
-mod may;
 mod observers;
 mod peers;
 mod platform;
+mod preconditions;
 mod process;
+mod queries;
 mod real_files;
 mod settings;
 mod sharding;
 mod snapshots;
-mod survive;
+mod tolerance;
 mod wipe;
 
+use crate::action::Action;
 use crate::checks::Check;
 use crate::faults::{FaultCounts, Faults};
 use crate::group::{Group, GroupView, Groups};
-use crate::intervention::Intervention;
 use crate::machine::Machine;
 use crate::network::{ClientRequest, Content, Flight, Network, Place};
 use crate::node::{Node, NodeMut, NodeRef};
@@ -48,9 +48,9 @@ use sharding::Sharding;
 use std::ops::{Deref, DerefMut};
 
 pub use admission::Roster;
-pub use calls::{CallNews, LockInput};
-pub use look::Counts;
+pub use calls::{CallEvent, LockInput};
 pub use platform::{Handshake, HostAction, Platform};
+pub use queries::Counts;
 pub use real_files::SnapshotFiles;
 pub(crate) use sharding::Notice;
 
@@ -68,7 +68,7 @@ pub struct World {
     platforms: Platforms,
     observers: Observers,
     pub(crate) network: Network,
-    /// The setup's model, until [`Intervention::Calm`].
+    /// The setup's model, until [`Action::StopFaults`].
     pub(crate) host: HostModel,
     pub(crate) queue: Queue,
 
@@ -80,7 +80,7 @@ pub struct World {
     pub(crate) fresh: Vec<EventView>,
     pub(crate) traced: u64,
     /// Injected faults by class, excluding those that the network and the nodes count.
-    struck: FaultCounts,
+    injected: FaultCounts,
 }
 
 impl Deref for World {
@@ -135,7 +135,7 @@ impl World {
             listening,
             fresh: Vec::new(),
             traced: 0,
-            struck: FaultCounts::default(),
+            injected: FaultCounts::default(),
         };
         world.add_group(setup);
         (1..=setup.nodes).for_each(|id| world.add_host(Node::new(setup, id)));
@@ -290,7 +290,7 @@ impl World {
     fn drop_stale(&mut self) {
         let network = &self.network;
         self.queue
-            .drop_stale(|place, seq| network.is_on_the_way(place, seq));
+            .drop_stale(|place, seq| network.is_in_flight(place, seq));
     }
 
     /// Ends an event and notifies the observers.
@@ -334,7 +334,7 @@ impl World {
             && let Some(current) = self.clients[at].current.as_ref()
         {
             let (client, node, op) = (at as u64 + 1, current.node, current.op.clone());
-            self.note(Intervention::Ask { client, node, op });
+            self.note(Action::Ask { client, node, op });
         }
         if let Some((node, request)) = asked {
             self.send_request(at, node, request);

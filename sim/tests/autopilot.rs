@@ -1,9 +1,9 @@
 //! Tests that the autopilot replaces permanently failed voters, and that healing checks this.
 
-use crate::storm;
+use crate::random_run;
 use raftwerk_core::NodeId;
 use raftwerk_core::autopilot::Policy;
-use raftwerk_sim::{Intervention, Setup, World, heal};
+use raftwerk_sim::{Action, Setup, World, heal};
 
 /// S1 to S3 vote, S4 and S5 are spares.
 fn spares() -> Setup {
@@ -26,12 +26,12 @@ fn voters(world: &World) -> Vec<u64> {
 }
 
 #[test]
-fn whoever_dies_is_replaced_while_there_are_spares() {
+fn failed_voters_are_replaced_while_there_are_spares() {
     for victim in 1..=3 {
         let mut world = World::new(&spares());
         run(&mut world, 4_000_000);
         assert_eq!(voters(&world), [1, 2, 3]);
-        world.act(&Intervention::Crash(victim)).unwrap();
+        world.act(&Action::Crash(victim)).unwrap();
         run(&mut world, 12_000_000);
         let now = voters(&world);
         assert_eq!(now.len(), 3);
@@ -39,13 +39,13 @@ fn whoever_dies_is_replaced_while_there_are_spares() {
         assert!(world.members().learners.contains(&NodeId(victim)));
         // The next one is replaced, too.
         let second = now.into_iter().find(|node| *node <= 3).unwrap();
-        world.act(&Intervention::Crash(second)).unwrap();
+        world.act(&Action::Crash(second)).unwrap();
         run(&mut world, 12_000_000);
         let now = voters(&world);
         assert!(!now.contains(&second) && !now.contains(&victim), "{now:?}");
         // No spare is left: the next node that dies stays a voter.
         let third = now[0];
-        world.act(&Intervention::Crash(third)).unwrap();
+        world.act(&Action::Crash(third)).unwrap();
         run(&mut world, 20_000_000);
         assert_eq!(voters(&world), now);
         heal(&mut world);
@@ -73,7 +73,7 @@ fn spares_stay_spares_while_nobody_dies_and_nothing_happens_without_a_policy() {
 
 /// Healing reports a dead node that stays a voter. Here the policy's timeout exceeds the run.
 #[test]
-fn healing_notices_that_the_dead_still_vote() {
+fn healing_detects_a_failed_node_that_is_still_a_voter() {
     let mut setup = spares();
     (setup.faults.gone, setup.faults.gone_at) = (2, 1_000_000);
     let mut world = World::new(&setup);
@@ -98,9 +98,9 @@ fn healing_notices_that_the_dead_still_vote() {
 }
 
 #[test]
-fn storms_with_an_autopilot_are_survived() {
-    let piloted = (0..400).filter(|seed| Setup::storm(*seed).autopilot.is_some());
+fn random_runs_with_an_autopilot_pass() {
+    let piloted = (0..400).filter(|seed| Setup::random(*seed).autopilot.is_some());
     for seed in piloted.take(12) {
-        storm(seed, 6_000);
+        random_run(seed, 6_000);
     }
 }

@@ -1,8 +1,8 @@
 //! Every challenge has a solution that survives being shared, and none solves itself.
 
 use crate::lessons::{file_in, ids_in, to_a_stop};
-use raftwerk_sim::scenario::{File, Lesson, Pace, Standing, Verdict};
-use raftwerk_sim::{History, Intervention};
+use raftwerk_sim::scenario::{File, Lesson, LessonStatus, Pace, Verdict};
+use raftwerk_sim::{Action, History};
 use std::sync::Arc;
 
 /// Challenges with a hidden bug need the `sabotage` feature.
@@ -31,7 +31,7 @@ fn verdict(lesson: &mut Lesson, history: &History) -> Option<Verdict> {
 /// Takes the actions, and then waits for the verdict.
 fn attempt(lesson: &mut Lesson, history: &mut History, actions: &[&str]) -> Option<Verdict> {
     for action in actions {
-        let action = Intervention::parse(action).expect("it is a command");
+        let action = Action::parse(action).expect("it is a command");
         history.act(action, history.now()).expect("it is possible");
     }
     while verdict(lesson, history).is_none() && lesson.advance(history, u64::MAX) == Pace::Played {}
@@ -47,8 +47,8 @@ fn every_solution_is_accepted_from_a_recording() {
             Lesson::begin(Arc::new(file.solution().unwrap())).unwrap();
         while to_a_stop(&mut solution, &mut history) {}
         assert_eq!(
-            solution.view(&history, "en").standing,
-            Standing::Over,
+            solution.view(&history, "en").status,
+            LessonStatus::Over,
             "{id}"
         );
 

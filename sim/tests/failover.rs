@@ -2,7 +2,7 @@
 
 use raftwerk_core::rng::Rng;
 use raftwerk_core::{Span, Term};
-use raftwerk_sim::{Intervention, Setup, World, heal};
+use raftwerk_sim::{Action, Setup, World, heal};
 
 fn run(world: &mut World, millis: u64) {
     let until = world.now() + millis * 1_000;
@@ -32,7 +32,7 @@ fn a_new_leader_commits_within_100_ms_unless_lease_reads_are_on() {
     for (seed, lease_reads) in (0..40).flat_map(|seed| [(seed, false), (seed, true)]) {
         let (mut world, leader) = cluster(seed, lease_reads);
         let (crashed, committed) = (world.now(), world.committed());
-        world.act(&Intervention::Crash(leader)).unwrap();
+        world.act(&Action::Crash(leader)).unwrap();
         run(&mut world, 10);
         (1..=world.setup().nodes).for_each(|node| world.hint_stopped(node, leader));
         while world.committed() == committed && world.now() < crashed + 5_000_000 && world.step() {}
@@ -49,7 +49,7 @@ fn one_broken_link_does_not_depose_the_leader() {
         let (mut world, leader) = cluster(seed, false);
         let (follower, before) = (leader % 3 + 1, term(&world, leader));
         for (from, to) in [(follower, leader), (leader, follower)] {
-            world.act(&Intervention::Cut { from, to }).unwrap();
+            world.act(&Action::Cut { from, to }).unwrap();
             for _ in 0..30 {
                 world.hint_stopped(follower, leader);
                 run(&mut world, 70);
@@ -63,7 +63,7 @@ fn one_broken_link_does_not_depose_the_leader() {
 #[test]
 fn false_hints_during_random_faults_violate_no_invariant() {
     for seed in 0..100 {
-        let (mut world, mut rng) = (World::new(&Setup::storm(seed)), Rng::new(seed));
+        let (mut world, mut rng) = (World::new(&Setup::random(seed)), Rng::new(seed));
         while world.events() < 5_000 && world.violation().is_none() && world.step() {
             if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
                 let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);

@@ -1,19 +1,15 @@
 //! Rewinding: seeking to a position gives the same result as playing to it, on every branch.
 
 use proptest::prelude::*;
-use raftwerk_sim::{History, Intervention, Line, Messages, Op, Recording, Sent, Setup};
+use raftwerk_sim::{Action, History, Line, Messages, Op, Recording, Sent, Setup};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 
 /// A setup with faults, a workload and message loss.
 fn lively(seed: u64) -> Setup {
-    let mut setup = Setup::storm(seed);
+    let mut setup = Setup::random(seed);
     (setup.nodes, setup.learners, setup.autopilot) = (3, 0, None);
-    (
-        setup.faults.most_down,
-        setup.faults.gone,
-        setup.faults.wiped,
-    ) = (1, 0, 0);
+    (setup.faults.max_down, setup.faults.gone, setup.faults.wiped) = (1, 0, 0);
     setup
 }
 
@@ -22,13 +18,13 @@ enum Move {
     Play(u64),
     Seek(u64),
     Back,
-    Act(Intervention),
+    Act(Action),
     Switch(usize),
     NextLandmark,
     PreviousLandmark,
 }
 
-fn intervention() -> impl Strategy<Value = Intervention> {
+fn action() -> impl Strategy<Value = Action> {
     let node = || 1..=3u64;
     let key = prop_oneof![Just("x".to_string()), Just("y".to_string())];
     let op = prop_oneof![
@@ -42,25 +38,25 @@ fn intervention() -> impl Strategy<Value = Intervention> {
         }),
     ];
     prop_oneof![
-        node().prop_map(Intervention::Crash),
-        node().prop_map(Intervention::Restart),
-        node().prop_map(Intervention::Freeze),
-        node().prop_map(Intervention::Thaw),
-        node().prop_map(Intervention::TimeOut),
-        node().prop_map(Intervention::StallDisk),
-        node().prop_map(Intervention::ResumeDisk),
-        (node(), 0..3_000u64).prop_map(|(node, left)| Intervention::FillDisk { node, left }),
-        node().prop_map(Intervention::FreeDisk),
-        (node(), 1..3_000_000u32).prop_map(|(node, rate)| Intervention::RunClock { node, rate }),
-        (node(), 0..5_000_000u64).prop_map(|(node, by)| Intervention::JumpClock { node, by }),
-        node().prop_map(Intervention::Isolate),
-        node().prop_map(Intervention::Reconnect),
-        (node(), node()).prop_map(|(from, to)| Intervention::Cut { from, to }),
-        node().prop_map(|node| Intervention::Partition(vec![vec![node]])),
-        Just(Intervention::Heal),
-        (node(), node()).prop_map(|(from, to)| Intervention::Clog { from, to }),
-        (node(), node()).prop_map(|(from, to)| Intervention::Unclog { from, to }),
-        (3..6u64).prop_map(Intervention::Join),
+        node().prop_map(Action::Crash),
+        node().prop_map(Action::Restart),
+        node().prop_map(Action::Freeze),
+        node().prop_map(Action::Thaw),
+        node().prop_map(Action::TimeOut),
+        node().prop_map(Action::StallDisk),
+        node().prop_map(Action::ResumeDisk),
+        (node(), 0..3_000u64).prop_map(|(node, left)| Action::FillDisk { node, left }),
+        node().prop_map(Action::FreeDisk),
+        (node(), 1..3_000_000u32).prop_map(|(node, rate)| Action::RunClock { node, rate }),
+        (node(), 0..5_000_000u64).prop_map(|(node, by)| Action::JumpClock { node, by }),
+        node().prop_map(Action::Isolate),
+        node().prop_map(Action::Reconnect),
+        (node(), node()).prop_map(|(from, to)| Action::Cut { from, to }),
+        node().prop_map(|node| Action::Partition(vec![vec![node]])),
+        Just(Action::Heal),
+        (node(), node()).prop_map(|(from, to)| Action::Clog { from, to }),
+        (node(), node()).prop_map(|(from, to)| Action::Unclog { from, to }),
+        (3..6u64).prop_map(Action::Join),
         (node(), node(), 0..90_000u64).prop_map(|(one, other, delay)| {
             let quality = LinkQuality {
                 delay_min: delay / 2,
@@ -70,7 +66,7 @@ fn intervention() -> impl Strategy<Value = Intervention> {
             };
             let quality = (delay > 9_000).then_some(quality);
             let ends = (one != other).then_some((one, other));
-            Intervention::Link { ends, quality }
+            Action::Link { ends, quality }
         }),
         (2..9u64).prop_map(|half| {
             let timeouts = Timeouts {
@@ -78,16 +74,12 @@ fn intervention() -> impl Strategy<Value = Intervention> {
                 election_max: 40_000 * half,
                 heartbeat: 10_000 * half,
             };
-            Intervention::Timeouts((half > 2).then_some(timeouts))
+            Action::Timeouts((half > 2).then_some(timeouts))
         }),
-        (1..400u64).prop_map(Intervention::Drop),
-        (1..400u64).prop_map(Intervention::Deliver),
-        (1..400u64).prop_map(Intervention::Duplicate),
-        (1..=2u64, node(), op).prop_map(|(client, node, op)| Intervention::Ask {
-            client,
-            node,
-            op
-        }),
+        (1..400u64).prop_map(Action::Drop),
+        (1..400u64).prop_map(Action::Deliver),
+        (1..400u64).prop_map(Action::Duplicate),
+        (1..=2u64, node(), op).prop_map(|(client, node, op)| Action::Ask { client, node, op }),
     ]
 }
 
@@ -96,7 +88,7 @@ fn any_move() -> impl Strategy<Value = Move> {
         4 => (1..700u64).prop_map(Move::Play),
         3 => (0..3_000u64).prop_map(Move::Seek),
         2 => Just(Move::Back),
-        5 => intervention().prop_map(Move::Act),
+        5 => action().prop_map(Move::Act),
         1 => (0..6usize).prop_map(Move::Switch),
         1 => Just(Move::NextLandmark),
         1 => Just(Move::PreviousLandmark),
@@ -161,11 +153,11 @@ proptest! {
     #[test]
     fn seeking_is_the_same_as_playing(
         seed in 0..1_000u64,
-        storm: bool,
+        is_random: bool,
         steps in prop::collection::vec(any_move(), 1..40),
         places in prop::collection::vec((0..6usize, 0..4_000u64), 1..25),
     ) {
-        let setup = if storm { lively(seed) } else { Setup::playground(3, seed) };
+        let setup = if is_random { lively(seed) } else { Setup::playground(3, seed) };
         let mut history = History::new(setup);
         for step in steps {
             carry_out(&mut history, step);
@@ -192,16 +184,16 @@ proptest! {
     #[test]
     fn a_recording_gives_the_same_history(
         seed in 0..1_000u64,
-        storm: bool,
+        is_random: bool,
         steps in prop::collection::vec(any_move(), 1..40),
     ) {
-        let setup = if storm { lively(seed) } else { Setup::playground(3, seed) };
+        let setup = if is_random { lively(seed) } else { Setup::playground(3, seed) };
         let mut history = History::new(setup);
         for step in steps {
             carry_out(&mut history, step);
         }
         let recording = history.recording();
-        let read = Recording::from_word(&recording.to_word());
+        let read = Recording::from_token(&recording.to_token());
         prop_assert_eq!(read.as_ref(), Ok(&recording));
         let mut again = History::of(&recording);
         prop_assert_eq!(again.recording(), recording);
@@ -238,11 +230,11 @@ proptest! {
 fn a_branch_has_the_spans_that_its_parent_merged_later() {
     let mut history = History::new(Setup::playground(3, 0));
     for step in [
-        Move::Act(Intervention::StallDisk(1)),
-        Move::Act(Intervention::Clog { from: 3, to: 2 }),
+        Move::Act(Action::StallDisk(1)),
+        Move::Act(Action::Clog { from: 3, to: 2 }),
         Move::Play(3_709),
         Move::Seek(1_132),
-        Move::Act(Intervention::TimeOut(1)),
+        Move::Act(Action::TimeOut(1)),
     ] {
         carry_out(&mut history, step);
     }
@@ -264,19 +256,23 @@ fn landmarks(history: &mut History) -> Vec<u64> {
 
 /// A history that contains only the path to one branch's end.
 fn alone(recording: &Recording, mut branch: usize) -> History {
-    let (end, mut last, mut deeds) = (recording.branches[branch].end, u64::MAX, Vec::new());
+    let (end, mut last, mut actions) = (recording.branches[branch].end, u64::MAX, Vec::new());
     loop {
         let line = &recording.branches[branch];
-        let shared = line.deeds.iter().rev().filter(|deed| deed.event <= last);
-        deeds.extend(shared.cloned());
+        let shared = line
+            .actions
+            .iter()
+            .rev()
+            .filter(|action| action.event <= last);
+        actions.extend(shared.cloned());
         let Some((parent, event)) = line.from else {
             break;
         };
         (branch, last) = (parent, event);
     }
-    deeds.reverse();
+    actions.reverse();
     let line = Line {
-        deeds,
+        actions,
         end,
         ..Line::default()
     };
@@ -318,7 +314,7 @@ fn a_chain_of_causes_leads_from_a_follower_back_to_its_leader() {
     let now = history.now();
     history
         .act(
-            Intervention::Ask {
+            Action::Ask {
                 client: 1,
                 node: 1,
                 op,
@@ -350,7 +346,7 @@ fn acting_in_the_past_keeps_the_old_branch() {
     let (end, hash) = (history.end(), history.hash());
     history.seek(end / 2);
     let (fork, now) = (history.position(), history.now());
-    history.act(Intervention::Crash(1), now).unwrap();
+    history.act(Action::Crash(1), now).unwrap();
     assert_eq!((history.position(), history.end()), (fork + 1, fork + 1));
     let branches = history.branches();
     assert_eq!(branches.len(), 2);
@@ -429,7 +425,7 @@ fn the_timeline_covers_the_run_and_is_bounded() {
 
 /// Each incarnation of a node begins with one event that reports what its disk held.
 #[test]
-fn a_start_is_reported_once_per_life() {
+fn a_start_is_reported_once_per_incarnation() {
     let booted = |events: &[raftwerk_wire::view::EventView], node: u64| {
         let is = |event: &&raftwerk_wire::view::EventView| {
             let kind = &event.event.kind;
@@ -444,8 +440,8 @@ fn a_start_is_reported_once_per_life() {
     assert_eq!(shown.map(|event| event.event.node.0), Some(1));
     history.run_until(1_000_000, 10_000);
     let now = history.now();
-    history.act(Intervention::Crash(2), now).unwrap();
-    history.act(Intervention::Restart(2), now).unwrap();
+    history.act(Action::Crash(2), now).unwrap();
+    history.act(Action::Restart(2), now).unwrap();
     let all = history.recent_events(100_000);
     assert_eq!([1, 2, 3].map(|node| booted(&all, node)), [1, 2, 1]);
 }
@@ -455,10 +451,7 @@ fn faults_are_reported_up_to_the_place_shown_with_what_they_mean() {
     let mut history = History::new(Setup::playground(3, 1));
     play(&mut history, 50);
     let (from, to) = (1, 2);
-    for what in [
-        Intervention::Clog { from, to },
-        Intervention::Unclog { from, to },
-    ] {
+    for what in [Action::Clog { from, to }, Action::Unclog { from, to }] {
         let now = history.now();
         history.act(what.clone(), now).unwrap();
         let last = history.recent_faults(5).pop().unwrap();
@@ -470,7 +463,7 @@ fn faults_are_reported_up_to_the_place_shown_with_what_they_mean() {
     assert_eq!(history.recent_faults(1).len(), 1);
     history.back();
     let last = history.recent_faults(5).pop().unwrap();
-    assert_eq!(last.what, Some(Intervention::Clog { from, to }));
+    assert_eq!(last.what, Some(Action::Clog { from, to }));
 }
 
 /// A branch with a crash of its own, at its end, and all its messages, read in pieces.
@@ -480,7 +473,7 @@ fn branch_with_messages() -> (History, Messages) {
     history.seek(600);
     let done = (1..=3).any(|node| {
         let now = history.now();
-        history.act(Intervention::Crash(node), now).is_ok()
+        history.act(Action::Crash(node), now).is_ok()
     });
     assert!(done && history.branch() == 1);
     play(&mut history, 700);

@@ -64,9 +64,9 @@ fn play_at_the_edges(setup: &Setup) -> u64 {
 
 #[test]
 fn no_number_in_a_setup_makes_a_world_panic() {
-    let storms = [3, 12, 40].map(Setup::storm);
+    let setups = [3, 12, 40].map(Setup::random);
     let quiet = Setup::playground(5, 1).with_autopilot(Some(3));
-    for setup in storms.iter().chain([&quiet]) {
+    for setup in setups.iter().chain([&quiet]) {
         let played = play_at_the_edges(setup);
         assert!(played > 100, "{played} were played");
     }
@@ -79,7 +79,7 @@ fn nor_do_several_numbers_at_once() {
     let mut draw = |below: usize| rng.below(below as u64) as usize;
     let mut count = 0;
     for seed in 0..2_000 {
-        let mut changed = serde_json::to_value(Setup::storm(seed % 50)).expect("plain data");
+        let mut changed = serde_json::to_value(Setup::random(seed % 50)).expect("plain data");
         paths.clear();
         numbers(&changed, "", &mut paths);
         let mut label = format!("seed {}", seed % 50);

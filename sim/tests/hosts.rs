@@ -2,13 +2,13 @@
 
 mod clocks;
 mod clogs;
+mod corruption;
 mod faults;
 mod host;
-mod rotten;
 mod settings;
 mod wiped;
 
-use raftwerk_sim::{Intervention, World};
+use raftwerk_sim::{Action, World};
 use raftwerk_wire::view::NodeView;
 
 fn node(world: &World, id: u64) -> NodeView {
@@ -25,6 +25,6 @@ fn run(world: &mut World, micros: u64) {
     assert_eq!(world.violation(), None);
 }
 
-fn act(world: &mut World, what: Intervention) {
+fn act(world: &mut World, what: Action) {
     world.act(&what).expect("it is possible");
 }

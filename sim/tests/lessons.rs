@@ -1,22 +1,22 @@
 //! Lessons end in the same state as their headless scenarios, and each text matches its view.
 
 use raftwerk_sim::scenario::{
-    Directive, Expression, Facts, File, Lesson, Pace, Player, Standing, Step, Trace,
+    Directive, Expression, Facts, File, Lesson, LessonStatus, Pace, Player, Step, Trace,
 };
-use raftwerk_sim::{History, Intervention, World};
+use raftwerk_sim::{Action, History, World};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
 const ANY_TIME: u64 = u64::MAX;
 
-fn folder(name: &str) -> std::path::PathBuf {
+fn directory(name: &str) -> std::path::PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     root.join("static").join(name)
 }
 
 pub fn file_in(name: &str, id: &str) -> Arc<File> {
-    let path = folder(name).join(format!("{id}.json"));
+    let path = directory(name).join(format!("{id}.json"));
     let text = fs::read_to_string(path).expect("readable");
     Arc::new(File::read(id, &text).unwrap_or_else(|why| panic!("{}", why.join("\n"))))
 }
@@ -26,7 +26,7 @@ fn file(id: &str) -> Arc<File> {
 }
 
 pub fn ids_in(name: &str) -> Vec<String> {
-    let files = fs::read_dir(folder(name)).expect("the folder is there");
+    let files = fs::read_dir(directory(name)).expect("the folder is there");
     let names = files.map(|file| {
         let name = file.expect("readable").file_name();
         name.into_string().expect("plain letters")
@@ -47,7 +47,7 @@ fn ids() -> Vec<String> {
 /// Plays to the next stop. Returns false at the end of the lesson.
 pub fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     // The reader does what the lesson asks for.
-    lesson.do_deed();
+    lesson.perform_task();
     loop {
         match lesson.advance(history, ANY_TIME) {
             Pace::Played => {}
@@ -60,7 +60,7 @@ pub fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
 
 fn to_the_end(lesson: &mut Lesson, history: &mut History) {
     while to_a_stop(lesson, history) {}
-    assert_eq!(lesson.view(history, "en").standing, Standing::Over);
+    assert_eq!(lesson.view(history, "en").status, LessonStatus::Over);
 }
 
 /// The final hash of a headless run.
@@ -130,7 +130,7 @@ fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Observations
 }
 
 #[test]
-fn every_text_is_true_of_the_picture_beside_it() {
+fn every_caption_matches_the_view() {
     let mut wrong = Vec::new();
     for id in ids() {
         let file = file(&id);
@@ -173,7 +173,7 @@ fn the_next_text_comes_within_ten_seconds() {
                     let said = lesson.said(&history).map(|said| &said.key);
                     wrong.push(format!("{id}: {} s to {said:?}", frames / 60));
                 }
-                lesson.do_deed();
+                lesson.perform_task();
                 (playhead, frames) = (history.now(), 0);
             }
         }
@@ -191,19 +191,19 @@ fn a_lesson_begins_at_once_ends_with_a_text_and_passes_over_none() {
             let view = lesson.view(&history, "en");
             let new = view.place.0 - last.place.0;
             assert!(
-                new == 1 || new == 0 && view.deed.is_some(),
+                new == 1 || new == 0 && view.task.is_some(),
                 "{id}: {view:?}"
             );
             last = view;
         }
         assert_eq!(last.place.0, last.place.1, "{id}");
-        assert_eq!(last.standing, Standing::Over, "{id}");
+        assert_eq!(last.status, LessonStatus::Over, "{id}");
         assert!(last.text.contains("Remember: "), "{id}: {}", last.text);
     }
 }
 
 #[test]
-fn what_is_shown_belongs_to_the_place_at_which_it_was_said() {
+fn captions_are_tied_to_their_positions() {
     let (mut lesson, mut history) = Lesson::begin(file("cold-start")).unwrap();
     let first = lesson.view(&history, "en");
     assert!(first.text.starts_with("One node must"), "{}", first.text);
@@ -224,8 +224,8 @@ fn what_is_shown_belongs_to_the_place_at_which_it_was_said() {
     history.seek(0);
     let again = lesson.view(&history, "en");
     assert_eq!(
-        (&again.text, &again.standing),
-        (&first.text, &Standing::Going)
+        (&again.text, &again.status),
+        (&first.text, &LessonStatus::Running)
     );
     assert_eq!(again.question.and_then(|question| question.right), None);
     assert!(to_a_stop(&mut lesson, &mut history));
@@ -235,11 +235,11 @@ fn what_is_shown_belongs_to_the_place_at_which_it_was_said() {
 }
 
 #[test]
-fn going_back_and_forth_changes_nothing_of_its_course() {
+fn seeking_does_not_change_a_lesson() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
     let (mut back, mut journeys) = (history.position() + 40, 0);
     loop {
-        lesson.do_deed();
+        lesson.perform_task();
         if lesson.advance(&mut history, ANY_TIME) == Pace::Free {
             break;
         }
@@ -249,12 +249,12 @@ fn going_back_and_forth_changes_nothing_of_its_course() {
         }
     }
     assert!(journeys >= 3, "{journeys}");
-    assert_eq!(lesson.view(&history, "en").standing, Standing::Over);
+    assert_eq!(lesson.view(&history, "en").status, LessonStatus::Over);
     assert_eq!(history.hash(), headless(file("figure-8")));
 }
 
 #[test]
-fn the_other_way_is_taken_from_where_it_leaves() {
+fn an_alternative_branch_starts_at_its_fork() {
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
     to_the_end(&mut lesson, &mut history);
     let story = history.branch();
@@ -276,14 +276,14 @@ fn the_other_way_is_taken_from_where_it_leaves() {
 /// The second lesson about a network, at the place where it asks to cut off S1 and S2.
 fn asked_to_part() -> (Lesson, History) {
     let (mut lesson, mut history) = Lesson::begin(file("two-leaders")).expect("it begins");
-    while lesson.view(&history, "en").deed.is_none() {
+    while lesson.view(&history, "en").task.is_none() {
         assert!(to_a_stop(&mut lesson, &mut history));
     }
     (lesson, history)
 }
 
 #[test]
-fn a_lesson_waits_for_a_deed_done_in_any_way() {
+fn a_lesson_accepts_any_equivalent_action() {
     let (mut lesson, mut history) = asked_to_part();
     let before = history.position();
     for _ in 0..3 {
@@ -291,32 +291,32 @@ fn a_lesson_waits_for_a_deed_done_in_any_way() {
     }
     assert_eq!(history.position(), before);
     // A line around the other three cuts the same links.
-    let lasso = Intervention::Partition(vec![vec![3, 4, 5], vec![1, 2]]);
-    assert!(!lesson.accepts(&history, &Intervention::Isolate(1)));
+    let lasso = Action::Partition(vec![vec![3, 4, 5], vec![1, 2]]);
+    assert!(!lesson.accepts(&history, &Action::Isolate(1)));
     assert!(lesson.accepts(&history, &lasso));
     to_the_end(&mut lesson, &mut history);
     assert_eq!(history.hash(), headless(file("two-leaders")));
 }
 
 #[test]
-fn another_deed_makes_a_branch_and_the_lesson_waits() {
+fn another_action_starts_a_branch_and_the_lesson_waits() {
     let (mut lesson, mut history) = asked_to_part();
     let (position, now) = (history.position(), history.now());
     assert!(lesson.is_at_its_end(&history));
-    history.act_aside(Intervention::Crash(1), now).unwrap();
+    history.act_aside(Action::Crash(1), now).unwrap();
     assert!(!lesson.view(&history, "en").here);
     assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Free);
     history.run_until(now + 1_000_000, 10_000);
     history.switch(lesson.branch());
     history.seek(position);
-    assert!(lesson.view(&history, "en").deed.is_some());
+    assert!(lesson.view(&history, "en").task.is_some());
     to_the_end(&mut lesson, &mut history);
     assert_eq!(history.hash(), headless(file("two-leaders")));
 }
 
 /// A link leads to the step of a lesson at which it was made, and the lesson goes on from there.
 #[test]
-fn a_lesson_is_taken_up_where_it_was_left() {
+fn a_lesson_resumes_at_its_saved_position() {
     let again = |lesson: &Lesson, history: &History, id: &str| {
         let progress = lesson.progress(history).unwrap();
         let mut history = History::of(&history.recording());
@@ -343,9 +343,9 @@ fn a_lesson_is_taken_up_where_it_was_left() {
             pauses += 1;
             if pauses % 3 == 0 {
                 to_the_end(&mut other, &mut there);
-                assert_eq!(other.view(&there, "en").standing, Standing::Over);
+                assert_eq!(other.view(&there, "en").status, LessonStatus::Over);
             }
-            lesson.do_deed();
+            lesson.perform_task();
         }
     }
     assert!(pauses > 5, "{pauses}");
@@ -356,7 +356,7 @@ fn a_lesson_is_taken_up_where_it_was_left() {
 
 /// A link outlives a change of its lesson as long as the run stays the same.
 #[test]
-fn a_lesson_that_has_gained_a_stop_is_taken_up_with_its_answer() {
+fn a_lesson_with_a_new_caption_resumes_with_its_answer() {
     let mut before = File::clone(&file("one-write"));
     let first = before.steps.iter_mut().find(|step| step.say.is_some());
     first.expect("it has a text").say = None;

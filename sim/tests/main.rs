@@ -8,19 +8,19 @@ mod history;
 mod hostile;
 mod hosts;
 mod lessons;
-mod lies;
+mod lying_disks;
 mod members;
 mod ranges;
 mod rules;
-mod seen;
 mod snapshots;
+mod views;
 mod world;
 
 use raftwerk_sim::{Setup, World, heal};
 
 /// A random world after this many events with faults, healed.
-fn storm(seed: u64, steps: u64) -> World {
-    let mut world = World::new(&Setup::storm(seed));
+fn random_run(seed: u64, steps: u64) -> World {
+    let mut world = World::new(&Setup::random(seed));
     while world.events() < steps && world.violation().is_none() && world.step() {}
     if world.violation().is_none() {
         heal(&mut world);

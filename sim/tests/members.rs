@@ -1,7 +1,7 @@
 //! Manual and random leadership transfers and membership changes.
 
 use raftwerk_core::NodeId;
-use raftwerk_sim::{Churn, Intervention, Op, Setup, World, heal};
+use raftwerk_sim::{Action, Churn, Op, Setup, World, heal};
 
 fn settled(nodes: u64) -> (World, u64) {
     let mut world = World::new(&Setup::playground(nodes, 11));
@@ -21,8 +21,8 @@ fn run_until(world: &mut World, until: u64) {
     assert_eq!(world.violation(), None);
 }
 
-fn reconfigure(node: u64, voters: &[u64], learners: &[u64]) -> Intervention {
-    Intervention::Reconfigure {
+fn reconfigure(node: u64, voters: &[u64], learners: &[u64]) -> Action {
+    Action::Reconfigure {
         node,
         voters: voters.to_vec(),
         learners: learners.to_vec(),
@@ -30,10 +30,10 @@ fn reconfigure(node: u64, voters: &[u64], learners: &[u64]) -> Intervention {
 }
 
 #[test]
-fn a_leader_hands_over_when_it_is_asked() {
+fn a_leader_transfers_leadership_on_request() {
     let (mut world, leader) = settled(3);
     let to = leader % 3 + 1;
-    let transfer = |node, to| Intervention::Transfer { node, to };
+    let transfer = |node, to| Action::Transfer { node, to };
     let hash = world.hash();
     for (what, why) in [
         (transfer(to, None), "it is not the leader; try S"),
@@ -75,7 +75,7 @@ fn members_go_become_learners_and_come_back() {
     assert!(three[1..].contains(&next));
     let (key, value) = ("x".to_string(), "1".to_string());
     let (client, node, op) = (1, leader, Op::Put { key, value });
-    world.act(&Intervention::Ask { client, node, op }).unwrap();
+    world.act(&Action::Ask { client, node, op }).unwrap();
     run(&mut world, 2_000_000);
     assert_eq!(world.counts().answered, 1);
     heal(&mut world);
@@ -85,7 +85,7 @@ fn members_go_become_learners_and_come_back() {
 
 /// Requests are granted: leadership is transferred, members change, and all requests end.
 #[test]
-fn random_wishes_change_leaders_and_members() {
+fn random_admin_requests_change_leaders_and_members() {
     let (mut elections, mut seen) = (0, std::collections::BTreeSet::new());
     for seed in 0..5 {
         let mut setup = Setup::playground(5, seed);
@@ -120,7 +120,7 @@ fn a_majority_makes_progress_after_a_lost_promotion() {
     });
     run(&mut world, 2_000_000);
     let first = world.newest_leader().unwrap();
-    world.act(&Intervention::Isolate(first)).unwrap();
+    world.act(&Action::Isolate(first)).unwrap();
     world.act(&reconfigure(first, &[1, 2, 3, 4], &[])).unwrap();
     let second = loop {
         assert!(world.step() && world.now() < 10_000_000);
@@ -129,9 +129,9 @@ fn a_majority_makes_progress_after_a_lost_promotion() {
         }
     };
     let third = 1 + 2 + 3 - first - second;
-    world.act(&Intervention::Isolate(third)).unwrap();
+    world.act(&Action::Isolate(third)).unwrap();
     run(&mut world, 1_000_000);
-    world.act(&Intervention::Crash(second)).unwrap();
+    world.act(&Action::Crash(second)).unwrap();
     let last = |id: u64| world.raft(id).unwrap().view().last();
     assert!(last(third) < last(first) && last(first) < last(4));
     heal(&mut world);

@@ -3,7 +3,7 @@
 
 use raftwerk_core::{StableHasher, Time};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Counts, History, Intervention, Run, Setup};
+use raftwerk_sim::{Action, Counts, History, Run, Setup};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, Step};
 use std::hash::{Hash, Hasher};
 
@@ -153,7 +153,7 @@ fn a_replica_is_destroyed_while_a_snapshot_for_it_arrives() {
 }
 
 #[test]
-fn a_request_by_an_old_map_is_refused_by_main_and_reaches_its_range() {
+fn a_request_by_an_old_map_is_rejected_by_main_and_reaches_its_range() {
     let mut cluster = loaded();
     cluster.after_rest(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
     until(&mut cluster, |it| it.map().ranges.len() == 2);
@@ -191,7 +191,7 @@ fn a_request_by_an_old_map_passes_a_retired_leader_and_reaches_the_new_one() {
 }
 
 #[test]
-fn a_range_can_have_more_replicas_in_its_life_than_the_page_shows() {
+fn a_range_can_use_more_replica_ids_than_the_ui_shows() {
     let mut setup = Setup::playground(4, 1);
     setup.has_more_ids = true;
     let mut cluster = Cluster::new(setup, 0);
@@ -208,7 +208,7 @@ fn a_range_can_have_more_replicas_in_its_life_than_the_page_shows() {
         to: 4,
     })]);
     cluster.finish().unwrap();
-    assert!(cluster.take_refusal().unwrap().contains("31 replica IDs"));
+    assert!(cluster.take_rejection().unwrap().contains("31 replica IDs"));
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn a_write_just_before_a_new_range_is_not_hidden_by_it() {
         Event::add("s", "g", "m"),
     ]);
     cluster.finish().unwrap();
-    assert!(cluster.take_refusal().unwrap().contains("keys exist"));
+    assert!(cluster.take_rejection().unwrap().contains("keys exist"));
     assert_eq!(cluster.map().ranges.len(), 1);
 }
 
@@ -279,7 +279,7 @@ fn healing_a_majority_keeps_a_quorum_of_a_range_that_has_not_started() {
 }
 
 #[test]
-fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
+fn a_failed_transfer_is_not_repeated_before_its_target_has_responded() {
     let cluster = loaded();
     let (mut world, mut view) = (
         History::of_run(&cluster.run_of(1)).world().clone(),
@@ -287,7 +287,7 @@ fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
     );
     view.map.ranges[0].preferred = 2;
     world
-        .act(&Intervention::Transfer {
+        .act(&Action::Transfer {
             node: 1,
             to: Some(2),
         })
@@ -296,7 +296,7 @@ fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
         .peer_flights()
         .into_iter()
         .find(|flight| flight.kind == "TimeoutNow");
-    world.act(&Intervention::Drop(request.unwrap().id)).unwrap();
+    world.act(&Action::Drop(request.unwrap().id)).unwrap();
     let step = |world: &raftwerk_sim::World| {
         let raft = world
             .raft(1)
@@ -305,7 +305,7 @@ fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
     };
     assert!((0..1_000).any(|_| world.step() && step(&world) == Some(Step::Transfer(2))));
     world
-        .act(&Intervention::Transfer {
+        .act(&Action::Transfer {
             node: 1,
             to: Some(2),
         })
@@ -346,13 +346,13 @@ fn the_run_of_main_fits_into_a_link_after_many_changes_of_the_map() {
     cluster.after_rest(vec![Event::Crash(2)]);
     cluster.finish().unwrap();
     let (run, maps) = (cluster.run_of(0), cluster.map().generation);
-    let word = run.to_word();
+    let word = run.to_token();
     assert!(
         maps >= 25 && word.len() < 30_000,
         "{maps} maps, {} letters",
         word.len()
     );
-    let read = Run::from_word(&word).unwrap();
+    let read = Run::from_token(&word).unwrap();
     assert_eq!(History::of_run(&read).hash(), History::of_run(&run).hash());
     assert_replays(&read, &cluster, 0);
 }
@@ -371,7 +371,7 @@ fn assert_replays(run: &Run, cluster: &Cluster, group: u32) {
             });
             (
                 core,
-                world.glance(id),
+                world.node_status(id),
                 hash(world.store(id)),
                 world.synced(id),
                 world.unsynced(id).count(),
@@ -405,9 +405,9 @@ fn hash(value: impl Hash) -> u64 {
 
 #[test]
 fn a_stalled_disk_or_a_cut_link_affects_every_group_on_the_machine() {
-    let stalls = [1, 2].map(Intervention::StallDisk).to_vec();
+    let stalls = [1, 2].map(Action::StallDisk).to_vec();
     let cuts = [(1, 2), (2, 3), (3, 1)]
-        .map(|(from, to)| Intervention::Cut { from, to })
+        .map(|(from, to)| Action::Cut { from, to })
         .to_vec();
     for faults in [stalls, cuts] {
         let mut cluster = Cluster::playground(3, 2);

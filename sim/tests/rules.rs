@@ -5,8 +5,8 @@
 
 use crate::lessons::{file_in, ids_in, to_a_stop};
 use raftwerk_core::Rule;
-use raftwerk_sim::scenario::{File, Lesson, Source, Standing};
-use raftwerk_sim::{HARM, History};
+use raftwerk_sim::scenario::{File, Lesson, LessonStatus, Source};
+use raftwerk_sim::{History, SAFETY_CHECKS};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -24,17 +24,17 @@ fn played(file: Arc<File>) -> (History, usize) {
     assert_eq!(history.world().violation(), None, "{}", first.id);
     while to_a_stop(&mut lesson, &mut history) {}
     let last = lesson.view(&history, "en");
-    assert_eq!(last.standing, Standing::Over, "{}", last.id);
+    assert_eq!(last.status, LessonStatus::Over, "{}", last.id);
     (history, last.place.1)
 }
 
 #[test]
-fn a_missing_rule_does_harm_in_a_run_that_is_short_enough_to_follow() {
+fn each_mutant_violates_safety_in_a_short_run() {
     for file in rules() {
         let id = &file.id;
         let (mut history, texts) = played(file.clone());
         let violation = history.world().violation().expect(id);
-        assert!(HARM.contains(&violation.check), "{id}");
+        assert!(SAFETY_CHECKS.contains(&violation.check), "{id}");
         let events = history.recent_events(usize::MAX);
         let terms = events.iter().map(|event| event.event.term.0).max();
         let (terms, events) = (terms.unwrap_or(0), history.position());
@@ -48,7 +48,7 @@ fn a_missing_rule_does_harm_in_a_run_that_is_short_enough_to_follow() {
 }
 
 #[test]
-fn with_the_rule_the_same_run_does_no_harm() {
+fn the_same_run_is_safe_without_the_mutant() {
     for file in rules() {
         let kept = file.with_its_rule().expect("checked when read");
         let (history, _) = played(Arc::new(kept));
@@ -68,7 +68,7 @@ fn lines(source: &Source) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn the_lines_shown_stand_in_the_source_and_are_those_that_change() {
+fn the_displayed_diff_matches_the_source_and_the_mutant() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     for file in rules() {
         let (id, sources) = (&file.id, &file.broken.as_ref().unwrap().source);

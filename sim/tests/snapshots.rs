@@ -1,8 +1,8 @@
 //! Snapshots in the simulator: taken, sent in chunks over lossy links, installed, and continued
 //! after interruptions (paper 7, thesis 5).
 
-use crate::storm;
-use raftwerk_sim::{Counts, Intervention, Op, Setup, World};
+use crate::random_run;
+use raftwerk_sim::{Action, Counts, Op, Setup, World};
 use raftwerk_wire::view::{ClusterView, NodeView};
 
 /// Three nodes, a limit of ten entries of which four are kept, and small chunks.
@@ -28,10 +28,10 @@ fn write(world: &mut World, node: u64, count: u64) {
         let op = Op::Put { key, value };
         let client = 1;
         world
-            .act(&Intervention::Ask { client, node, op })
+            .act(&Action::Ask { client, node, op })
             .expect("possible");
         run(world, 200_000);
-        assert!(world.is_idle(1) && !world.last_was_unanswered(1));
+        assert!(world.is_idle(1) && !world.last_had_no_response(1));
     }
 }
 
@@ -48,7 +48,7 @@ fn behind(seed: u64) -> (World, u64, u64) {
     run(&mut world, 2_000_000);
     let leader = world.newest_leader().expect("elected");
     let other = leader % 3 + 1;
-    world.act(&Intervention::Isolate(other)).expect("possible");
+    world.act(&Action::Isolate(other)).expect("possible");
     write(&mut world, leader, 40);
     (world, leader, other)
 }
@@ -75,11 +75,9 @@ fn a_log_that_passes_its_limit_is_trimmed_and_the_rest_is_kept() {
 }
 
 #[test]
-fn who_is_behind_the_log_is_sent_the_snapshot_and_goes_on_from_there() {
+fn a_lagging_follower_catches_up_from_a_snapshot() {
     let (mut world, leader, other) = behind(2);
-    world
-        .act(&Intervention::Reconnect(other))
-        .expect("possible");
+    world.act(&Action::Reconnect(other)).expect("possible");
     run(&mut world, 3_000_000);
     let view = world.view(world.now());
     let (from, to) = (node(&view, leader), node(&view, other));
@@ -88,14 +86,12 @@ fn who_is_behind_the_log_is_sent_the_snapshot_and_goes_on_from_there() {
     assert_eq!((to.commit, to.applied), (from.commit, from.commit));
     assert!(to.first > 1);
     // It restarts from the received snapshot, and can lead.
-    world.act(&Intervention::Crash(other)).expect("possible");
-    world.act(&Intervention::Restart(other)).expect("possible");
+    world.act(&Action::Crash(other)).expect("possible");
+    world.act(&Action::Restart(other)).expect("possible");
     run(&mut world, 1_000_000);
-    world.act(&Intervention::Isolate(leader)).expect("possible");
+    world.act(&Action::Isolate(leader)).expect("possible");
     run(&mut world, 1_000_000);
-    world
-        .act(&Intervention::Reconnect(leader))
-        .expect("possible");
+    world.act(&Action::Reconnect(leader)).expect("possible");
     run(&mut world, 2_000_000);
     let now = world.newest_leader().expect("somebody leads");
     write(&mut world, now, 3);
@@ -108,9 +104,7 @@ fn who_is_behind_the_log_is_sent_the_snapshot_and_goes_on_from_there() {
 fn lost_chunks_are_sent_again_and_only_they() {
     let sent = |lose: bool| {
         let (mut world, _, other) = behind(3);
-        world
-            .act(&Intervention::Reconnect(other))
-            .expect("possible");
+        world.act(&Action::Reconnect(other)).expect("possible");
         let (mut seen, mut lost) = (Vec::new(), 0);
         while world.counts().installs == 0 {
             assert!(world.step());
@@ -120,7 +114,7 @@ fn lost_chunks_are_sent_again_and_only_they() {
                 }
                 seen.push(id);
                 if lose && seen.len() % 3 == 0 {
-                    world.act(&Intervention::Drop(id)).expect("possible");
+                    world.act(&Action::Drop(id)).expect("possible");
                     lost += 1;
                 }
             }
@@ -135,11 +129,9 @@ fn lost_chunks_are_sent_again_and_only_they() {
 }
 
 #[test]
-fn a_stream_that_breaks_is_gone_on_with() {
+fn an_interrupted_stream_resumes() {
     let (mut world, _, other) = behind(4);
-    world
-        .act(&Intervention::Reconnect(other))
-        .expect("possible");
+    world.act(&Action::Reconnect(other)).expect("possible");
     let mut seen = Vec::new();
     while world.counts().installs == 0 {
         assert!(world.step());
@@ -150,13 +142,11 @@ fn a_stream_that_breaks_is_gone_on_with() {
         seen.extend(new);
         if seen.len() == 6 {
             seen.push(0);
-            world.act(&Intervention::Isolate(other)).expect("possible");
+            world.act(&Action::Isolate(other)).expect("possible");
             // Long enough for the sender to give up.
             run(&mut world, 2_000_000);
             assert!(chunks(&world).is_empty());
-            world
-                .act(&Intervention::Reconnect(other))
-                .expect("possible");
+            world.act(&Action::Reconnect(other)).expect("possible");
         }
     }
     let first = |world: &World| {
@@ -171,8 +161,10 @@ fn a_stream_that_breaks_is_gone_on_with() {
 
 /// Most random runs take snapshots, many nodes load one, and no check fails.
 #[test]
-fn storms_take_send_and_install_snapshots() {
-    let counts: Vec<Counts> = (0..30).map(|seed| storm(seed, 6_000).counts()).collect();
+fn random_runs_take_send_and_install_snapshots() {
+    let counts: Vec<Counts> = (0..30)
+        .map(|seed| random_run(seed, 6_000).counts())
+        .collect();
     let taken: u64 = counts.iter().map(|counts| counts.snapshots).sum();
     let installed: u64 = counts.iter().map(|counts| counts.installs).sum();
     let without = counts.iter().filter(|counts| counts.snapshots == 0);

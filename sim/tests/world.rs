@@ -1,8 +1,8 @@
 //! Basic simulator tests: the same seed gives the same run, faults have their described effects,
 //! clients get responses, and a healed cluster works.
 
-use crate::storm;
-use raftwerk_sim::{Intervention, Op, Setup, World, hash_trail, hash_trail_digest, heal};
+use crate::random_run;
+use raftwerk_sim::{Action, Op, Setup, World, hash_trail, hash_trail_digest, heal};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClusterView, NodeCondition, OperationView};
 
@@ -43,7 +43,7 @@ fn get(key: &str, mode: ReadMode) -> Op {
 
 fn ask(world: &mut World, node: u64, op: Op) -> OperationView {
     world
-        .act(&Intervention::Ask {
+        .act(&Action::Ask {
             client: 1,
             node,
             op,
@@ -70,14 +70,14 @@ fn the_same_seed_gives_the_same_run() {
 
 /// Run links and saved runs store state hashes, so these hashes must not change.
 #[test]
-fn storms_have_the_hashes_that_they_had_in_e3c4c09() {
+fn random_runs_keep_their_hashes_from_e3c4c09() {
     let all = (0..20).fold(0, |all, seed| all ^ hash_trail_digest(seed, 5_000));
     assert_eq!(all, 0x1572_6acc_b903_f0e4);
 }
 
 #[test]
-fn listening_changes_nothing() {
-    let setup = Setup::storm(4);
+fn tracing_does_not_change_a_run() {
+    let setup = Setup::random(4);
     let (mut quiet, mut loud) = (World::new(&setup), World::traced(&setup));
     for _ in 0..5_000 {
         assert_eq!(quiet.step(), loud.step());
@@ -86,10 +86,10 @@ fn listening_changes_nothing() {
 }
 
 #[test]
-fn short_storms_pass_and_do_something() {
+fn short_random_runs_pass_and_make_progress() {
     let (mut commits, mut elections) = (0, 0);
     for seed in 0..30 {
-        let counts = storm(seed, 4_000).counts();
+        let counts = random_run(seed, 4_000).counts();
         commits += counts.commits;
         elections += counts.elections;
     }
@@ -128,9 +128,9 @@ fn clients_write_and_read_through_any_node() {
 }
 
 #[test]
-fn a_busy_client_a_missing_node_and_an_empty_key_are_refused_in_words() {
+fn a_busy_client_a_missing_node_and_an_empty_key_are_rejected() {
     let (mut world, leader) = settled(3);
-    let what = Intervention::Ask {
+    let what = Action::Ask {
         client: 1,
         node: leader,
         op: put("x", "1"),
@@ -141,17 +141,17 @@ fn a_busy_client_a_missing_node_and_an_empty_key_are_refused_in_words() {
         world.act(&what).unwrap_err(),
         "C1 is still waiting for the response to put x=1."
     );
-    let message = world.act(&Intervention::Crash(4)).unwrap_err();
+    let message = world.act(&Action::Crash(4)).unwrap_err();
     assert_eq!(message, "There is no S4; the nodes are S1 to S3.");
-    let message = world.act(&Intervention::Restart(leader)).unwrap_err();
+    let message = world.act(&Action::Restart(leader)).unwrap_err();
     assert_eq!(message, format!("S{leader} has not crashed."));
-    let what = Intervention::Ask {
+    let what = Action::Ask {
         client: 2,
         node: 1,
         op: put("", "1"),
     };
     assert!(world.act(&what).unwrap_err().contains("key is empty"));
-    let message = world.act(&Intervention::TimeOut(leader)).unwrap_err();
+    let message = world.act(&Action::TimeOut(leader)).unwrap_err();
     assert!(message.contains("is the leader"));
     assert_eq!(world.hash(), hash, "what is refused changes nothing");
 }
@@ -165,12 +165,12 @@ fn without_a_majority_a_write_ends_unknown_and_with_one_again_ok() {
     );
     let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
     for node in &others {
-        world.act(&Intervention::Crash(*node)).unwrap();
+        world.act(&Action::Crash(*node)).unwrap();
     }
     let answer = ask(&mut world, leader, put("x", "1"));
     assert_eq!(answer.outcome.as_deref(), Some("unknown"), "{answer:?}");
     for node in &others {
-        world.act(&Intervention::Restart(*node)).unwrap();
+        world.act(&Action::Restart(*node)).unwrap();
     }
     run(&mut world, 3_000_000);
     assert_eq!(
@@ -185,7 +185,7 @@ fn a_crash_keeps_what_was_synced_and_loses_what_was_not() {
     (setup.disk.sync_min, setup.disk.sync_max) = (50_000, 50_000);
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
-    let what = Intervention::Ask {
+    let what = Action::Ask {
         client: 1,
         node: 1,
         op: put("x", "1"),
@@ -196,11 +196,11 @@ fn a_crash_keeps_what_was_synced_and_loses_what_was_not() {
     }
     let before = view(&world).nodes[0].view.clone().unwrap();
     assert_eq!((before.disk.durable, before.disk.writing), (3, 1));
-    world.act(&Intervention::Crash(1)).unwrap();
+    world.act(&Action::Crash(1)).unwrap();
     let after = view(&world).nodes[0].clone();
     assert_eq!(after.condition, NodeCondition::Crashed);
     assert_eq!(after.view.unwrap().log.last, 3, "the write was under way");
-    world.act(&Intervention::Restart(1)).unwrap();
+    world.act(&Action::Restart(1)).unwrap();
     run(&mut world, 10_000_000);
     let done = view(&world).clients[0].done.clone();
     assert_eq!(
@@ -213,11 +213,11 @@ fn a_crash_keeps_what_was_synced_and_loses_what_was_not() {
 #[test]
 fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
     let (mut world, leader) = settled(5);
-    world.act(&Intervention::Freeze(leader)).unwrap();
+    world.act(&Action::Freeze(leader)).unwrap();
     run(&mut world, 3_000_000);
     let next = world.newest_leader().unwrap();
     assert_ne!(next, leader);
-    world.act(&Intervention::Thaw(leader)).unwrap();
+    world.act(&Action::Thaw(leader)).unwrap();
     run(&mut world, 1_000_000);
     let thawed = view(&world).nodes[leader as usize - 1]
         .view
@@ -231,14 +231,14 @@ fn a_partition_shows_its_groups_and_only_the_majority_goes_on() {
     let (mut world, leader) = settled(5);
     let other = leader % 5 + 1;
     world
-        .act(&Intervention::Partition(vec![vec![leader, other]]))
+        .act(&Action::Partition(vec![vec![leader, other]]))
         .unwrap();
     let groups = view(&world).groups;
     assert_eq!(groups.len(), 2);
     assert!(groups[0].quorum && !groups[1].quorum);
     run(&mut world, 3_000_000);
     assert!(![leader, other].contains(&world.newest_leader().unwrap()));
-    world.act(&Intervention::Heal).unwrap();
+    world.act(&Action::Heal).unwrap();
     assert!(view(&world).groups.is_empty());
     run(&mut world, 2_000_000);
     assert_eq!(
@@ -250,7 +250,7 @@ fn a_partition_shows_its_groups_and_only_the_majority_goes_on() {
 #[test]
 fn a_one_way_cut_stops_one_direction_only() {
     let (mut world, _) = settled(3);
-    world.act(&Intervention::Cut { from: 1, to: 2 }).unwrap();
+    world.act(&Action::Cut { from: 1, to: 2 }).unwrap();
     assert_eq!(view(&world).cuts, vec![(1, 2)]);
     for _ in 0..200 {
         world.step();
@@ -268,19 +268,19 @@ fn a_one_way_cut_stops_one_direction_only() {
 }
 
 #[test]
-fn messages_can_be_dropped_hurried_and_doubled() {
+fn messages_can_be_dropped_delivered_and_duplicated() {
     let (mut world, _) = settled(3);
     while view(&world).flights.len() < 2 {
         world.step();
     }
     let flights = view(&world).flights;
     let (one, two) = (flights[0].id, flights[1].id);
-    world.act(&Intervention::Duplicate(one)).unwrap();
+    world.act(&Action::Duplicate(one)).unwrap();
     assert_eq!(view(&world).flights.len(), flights.len() + 1);
-    world.act(&Intervention::Drop(one)).unwrap();
+    world.act(&Action::Drop(one)).unwrap();
     assert!(view(&world).flights.iter().all(|flight| flight.id != one));
-    assert!(world.act(&Intervention::Drop(one)).is_err());
-    world.act(&Intervention::Deliver(two)).unwrap();
+    assert!(world.act(&Action::Drop(one)).is_err());
+    world.act(&Action::Deliver(two)).unwrap();
     let due = view(&world)
         .flights
         .iter()
@@ -306,7 +306,7 @@ fn a_cluster_that_cannot_make_progress_is_reported_as_stuck() {
     let mut setup = Setup::playground(3, 1);
     // Slower than any election timeout: no leader can ever be heard in time.
     (setup.network.delay_min, setup.network.delay_max) = (2_000_000, 2_000_000);
-    setup.patience.operation = 3_000_000;
+    setup.client_timeouts.operation = 3_000_000;
     let mut world = World::new(&setup);
     heal(&mut world);
     assert_eq!(

@@ -6,7 +6,7 @@
 use crate::export::Export;
 use crate::screen::Screen;
 use raftwerk_core::Switches;
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::{Action as SimAction, Op};
 
 /// Shown when a change to a real cluster is requested while changes are locked.
 pub const LOCKED: &str = "Changes are locked. Press Unlock changes in the top bar.";
@@ -30,7 +30,7 @@ impl Faults {
     /// Why the action cannot work on this cluster, if it cannot.
     #[must_use]
     pub fn rejects(self, action: &Action) -> Option<&'static str> {
-        use Intervention::{Crash, Freeze, Restart, Thaw};
+        use SimAction::{Crash, Freeze, Restart, Thaw};
         match (self, action) {
             (Faults::None, Action::Do(_) | Action::Pick(Some(_))) => Some(
                 "Test requests and faults require --enable-chaos and the main range. To edit keys, use Data.",
@@ -159,7 +159,7 @@ pub enum Action {
     /// Look at something.
     Select(Selection),
     /// Intervene in the cluster.
-    Do(Intervention),
+    Do(SimAction),
     /// Begin a new run.
     NewRun {
         /// How many nodes.
@@ -249,7 +249,7 @@ impl Action {
     #[must_use]
     pub fn changes_cluster(&self) -> bool {
         match self {
-            Action::Do(Intervention::Ask { op, .. }) => !matches!(op, Op::Get { .. }),
+            Action::Do(SimAction::Ask { op, .. }) => !matches!(op, Op::Get { .. }),
             _ => matches!(self, Action::Do(_) | Action::Cluster(_) | Action::StartLoad),
         }
     }

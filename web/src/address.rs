@@ -21,7 +21,7 @@ use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed, preset};
 use crate::stage::layout::Layout;
 use crate::text::t;
-use raftwerk_sim::{IN_ADDRESS, MAX_NODES, Recording, Setup};
+use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
 use wasm_bindgen::prelude::Closure;
 use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{Location, UrlSearchParams};
@@ -108,7 +108,7 @@ impl Place {
         let (query, hash) = (part(Location::search), part(Location::hash));
         let params = UrlSearchParams::new_with_str(&query).ok();
         let get = |name: &str| params.as_ref().and_then(|params| params.get(name));
-        let recorded = hash.strip_prefix(IN_ADDRESS).map(Recording::from_word);
+        let recorded = hash.strip_prefix(URL_FRAGMENT).map(Recording::from_token);
         // A link to a lesson or a run means the playground, whatever serves the page.
         let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let has_view = get(screen::PARAMETER).is_some();
@@ -116,7 +116,7 @@ impl Place {
         let rule = get("break").filter(|rule| rules::about(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
-        let played = hash.strip_prefix(ranges::IN_ADDRESS).map(Link::read);
+        let played = hash.strip_prefix(ranges::URL_FRAGMENT).map(Link::read);
         let damaged = played.clone().and_then(Result::err).map(Err);
         let run = match (recorded.or(damaged), lesson) {
             _ if get("check").is_some() => Start::Check,
@@ -168,7 +168,7 @@ impl Place {
         let base = location.and_then(|l| Some(l.origin().ok()? + &l.pathname().ok()?));
         let mut address = base.unwrap_or_default();
         let word = match &self.run {
-            Some(Start::Recorded(recording)) => Some(recording.to_word()),
+            Some(Start::Recorded(recording)) => Some(recording.to_token()),
             _ => None,
         };
         let fits = word.as_ref().is_none_or(|word| word.len() <= MOST_LETTERS);
@@ -221,10 +221,10 @@ impl Place {
             }
         }
         if let Some(word) = word.filter(|_| fits) {
-            address = address + IN_ADDRESS + &word;
+            address = address + URL_FRAGMENT + &word;
         }
         if let Some(word) = self.ranges.as_ref().and_then(Link::word) {
-            address = address + ranges::IN_ADDRESS + &word;
+            address = address + ranges::URL_FRAGMENT + &word;
         }
         (address, fits)
     }

@@ -11,7 +11,7 @@ use crate::action::{Action, Faults, LOCKED, ONLY_NOW};
 use crate::driver::Undo;
 use crate::live::Arrival;
 use crate::panel::{ago, moment};
-use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -60,7 +60,7 @@ pub trait Cluster {
     fn is_notable(&self, event: &EventView) -> bool;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
-    fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String>;
+    fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String>;
 
     /// Performs a playback action: play, pause, step or seek.
     fn navigate(&mut self, action: &Action) -> Arrival;

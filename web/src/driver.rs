@@ -20,7 +20,7 @@ pub use sharded::Sharded;
 use crate::replicas::Replicas;
 use crate::speed::{FASTEST, SLOWEST};
 use raftwerk_sim::scenario::Pace;
-use raftwerk_sim::{History, Intervention, Simulation};
+use raftwerk_sim::{Action as SimAction, History, Simulation};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use web_sys::Performance;
@@ -62,7 +62,7 @@ pub trait Model: Sized {
     fn full_view(driver: &Driver<Self>) -> ClusterView;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.
-    fn intervene(driver: &mut Driver<Self>, what: Intervention) -> Result<Option<Undo>, String>;
+    fn intervene(driver: &mut Driver<Self>, what: SimAction) -> Result<Option<Undo>, String>;
 }
 
 /// The playground's history and its playhead.

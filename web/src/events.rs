@@ -8,7 +8,7 @@ use crate::palette::term_class;
 use crate::panel::PanelProps;
 use crate::text::t;
 use raftwerk_core::trace::{Cause, Kind, Timer};
-use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::EventView;
@@ -233,7 +233,7 @@ pub fn when(props: &PanelProps, time: u64) -> String {
 /// Something that was done to the run, and what it means where that is not plain.
 fn fault(props: &PanelProps, mark: &Landmark) -> Html {
     let link = match mark.what {
-        Some(Intervention::Clog { from, to } | Intervention::Unclog { from, to }) => {
+        Some(SimAction::Clog { from, to } | SimAction::Unclog { from, to }) => {
             Some(Selection::Link(from, to))
         }
         _ => None,
@@ -245,7 +245,7 @@ fn fault(props: &PanelProps, mark: &Landmark) -> Html {
             act.emit(Action::Select(link));
         }
     });
-    let meaning = mark.what.as_ref().and_then(Intervention::meaning);
+    let meaning = mark.what.as_ref().and_then(SimAction::meaning);
     html! {
         <li key={format!("x{step}")}>
             <button class="step fault" {onclick} data-step={step.to_string()}>
@@ -325,7 +325,7 @@ mod tests {
             let votes = vec![NodeId(1)];
             event(id, 1, term, Kind::BecameLeader { votes })
         };
-        let clog = Intervention::Clog { from: 1, to: 2 };
+        let clog = SimAction::Clog { from: 1, to: 2 };
         let fault = Landmark {
             time: 2,
             position: 2,

@@ -22,7 +22,7 @@ use crate::membership;
 use crate::panel::PanelProps;
 use crate::text::t;
 use crate::why::Why;
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
 /// The panel.
@@ -98,12 +98,7 @@ fn overview(props: &PanelProps) -> Html {
 }
 
 /// A button for an intervention, with the key that does the same.
-fn action(
-    props: &PanelProps,
-    label: &str,
-    key: impl Into<Option<Does>>,
-    what: Intervention,
-) -> Html {
+fn action(props: &PanelProps, label: &str, key: impl Into<Option<Does>>, what: SimAction) -> Html {
     actions(props, label, key, vec![what])
 }
 
@@ -112,10 +107,9 @@ fn actions(
     props: &PanelProps,
     label: &str,
     key: impl Into<Option<Does>>,
-    what: Vec<Intervention>,
+    what: Vec<SimAction>,
 ) -> Html {
-    let rejected =
-        |what: &Intervention| props.supported.rejects(&Action::Do(what.clone())).is_some();
+    let rejected = |what: &SimAction| props.supported.rejects(&Action::Do(what.clone())).is_some();
     if what.iter().any(rejected) {
         return html! {};
     }

@@ -13,7 +13,7 @@ use crate::keys::{self, Does};
 use crate::panel::PanelProps;
 use crate::stage::offers::likely_leader;
 use crate::text::t;
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::ClusterView;
 use std::cell::RefCell;
@@ -306,7 +306,7 @@ fn read(
     client: u64,
     view: &ClusterView,
     caps: Capabilities,
-) -> Result<Intervention, String> {
+) -> Result<SimAction, String> {
     let choice = |field: &NodeRef| {
         field
             .cast::<HtmlSelectElement>()
@@ -327,7 +327,7 @@ fn read(
     let node = choice(&form.node).parse().ok();
     let node = node.or_else(|| asked(view, client, caps));
     let node = node.ok_or(t!("kv.no-node"))?;
-    Ok(Intervention::Ask { client, node, op })
+    Ok(SimAction::Ask { client, node, op })
 }
 
 /// The node that a client asks by default: the leader it knows. Without one it asks any node; in

@@ -40,7 +40,7 @@ use fold::Fold;
 use gloo_timers::callback::{Interval, Timeout};
 use others::Others;
 pub use past::is_routine;
-use raftwerk_sim::{Intervention, Landmark, Op};
+use raftwerk_sim::{Action as SimAction, Landmark, Op};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::{ClusterView, EventView};
 use reader::{Item, News};
@@ -360,14 +360,14 @@ impl Live {
     ///
     /// # Errors
     /// Why it cannot even begin, in one sentence.
-    pub fn act(&self, what: &Intervention) -> Result<(), String> {
+    pub fn act(&self, what: &SimAction) -> Result<(), String> {
         if !self.following() {
             return Err(ONLY_NOW.to_string());
         }
         if self.0.range.is_some() {
             return Err(ONLY_MAIN.to_string());
         }
-        if let Intervention::Ask { client, node, op } = what {
+        if let SimAction::Ask { client, node, op } = what {
             return self.ask(*client, *node, op);
         }
         if !self.0.open.get() {

@@ -30,7 +30,7 @@ mod views;
 
 pub use consequences::consequences;
 pub use hand_over::split_main;
-pub use link::{IN_ADDRESS, Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation};
+pub use link::{Link, MAX_ACTIONS, MAX_RECORDED_TICKS, Operation, URL_FRAGMENT};
 pub use remote::{Remote, change};
 pub use script::{LESSONS, lesson_named};
 pub use state::State;

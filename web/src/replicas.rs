@@ -9,7 +9,7 @@ mod ids;
 
 use crate::live::bar::Reel;
 use crate::text::t;
-use raftwerk_sim::{Intervention, Lane, Timeline};
+use raftwerk_sim::{Action as SimAction, Lane, Timeline};
 use raftwerk_wire::ranges::{RangeMap, check_name};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
 use std::cell::{Cell, RefCell};
@@ -255,7 +255,7 @@ impl Replicas {
             let ids = mark.what.iter_mut().flat_map(ids::of_intervention);
             ids.for_each(|id| *id = self.node(*id));
             // The simulator also stops a replica that is deleted or not yet created, while its node runs.
-            if let (Some(Intervention::Crash(node @ 1..)), Some(_)) = (&mark.what, &self.range) {
+            if let (Some(SimAction::Crash(node @ 1..)), Some(_)) = (&mark.what, &self.range) {
                 mark.text = t!("events.replica_stops", node);
             }
         }
@@ -282,9 +282,9 @@ impl Replicas {
     ///
     /// # Errors
     /// One of them has none.
-    pub fn deed(&self, what: &Intervention) -> Result<Intervention, String> {
+    pub fn translate_action(&self, what: &SimAction) -> Result<SimAction, String> {
         let mut what = what.clone();
-        let mut fits = !matches!(what, Intervention::Join(_));
+        let mut fits = !matches!(what, SimAction::Join(_));
         for id in ids::of_intervention(&mut what) {
             *id = self.on(*id);
             fits &= *id > 0;
@@ -339,10 +339,10 @@ mod tests {
         let ids = |view: &ClusterView| view.nodes.iter().map(|it| it.id).collect::<Vec<u64>>();
         assert_eq!(ids(&shown(&history)), [6, 8, 9]);
         assert_eq!(
-            replicas.deed(&Intervention::Crash(6)),
-            Ok(Intervention::Crash(4))
+            replicas.translate_action(&SimAction::Crash(6)),
+            Ok(SimAction::Crash(4))
         );
-        assert!(replicas.deed(&Intervention::Crash(1)).is_err());
+        assert!(replicas.translate_action(&SimAction::Crash(1)).is_err());
         for position in (0..history.end()).rev().step_by(7) {
             history.seek(position);
             let text = serde_json::to_string(&*shown(&history)).unwrap();

@@ -54,9 +54,9 @@ pub fn kept(recording: &Recording) -> Recording {
     Recording::from(Run {
         #[cfg(feature = "sabotage")]
         setup: raftwerk_sim::Setup {
-            sabotage: None,
-            careless: None,
-            only_harm: false,
+            core_mutant: None,
+            host_mutant: None,
+            only_safety: false,
             ..run.setup
         },
         claim: None,

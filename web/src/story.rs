@@ -267,7 +267,7 @@ impl Chapter {
                 // A rule's script stops the timers and ends in a damaged cluster, so start a fresh one.
                 let mut setup = self.driver.history().setup().clone();
                 let normal = crate::address::first_run();
-                (setup.timing, setup.patience) = (normal.timing, normal.patience);
+                (setup.timing, setup.client_timeouts) = (normal.timing, normal.client_timeouts);
                 self.driver.restart(setup);
                 self.driver.skip_first_election();
                 self.free.look.timers = true;

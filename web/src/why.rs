@@ -7,7 +7,7 @@ use crate::live;
 use crate::panel::PanelProps;
 use crate::text::t;
 use raftwerk_core::trace::Cause;
-use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::explain::{cause, explain};
 use raftwerk_wire::view::EventView;
 use yew::prelude::*;
@@ -104,7 +104,7 @@ fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
 
 /// A fault has no chain of causes: a person or a lesson did it.
 fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
-    let meaning = fault.what.as_ref().and_then(Intervention::meaning);
+    let meaning = fault.what.as_ref().and_then(SimAction::meaning);
     html! {
         <section class="why panel" aria-labelledby="why-title">
             <div class="head">

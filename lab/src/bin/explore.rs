@@ -8,7 +8,7 @@
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
 use raftwerk_lab::explore::{
-    Judging, Order, Progress, Report, Scope, broken_scopes, explore, scopes,
+    Order, Progress, Report, Scope, Validation, broken_scopes, explore, scopes,
 };
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Write};
@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The default state limit per scope; see `--states`.
-const MOST_STATES: usize = 10_000_000;
+const MAX_STATES: usize = 10_000_000;
 
 /// Time between two progress updates on a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -82,11 +82,11 @@ impl Options {
             chosen.retain(|scope| self.names.iter().any(|name| name == scope.name));
         }
         for scope in &mut chosen {
-            if self.ways && scope.judging == Judging::Steps {
-                scope.judging = Judging::Ways;
+            if self.ways && scope.validation == Validation::Steps {
+                scope.validation = Validation::Paths;
             }
             if let Some(delays) = self.delays
-                && scope.order == Order::InTurn
+                && scope.order == Order::Fifo
             {
                 scope.budgets.delays = delays;
             }
@@ -96,7 +96,7 @@ impl Options {
 
     /// The state limit per scope.
     fn most(&self) -> usize {
-        self.states.map_or(MOST_STATES, usize::from)
+        self.states.map_or(MAX_STATES, usize::from)
     }
 
     /// Why a finished search fails, or `None` if it passes. A sound scope must have no violation
@@ -217,27 +217,27 @@ fn line(searched: &SearchRun) -> String {
         }
         (false, _) => "not exhausted: the search is incomplete".to_string(),
     };
-    let read = match report.judging {
-        Judging::Ways => format!("{} paths", report.judged.ways),
-        Judging::Steps => "each step once".to_string(),
-        Judging::Nothing => "no step".to_string(),
+    let read = match report.validation {
+        Validation::Paths => format!("{} paths", report.validated.ways),
+        Validation::Steps => "each step once".to_string(),
+        Validation::Nothing => "no step".to_string(),
     };
     format!(
         "{scope}: {} states, {} steps, depth {}, {seconds:.1} s, {bound}; checked: {read}, {} \
          walks, {} events",
-        report.states, report.steps, report.depth, report.judged.walks, report.judged.events
+        report.states, report.steps, report.depth, report.validated.walks, report.validated.events
     )
 }
 
 fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
-    let (mut states, mut judged, mut violations) = (0, 0, 0);
+    let (mut states, mut validated, mut violations) = (0, 0, 0);
     for searched in all {
         let Ok(report) = &searched.result else {
             violations += 1;
             continue;
         };
         states += report.states;
-        judged += report.judged.events;
+        validated += report.validated.events;
         if let Some(violation) = &report.violation {
             violations += 1;
             println!("\n{}: {violation}", report.scope);
@@ -256,7 +256,7 @@ fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
         let line = json!({
             "scopes": list,
             "states": states,
-            "judged": judged,
+            "judged": validated,
             "violations": violations,
             "seconds": seconds,
         });
@@ -264,7 +264,7 @@ fn print_results(options: &Options, all: &[SearchRun], seconds: f64) {
     } else {
         let scopes = all.len();
         println!(
-            "{scopes} scopes, {states} states, {judged} events checked, {violations} violations in \
+            "{scopes} scopes, {states} states, {validated} events checked, {violations} violations in \
              {seconds:.1} s"
         );
     }
@@ -302,16 +302,16 @@ fn json(searched: &SearchRun) -> Value {
         "committed": report.reached.committed,
         "ended": report.reached.ended,
         "judged": {
-            "every": match report.judging {
-                Judging::Ways => Some("way"),
-                Judging::Steps => Some("step"),
-                Judging::Nothing => None,
+            "every": match report.validation {
+                Validation::Paths => Some("way"),
+                Validation::Steps => Some("step"),
+                Validation::Nothing => None,
             },
-            "ways": report.judged.ways,
-            "machines": report.judged.machines,
-            "walks": report.judged.walks,
-            "steps": report.judged.steps,
-            "events": report.judged.events,
+            "ways": report.validated.ways,
+            "machines": report.validated.machines,
+            "walks": report.validated.walks,
+            "steps": report.validated.steps,
+            "events": report.validated.events,
         },
         "violation": violation,
     })
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_is_wanted_of_the_broken_and_of_nobody_else() {
+    fn only_faulty_scopes_expect_a_violation() {
         let found = report("promises-early", 1_000);
         assert_eq!(options(None, true).lacks(&found), None);
         let lack = options(None, false).lacks(&found);
@@ -360,10 +360,10 @@ mod tests {
     #[test]
     fn the_help_names_the_scopes_whose_steps_are_read_once() {
         let all = scopes().into_iter();
-        let once = all.filter(|scope| scope.judging == Judging::Steps);
+        let once = all.filter(|scope| scope.validation == Validation::Steps);
         let names: Vec<&str> = once.map(|scope| scope.name).collect();
         let help = Options::command().render_help().to_string();
         assert!(help.contains(&format!("({})", names.join(", "))));
-        assert!(help.contains(&format!("more than {MOST_STATES} worlds")));
+        assert!(help.contains(&format!("more than {MAX_STATES} worlds")));
     }
 }

@@ -6,8 +6,8 @@
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
-use raftwerk_lab::figures::{
-    Assumptions, Line, PATIENCE, RANDOMNESS, REASONS, Rules, SCALE, trial,
+use raftwerk_lab::election_experiment::{
+    Assumptions, Line, RANDOMNESS, REASONS, Rules, SCALE, TRIAL_TIMEOUT, trial,
 };
 use serde_json::{Value, json};
 
@@ -61,7 +61,7 @@ fn figure(most: u64) -> Value {
             panels.push(json!({"rules": name, "panel": what, "lines": lines}));
         }
     }
-    json!({"figure": 16, "patience": PATIENCE, "panels": panels})
+    json!({"figure": 16, "patience": TRIAL_TIMEOUT, "panels": panels})
 }
 
 /// Runs the variants, each of which changes one assumption.
@@ -71,7 +71,7 @@ fn tried(most: u64) -> Value {
         line["otherwise"] = reason.what.into();
         line
     });
-    json!({"figure": 16, "patience": PATIENCE, "lines": lines.collect::<Vec<Value>>()})
+    json!({"figure": 16, "patience": TRIAL_TIMEOUT, "lines": lines.collect::<Vec<Value>>()})
 }
 
 /// Runs all trials of a series; prints and returns the result.

@@ -228,7 +228,7 @@ mod tests {
     use super::Action;
 
     #[test]
-    fn what_is_packed_can_be_unpacked() {
+    fn actions_round_trip_through_their_codes() {
         let (node, peer, ticket) = (2, 5, 19);
         let message = (1 << 24) - 1;
         for action in [

@@ -127,7 +127,7 @@ mod tests {
     use super::Group;
 
     #[test]
-    fn as_many_as_there_ought_to_be_and_closed() {
+    fn symmetry_groups_are_closed_and_have_the_expected_size() {
         for (marks, size) in [
             (vec![0; 3], 6),
             (vec![0, 0, 0, 0], 24),

@@ -15,7 +15,7 @@
 
 use super::fingerprint::{Blind, Fingerprint, NOBODY};
 use super::scope::Clocks;
-use super::shots::Shots;
+use super::snapshots::SnapshotState;
 use super::step::Input;
 use raftwerk_core::{
     Condition, Config, Durable, Index, LogId, Members, NodeId, Raft, Suspicion, Ticket, Time, View,
@@ -93,7 +93,7 @@ pub(crate) struct Host {
     /// Submitted but not on disk, each with the time on the clock.
     pub writes: VecDeque<(Write, Time)>,
     /// The incarnation number.
-    pub life: u8,
+    pub incarnation: u8,
     /// The local time.
     pub now: Time,
     /// How often the clock advanced by a step.
@@ -101,7 +101,7 @@ pub(crate) struct Host {
     /// The last applied index.
     pub applied: Index,
     /// Snapshots on its disk and under way.
-    pub shots: Shots,
+    pub snapshot_state: SnapshotState,
     /// This incarnation's unresolved requests.
     pub open: Vec<Ticket>,
     /// The disk failed, so this incarnation must not write or send anything (pitfall D2).
@@ -122,11 +122,11 @@ impl Host {
             raft: boot(id, setting, 0, disk.clone(), START)?,
             disk,
             writes: VecDeque::new(),
-            life: 0,
+            incarnation: 0,
             now: START,
             ticks: 0,
             applied: Index(0),
-            shots: Shots::default(),
+            snapshot_state: SnapshotState::default(),
             open: Vec::new(),
             failed: false,
             blocked_under: None,
@@ -139,13 +139,13 @@ impl Host {
     pub fn fingerprint(&self, setting: &Setting) -> u128 {
         let mut sum = Fingerprint::new();
         sum.add_core(&self.raft, setting.blind);
-        sum.add(&(&self.disk, self.life, self.applied, self.failed));
+        sum.add(&(&self.disk, self.incarnation, self.applied, self.failed));
         sum.add(&self.open);
         if let Some(membership) = &self.blocked_under {
             sum.add(membership);
         }
-        if self.shots != Shots::default() {
-            sum.add(&self.shots);
+        if self.snapshot_state != SnapshotState::default() {
+            sum.add(&self.snapshot_state);
         }
         for (write, issued) in &self.writes {
             sum.add(&(write, *issued < self.now));
@@ -251,16 +251,16 @@ impl Host {
             self.disk.hard_state.vote = None;
         }
         if setting.broken == Some(HostFault::LosesDisk) {
-            (self.disk, self.shots) = (Durable::default(), Shots::default());
+            (self.disk, self.snapshot_state) = (Durable::default(), SnapshotState::default());
         }
-        self.life += 1;
+        self.incarnation += 1;
         // The state machine is loaded from the active snapshot.
-        self.applied = Index(self.shots.past.len() as u64);
-        self.shots.staged.clear();
+        self.applied = Index(self.snapshot_state.past.len() as u64);
+        self.snapshot_state.staged.clear();
         self.open.clear();
         self.failed = false;
         let id = self.raft.view().id();
-        self.raft = boot(id, setting, self.life, self.disk.clone(), self.now)?;
+        self.raft = boot(id, setting, self.incarnation, self.disk.clone(), self.now)?;
         Ok(())
     }
 }
@@ -277,17 +277,17 @@ fn last_contacts(view: &View<'_>) -> Vec<u64> {
 fn boot(
     id: NodeId,
     setting: &Setting,
-    life: u8,
+    incarnation: u8,
     disk: Durable,
     now: Time,
 ) -> Result<Raft, Finding> {
-    let life = match setting.broken {
+    let incarnation = match setting.broken {
         Some(HostFault::SameSeed) => 0,
-        _ => u64::from(life),
+        _ => u64::from(incarnation),
     };
     // Nodes with the same incarnation number share a seed, or they would not be twins. Here the
     // seed only determines the number of a node's first read request, which no other node looks at.
-    let seed = setting.config.seed + life;
+    let seed = setting.config.seed + incarnation;
     let config = Config {
         id,
         seed,

@@ -10,9 +10,9 @@
 
 use super::action::Action;
 use super::chain::Chains;
+use super::cluster_checks;
 use super::group::{Group, name, number};
 use super::host::Finding;
-use super::judge;
 use super::scope::{Order, Scope};
 use super::table::Table;
 use super::world::{Budget, LATE, TERMS, WRITE, World};
@@ -56,8 +56,8 @@ impl Moves {
     }
 
     /// Whether no message or write is due first.
-    pub fn is_calm(&self, world: &World) -> bool {
-        self.scope.order == Order::Any || world.first_in_turn().is_none()
+    pub fn is_quiescent(&self, world: &World) -> bool {
+        self.scope.order == Order::Any || world.first_fifo().is_none()
     }
 
     /// The group of symmetries in use.
@@ -84,14 +84,14 @@ impl Moves {
                 (self.receiver(message), action)
             }
             Action::Duplicate(message) => {
-                if self.scope.order == Order::InTurn && !after.late().any(|late| late == message) {
+                if self.scope.order == Order::Fifo && !after.late().any(|late| late == message) {
                     after.make_late(message, false);
                 }
                 (self.receiver(message), Action::Deliver(message))
             }
             Action::Forge { message, voter } => {
                 let from = name(voter);
-                let forged = self.table.mail(message).message.clone();
+                let forged = self.table.message_record(message).message.clone();
                 let forged = self.table.learn_message(Message { from, ..forged });
                 (self.receiver(message), Action::Deliver(forged))
             }
@@ -101,7 +101,7 @@ impl Moves {
     }
 
     fn receiver(&self, message: u32) -> u8 {
-        let to = self.table.mail(message).message.to;
+        let to = self.table.message_record(message).message.to;
         number(to).expect("messages are for nodes")
     }
 
@@ -121,7 +121,7 @@ impl Moves {
             Action::Transfer { .. } => Some(Budget::Transfers),
             Action::Read { .. } => Some(Budget::Reads),
             Action::Reboot { .. } => Some(Budget::Reboots),
-            Action::Rot { .. } => Some(Budget::Rots),
+            Action::Rot { .. } => Some(Budget::Corruptions),
             Action::Fail { .. } => Some(Budget::Failures),
             Action::LinkDown { .. } | Action::LinkUp { .. } => Some(Budget::Links),
         };
@@ -133,7 +133,7 @@ impl Moves {
             budget,
             Budget::Duplicates | Budget::Delays | Budget::Forgeries
         );
-        if by_itself && !self.is_calm(world) {
+        if by_itself && !self.is_quiescent(world) {
             world.spend(Budget::Delays);
         }
     }
@@ -155,24 +155,26 @@ impl Moves {
             world.set_read(ticket, Some(self.chains.links(world.chain()).len()));
         }
         world.set_state(node, step.next);
-        let news = world.pending().len();
+        let first_new = world.pending().len();
         for message in &step.sends {
-            if !self.searching || !(self.scope.lost)(&self.table.mail(*message).message.body) {
+            if !self.searching
+                || !(self.scope.lost)(&self.table.message_record(*message).message.body)
+            {
                 world.push(*message);
             }
         }
-        if self.scope.order == Order::InTurn {
+        if self.scope.order == Order::Fifo {
             self.queue_writes(world, node, action, writes);
         }
         let outputs = &step.outputs;
-        let noted = judge::note(world, &self.table, &mut self.chains, node, outputs)
-            .and_then(|()| judge::hands_over(world, &self.table, node, &step.sends));
+        let noted = cluster_checks::note(world, &self.table, &mut self.chains, node, outputs)
+            .and_then(|()| cluster_checks::check_transfer(world, &self.table, node, &step.sends));
         if let Err(finding) = noted {
             return Effect::Finding(finding);
         }
         if self.scope.order == Order::Any {
             if self.scope.forget {
-                self.forget(world, node, news);
+                self.forget(world, node, first_new);
             }
             world.sort_pending();
         }
@@ -203,19 +205,20 @@ impl Moves {
     }
 
     /// Removes replies that can never matter again, after a node moved and sent the messages from
-    /// `news` on.
-    fn forget(&mut self, world: &mut World, node: u8, news: usize) {
+    /// `first_new` on.
+    fn forget(&mut self, world: &mut World, node: u8, first_new: usize) {
         let mut states = [0; 8];
         states[..world.states().len()].copy_from_slice(world.states());
         let (table, mut at) = (&mut self.table, 0);
         world.keep(|message| {
             at += 1;
-            let mail = &table.mail(message).message;
-            let Some(to) = number(mail.to).filter(|to| *to == node || at > news) else {
+            let message_record = &table.message_record(message).message;
+            let Some(to) = number(message_record.to).filter(|to| *to == node || at > first_new)
+            else {
                 return true;
             };
             let state = states[usize::from(to)];
-            if !is_over(table, mail, state) {
+            if !is_over(table, message_record, state) {
                 return true;
             }
             let step = table.take(state, Action::Deliver(message));
@@ -225,16 +228,20 @@ impl Moves {
 }
 
 /// Whether a reply answers a request that its receiver will never repeat, even after a crash.
-fn is_over(table: &Table, mail: &Message, state: u32) -> bool {
+fn is_over(table: &Table, message_record: &Message, state: u32) -> bool {
     let facts = table.facts(state);
-    let asking = |role| facts.role == role && facts.term == mail.term;
-    match mail.body {
-        Body::VoteReply { .. } => mail.term <= facts.term_on_disk && !asking(Role::Candidate),
-        Body::AppendReply { .. } => mail.term <= facts.term_on_disk && !asking(Role::Leader),
-        Body::PreVoteReply { proposed, .. } => {
-            proposed <= facts.term_on_disk && mail.term <= facts.term_on_disk
+    let asking = |role| facts.role == role && facts.term == message_record.term;
+    match message_record.body {
+        Body::VoteReply { .. } => {
+            message_record.term <= facts.term_on_disk && !asking(Role::Candidate)
         }
-        Body::ReadIndexReply { .. } => mail.term < facts.term_on_disk,
+        Body::AppendReply { .. } => {
+            message_record.term <= facts.term_on_disk && !asking(Role::Leader)
+        }
+        Body::PreVoteReply { proposed, .. } => {
+            proposed <= facts.term_on_disk && message_record.term <= facts.term_on_disk
+        }
+        Body::ReadIndexReply { .. } => message_record.term < facts.term_on_disk,
         _ => false,
     }
 }

@@ -14,9 +14,9 @@ impl Moves {
         options.clear();
         match self.scope.order {
             Order::Any => self.any_message(world, options),
-            Order::InTurn => self.next_message(world, options),
+            Order::Fifo => self.next_message(world, options),
         }
-        if self.is_calm(world) || world.left(Budget::Delays) > 0 {
+        if self.is_quiescent(world) || world.left(Budget::Delays) > 0 {
             for node in 0..self.scope.nodes {
                 self.at_node(world, node, options);
             }
@@ -40,7 +40,7 @@ impl Moves {
     }
 
     fn next_message(&self, world: &World, options: &mut Vec<Action>) {
-        if let Some(first) = world.first_in_turn() {
+        if let Some(first) = world.first_fifo() {
             self.arrival(world, first, options);
             if world.left(Budget::Delays) > 0 {
                 options.push(match first & WRITE {
@@ -71,10 +71,13 @@ impl Moves {
         if world.left(Budget::Duplicates) > 0 {
             options.push(Action::Duplicate(message));
         }
-        let mail = &self.table.mail(message).message;
-        if world.left(Budget::Forgeries) > 0 && mail.body == (Body::VoteReply { granted: true }) {
-            let voters = (0..self.scope.nodes)
-                .filter(|voter| name(*voter) != mail.from && name(*voter) != mail.to);
+        let message_record = &self.table.message_record(message).message;
+        if world.left(Budget::Forgeries) > 0
+            && message_record.body == (Body::VoteReply { granted: true })
+        {
+            let voters = (0..self.scope.nodes).filter(|voter| {
+                name(*voter) != message_record.from && name(*voter) != message_record.to
+            });
             options.extend(voters.map(|voter| Action::Forge { message, voter }));
         }
     }
@@ -107,7 +110,7 @@ impl Moves {
             let kept = 0..=facts.writes as u8;
             options.extend(kept.map(|kept| Action::Reboot { node, kept }));
         }
-        if may(Budget::Rots) {
+        if may(Budget::Corruptions) {
             let kept = 0..facts.disk.len() as u8;
             options.extend(kept.map(|kept| Action::Rot { node, kept }));
         }

@@ -30,18 +30,19 @@ impl Replay {
 
     /// Performs an action; returns the trace events of the node.
     pub fn act(&mut self, table: &Table, action: Action) -> Vec<Event> {
-        let mail = |message: u32| &table.mail(message).message;
+        let message_record = |message: u32| &table.message_record(message).message;
         let forged;
         let (node, input) = match action {
             Action::Delay(_) | Action::Stall(_) => return Vec::new(),
-            Action::Deliver(message) | Action::Duplicate(message) => {
-                (number(mail(message).to), Input::Deliver(mail(message)))
-            }
+            Action::Deliver(message) | Action::Duplicate(message) => (
+                number(message_record(message).to),
+                Input::Deliver(message_record(message)),
+            ),
             Action::Forge { message, voter } => {
                 let from = name(voter);
                 forged = Message {
                     from,
-                    ..mail(message).clone()
+                    ..message_record(message).clone()
                 };
                 (number(forged.to), Input::Deliver(&forged))
             }

@@ -3,7 +3,7 @@
 use super::fingerprint::Blind;
 use super::group::{Group, name};
 use super::host::{HostFault, Setting};
-use super::start::{Before, FRESH};
+use super::start::{FRESH, PreludeStep};
 use super::world::Budgets;
 use raftwerk_core::{Body, ClusterId, Config, Members, NodeId, ReadPath, Span, Time};
 
@@ -18,19 +18,19 @@ pub enum Order {
     /// In the order of sending, each as soon as possible, with nothing else in between.
     /// `Budgets::delays` grants exceptions: a message or a write is late and may come at any later
     /// time, or never; or something else happens while messages are in flight.
-    InTurn,
+    Fifo,
 }
 
 /// How much of a search the reference machine ([`refine`](crate::refine)) validates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judging {
+pub enum Validation {
     /// Nothing.
     Nothing,
     /// Every step between two worlds once, on the first path to the world where it starts.
     Steps,
     /// Every step on every path. Paths to a world are merged only if they leave the machine in the
     /// same state, so everything that can happen in a completely searched scope is validated.
-    Ways,
+    Paths,
 }
 
 /// Clocks that advance in steps, no two of them further apart than allowed. Within that bound,
@@ -80,7 +80,7 @@ pub struct Scope {
     /// Clocks that advance independently; without them, no time passes.
     pub clocks: Option<Clocks>,
     /// The prelude that leads to the initial state.
-    pub start: &'static [Before],
+    pub start: &'static [PreludeStep],
     /// Writes complete when the search says so; otherwise at once.
     pub slow_disk: bool,
     /// Changes to the configuration of every node.
@@ -95,7 +95,7 @@ pub struct Scope {
     pub promises: bool,
     /// How much of the search the reference machine validates: nothing in scopes with a deliberate
     /// fault, unless a test asks for it.
-    pub judging: Judging,
+    pub validation: Validation,
     /// The number of random walks to validate after the search.
     pub walks: u64,
     /// The fault of the host or network, to prove that the search finds it.
@@ -128,7 +128,7 @@ impl Scope {
             forget: true,
             symmetric: true,
             promises: true,
-            judging: Judging::Ways,
+            validation: Validation::Paths,
             walks: WALKS,
             broken: None,
             #[cfg(feature = "sabotage")]
@@ -145,7 +145,7 @@ impl Scope {
             sabotage: Some(rule),
             forget: false,
             symmetric: false,
-            judging: Judging::Nothing,
+            validation: Validation::Nothing,
             walks: 0,
             ..self
         }
@@ -158,7 +158,7 @@ impl Scope {
         Scope {
             broken: Some(broken),
             forget: false,
-            judging: Judging::Nothing,
+            validation: Validation::Nothing,
             walks: 0,
             ..self
         }
@@ -185,7 +185,7 @@ impl Scope {
             slow_disk: self.slow_disk,
             promises: self.promises,
             clocks: self.clocks,
-            listen: self.judging != Judging::Nothing,
+            listen: self.validation != Validation::Nothing,
             broken: self.broken,
         }
     }

@@ -5,6 +5,7 @@
 //! leaves nothing out and is not exhausted: its messages arrive in order, except for a few.
 
 mod broken;
+mod corruption;
 mod election;
 mod leases;
 mod membership;
@@ -12,7 +13,6 @@ mod overtaken;
 mod persistence;
 mod reads;
 mod replication;
-mod rot;
 mod snapshots;
 mod transfer;
 
@@ -26,7 +26,7 @@ pub fn scopes() -> Vec<Scope> {
         election::scopes(),
         replication::scopes(),
         persistence::scopes(),
-        rot::scopes(),
+        corruption::scopes(),
         overtaken::scopes(),
         snapshots::scopes(),
         reads::scopes(),

@@ -1,6 +1,6 @@
 //! Breadth-first search over every world of a scope, nearest first.
 //!
-//! If the reference machine validates every path (`reading`), a world is expanded once for each
+//! If the reference machine validates every path (`validator`), a world is expanded once for each
 //! state in which the paths to it leave the machine. Otherwise the first path stands for all.
 //!
 //! Of each path seen, only its fingerprint, the number of its predecessor, and the action are
@@ -8,16 +8,16 @@
 //! with a shortest path, and a path costs about 40 bytes, as does a world.
 
 use super::action::Action;
+use super::cluster_checks;
+use super::counterexample::{self, Counterexample};
 use super::fingerprint::Fingerprint;
 use super::host::Finding;
 use super::index::Index;
-use super::judge;
 use super::moves::{Effect, Moves};
-use super::narrate::{self, Counterexample};
-use super::reading::Reading;
-use super::scope::{Judging, Order, Scope};
+use super::scope::{Order, Scope, Validation};
 use super::start;
 use super::table::{Part, part};
+use super::validator::TraceValidator;
 use super::walks::{self, Coverage};
 use super::world::World;
 
@@ -43,9 +43,9 @@ pub struct Report {
     /// How many renamings of the nodes count as the same world.
     pub symmetries: usize,
     /// The trace validation mode.
-    pub judging: Judging,
+    pub validation: Validation,
     /// Trace validation totals.
-    pub judged: Coverage,
+    pub validated: Coverage,
     /// The nearest violation.
     pub violation: Option<Counterexample>,
 }
@@ -124,7 +124,7 @@ struct Search {
     worlds: Index,
     /// Pairs of a world and a machine; empty if each world has only one path.
     ways: Index,
-    reading: Reading,
+    reading: TraceValidator,
     /// For each path its predecessor and the last action.
     from: Vec<(u32, u32)>,
     /// How the start was reached.
@@ -133,7 +133,7 @@ struct Search {
     depth: u32,
     complete: bool,
     reached: Maxima,
-    judged: Coverage,
+    validated: Coverage,
     found: Option<(Vec<Action>, Finding)>,
 }
 
@@ -143,14 +143,14 @@ impl Search {
             moves: Moves::new(scope),
             worlds: Index::default(),
             ways: Index::default(),
-            reading: Reading::default(),
+            reading: TraceValidator::default(),
             from: Vec::new(),
             prelude: Vec::new(),
             steps: 0,
             depth: 0,
             complete: false,
             reached: Maxima::default(),
-            judged: Coverage::default(),
+            validated: Coverage::default(),
             found: None,
         }
     }
@@ -194,7 +194,7 @@ impl Search {
 
     /// The reference machine at the start, if it is used.
     fn first_machine(&mut self) -> Result<u32, Finding> {
-        if self.moves.scope.judging == Judging::Nothing {
+        if self.moves.scope.validation == Validation::Nothing {
             return Ok(0);
         }
         let machine = walks::first(&self.moves, &self.prelude)?;
@@ -234,7 +234,7 @@ impl Search {
             }
             if let Some(node) = moved {
                 let Moves { table, chains, .. } = &self.moves;
-                if let Err(finding) = judge::look(&after, table, chains, node) {
+                if let Err(finding) = cluster_checks::check(&after, table, chains, node) {
                     return self.find(number, action, finding);
                 }
             }
@@ -245,9 +245,9 @@ impl Search {
     /// Validates the last action's trace, if validation is enabled.
     fn read(&mut self, machine: u32) -> Result<u32, Finding> {
         match self.moves.taken {
-            Some(step) if self.moves.scope.judging != Judging::Nothing => {
-                self.judged.steps += 1;
-                self.judged.events += self.moves.table.step(step).events.len() as u64;
+            Some(step) if self.moves.scope.validation != Validation::Nothing => {
+                self.validated.steps += 1;
+                self.validated.events += self.moves.table.step(step).events.len() as u64;
                 self.reading.follow(&self.moves.table, machine, step)
             }
             _ => Ok(machine),
@@ -256,7 +256,7 @@ impl Search {
 
     /// Records a world with its machine; returns whether the world is new, and whether the path is.
     fn insert(&mut self, world: &World, machine: u32) -> (bool, bool) {
-        let apart = self.moves.scope.judging == Judging::Ways;
+        let apart = self.moves.scope.validation == Validation::Paths;
         let part = |perm| {
             if apart {
                 self.reading.part(machine, perm)
@@ -292,21 +292,22 @@ impl Search {
 
     fn walk(&mut self, start: &World) {
         if self.found.is_none() {
-            self.found = walks::walk(&mut self.moves, start, &self.prelude, &mut self.judged);
+            self.found = walks::walk(&mut self.moves, start, &self.prelude, &mut self.validated);
         }
     }
 
     fn report(mut self) -> Report {
-        (self.judged.ways, self.judged.machines) = (self.ways.len() as u64, self.reading.len());
+        (self.validated.ways, self.validated.machines) =
+            (self.ways.len() as u64, self.reading.len());
         let violation = self.found.take().map(|(path, mut finding)| {
             let (nodes, prelude) = (self.moves.scope.nodes, &self.prelude);
-            let rejected = walks::read(&self.moves, prelude, &path, &mut self.judged);
+            let rejected = walks::read(&self.moves, prelude, &path, &mut self.validated);
             // A machine that was kept for several paths numbers its events as on the first of them.
             if let ("Refinement", Some(why)) = (finding.check, &rejected) {
                 finding.detail.clone_from(why);
             }
             let counterexample =
-                narrate::counterexample(&self.moves.table, nodes, prelude, &path, finding);
+                counterexample::counterexample(&self.moves.table, nodes, prelude, &path, finding);
             Counterexample {
                 rejected,
                 ..counterexample
@@ -320,13 +321,13 @@ impl Search {
             complete: self.complete,
             delays: match self.moves.scope.order {
                 Order::Any => None,
-                Order::InTurn => Some(self.moves.scope.budgets.delays),
+                Order::Fifo => Some(self.moves.scope.budgets.delays),
             },
             reached: self.reached,
             parts: self.moves.table.sizes(),
             symmetries: self.moves.group().len(),
-            judging: self.moves.scope.judging,
-            judged: self.judged,
+            validation: self.moves.scope.validation,
+            validated: self.validated,
             violation,
         }
     }
@@ -335,7 +336,7 @@ impl Search {
 /// The canonical fingerprint of a world: the minimum over all node permutations. The second value
 /// also covers extra state (`known`) under the same permutation.
 fn fingerprints(moves: &Moves, world: &World, known: impl Fn(usize) -> u128) -> [u128; 2] {
-    if moves.scope.order == Order::InTurn {
+    if moves.scope.order == Order::Fifo {
         let names = Fingerprint::of(&world.words());
         return [names, names.wrapping_add(known(0))];
     }
@@ -355,7 +356,7 @@ fn renamed_sum(moves: &Moves, world: &World, perm: usize) -> u128 {
     let states = world.states().iter();
     let states = states.map(|state| table.node(*state).parts[perm]);
     let pending = world.pending().iter();
-    let pending = pending.map(|message| table.mail(*message).parts[perm]);
+    let pending = pending.map(|message| table.message_record(*message).parts[perm]);
     let leaders = world.renamed_leaders(|node| group.number(perm, node));
     let history = [
         moves.chains.part(world.chain(), perm),

@@ -12,7 +12,7 @@ use raftwerk_core::{Body, NodeId};
 
 /// A step before the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Before {
+pub enum PreludeStep {
     /// Every clock advances by this many steps.
     Rest(u8),
     /// The node's election timer fires.
@@ -37,14 +37,14 @@ pub enum Before {
 }
 
 /// Nodes have just started for the first time.
-pub const FRESH: &[Before] = &[];
+pub const FRESH: &[PreludeStep] = &[];
 
 /// The first node leads term 1, and all nodes know that its no-op entry is committed.
-pub const LED: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
+pub const LED: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
 ];
 
 /// Every possible node.
@@ -71,20 +71,20 @@ pub(crate) fn prepare(moves: &mut Moves) -> Result<(World, Vec<Action>), Finding
     for step in steps {
         let node = |name: u8| name - 1;
         match *step {
-            Before::Rest(steps) => {
+            PreludeStep::Rest(steps) => {
                 let nodes = preparing.moves.scope.nodes;
                 for node in (0..steps).flat_map(|_| 0..nodes) {
                     preparing.act(Action::Tick(node))?;
                 }
             }
-            Before::Timeout(name) => preparing.act(Action::Timeout(node(name)))?,
-            Before::Heartbeat(name) => preparing.act(Action::Heartbeat(node(name)))?,
-            Before::Propose(name) => {
+            PreludeStep::Timeout(name) => preparing.act(Action::Timeout(node(name)))?,
+            PreludeStep::Heartbeat(name) => preparing.act(Action::Heartbeat(node(name)))?,
+            PreludeStep::Propose(name) => {
                 proposal -= 1;
                 let (node, ticket) = (node(name), proposal);
                 preparing.act(Action::Propose { node, ticket })?;
             }
-            Before::Change(name, target) => {
+            PreludeStep::Change(name, target) => {
                 change -= 1;
                 let (node, ticket) = (node(name), change);
                 preparing.act(Action::Change {
@@ -93,11 +93,11 @@ pub(crate) fn prepare(moves: &mut Moves) -> Result<(World, Vec<Action>), Finding
                     ticket,
                 })?;
             }
-            Before::Between(names) => preparing.flush(names, |_| true)?,
-            Before::VotesBetween(names) => preparing.flush(names, is_vote)?,
-            Before::EntriesBetween(names) => preparing.flush(names, has_entries)?,
-            Before::Lose => preparing.world.keep(|item| item & WRITE != 0),
-            Before::LoseTo(names) => preparing.lose_to(names),
+            PreludeStep::Between(names) => preparing.flush(names, |_| true)?,
+            PreludeStep::VotesBetween(names) => preparing.flush(names, is_vote)?,
+            PreludeStep::EntriesBetween(names) => preparing.flush(names, has_entries)?,
+            PreludeStep::Lose => preparing.world.keep(|item| item & WRITE != 0),
+            PreludeStep::LoseTo(names) => preparing.lose_to(names),
         }
     }
     assert!(
@@ -145,7 +145,7 @@ impl Preparing<'_> {
     fn lose_to(&mut self, names: &[u8]) {
         let table = &self.moves.table;
         self.world.keep(|item| {
-            let to = |item| number(table.mail(item).message.to);
+            let to = |item| number(table.message_record(item).message.to);
             item & WRITE != 0 || !to(item).is_some_and(|to| names.contains(&(to + 1)))
         });
     }
@@ -162,8 +162,11 @@ impl Preparing<'_> {
         let table = &self.moves.table;
         for item in self.world.pending() {
             if item & WRITE == 0 {
-                let mail = &table.mail(*item).message;
-                if within(mail.from) && within(mail.to) && wanted(&mail.body) {
+                let message_record = &table.message_record(*item).message;
+                if within(message_record.from)
+                    && within(message_record.to)
+                    && wanted(&message_record.body)
+                {
                     return Some(Action::Deliver(*item));
                 }
             }

@@ -2,7 +2,7 @@
 
 use super::fingerprint::NOBODY;
 use super::host::{Finding, Host, HostFault, Setting};
-use super::{conduct, promise, shots};
+use super::{durability, node_checks, snapshots};
 use raftwerk_core::trace::{Event, Timer};
 use raftwerk_core::{
     Condition, Fence, Members, Message, NodeId, Output, Payload, ReadPath, Span, Ticket,
@@ -76,7 +76,7 @@ impl Host {
         let step = AssertUnwindSafe(|| {
             ran.feed(input, setting, listen)?;
             ran.drain(setting)?;
-            conduct::check(self, &ran.host)
+            node_checks::check(self, &ran.host)
         });
         ran.finding = match catch_unwind(step) {
             Ok(done) => done.err(),
@@ -93,9 +93,9 @@ impl StepResult {
         let host = &mut self.host;
         let now = host.now;
         match input {
-            Input::Deliver(message) if shots::is_snapshot(message) => host.stage(message),
+            Input::Deliver(message) if snapshots::is_snapshot(message) => host.stage(message),
             Input::Deliver(message) => {
-                conduct::note_vote_request(host, &message.body);
+                node_checks::note_vote_request(host, &message.body);
                 host.raft.receive(now, message.clone());
             }
             Input::Persist(count) => self.persist(count, setting),
@@ -168,9 +168,9 @@ impl StepResult {
     fn propose(&mut self, ticket: Ticket) -> Result<(), Finding> {
         let host = &mut self.host;
         let command = Payload::from([ticket.0 as u8].as_slice());
-        let handing_over = host.raft.view().transfer().is_some();
+        let transferring = host.raft.view().transfer().is_some();
         let taken = host.raft.propose(host.now, ticket, command).is_ok();
-        if taken && handing_over {
+        if taken && transferring {
             let detail = format!("request {ticket} was accepted during a leadership transfer");
             return Err(Finding::new("NothingNewWhileHandingOver", detail));
         }
@@ -206,7 +206,7 @@ impl StepResult {
         let broken = self.host.raft.check();
         broken.map_err(|broken| Finding::new("Node", broken.to_string()))?;
         if setting.promises {
-            promise::disk_holds_what_counts(&self.host)
+            durability::disk_holds_what_counts(&self.host)
         } else {
             Ok(())
         }
@@ -228,7 +228,7 @@ impl StepResult {
             Output::Write(write) => host.writes.push_back((write, host.now)),
             Output::Send(message) => {
                 if setting.promises {
-                    promise::may_leave(host, &message)?;
+                    durability::may_leave(host, &message)?;
                 }
                 self.sends.push(message);
             }
@@ -239,13 +239,16 @@ impl StepResult {
                 }
                 host.applied = to;
             }
-            Output::TakeSnapshot { .. } => host.shots.asked = true,
+            Output::TakeSnapshot { .. } => host.snapshot_state.asked = true,
             Output::Stream { to, meta, lane } => {
                 let message = host.stream(to, &meta, lane)?;
                 self.sends.push(message);
             }
             Output::Install { meta } => host.load(&meta)?,
-            Output::Discard { meta } => host.shots.staged.retain(|(other, _)| *other != *meta),
+            Output::Discard { meta } => host
+                .snapshot_state
+                .staged
+                .retain(|(other, _)| *other != *meta),
             Output::Trusted => host.disk.condition = Condition::Clean,
             Output::Fenced(Fence::Storage) if host.failed => {}
             Output::Fenced(why) => {

@@ -27,7 +27,7 @@ pub(crate) struct NodeRecord {
 
 /// A message.
 #[derive(Clone, Debug)]
-pub(crate) struct Mail {
+pub(crate) struct MessageRecord {
     pub message: Message,
     /// The message under every permutation.
     pub twins: Box<[u32]>,
@@ -57,7 +57,7 @@ pub(crate) struct Table {
     pub group: Group,
     nodes: Vec<NodeRecord>,
     node_index: Index,
-    messages: Vec<Mail>,
+    messages: Vec<MessageRecord>,
     message_index: Index,
     steps: Vec<Step>,
     step_index: Index,
@@ -89,7 +89,7 @@ impl Table {
     }
 
     /// A message.
-    pub fn mail(&self, message: u32) -> &Mail {
+    pub fn message_record(&self, message: u32) -> &MessageRecord {
         &self.messages[message as usize]
     }
 
@@ -204,7 +204,7 @@ impl Table {
             let mut renamed: Vec<u32> = self.step(steps[0]).sends.to_vec();
             renamed
                 .iter_mut()
-                .for_each(|message| *message = self.mail(*message).twins[a]);
+                .for_each(|message| *message = self.message_record(*message).twins[a]);
             let mut sent = self.step(steps[a]).sends.to_vec();
             renamed.sort_unstable();
             sent.sort_unstable();
@@ -229,7 +229,7 @@ impl Table {
     pub fn input(&self, action: Action) -> Input<'_> {
         let ticket = |ticket: u8| Ticket(u64::from(ticket));
         match action {
-            Action::Deliver(message) => Input::Deliver(&self.mail(message).message),
+            Action::Deliver(message) => Input::Deliver(&self.message_record(message).message),
             Action::Persist { count, .. } => Input::Persist(usize::from(count)),
             Action::Timeout(_) => Input::Timeout,
             Action::Heartbeat(_) => Input::Heartbeat,
@@ -265,7 +265,7 @@ impl Table {
     fn rename(&self, perm: usize, action: Action) -> Action {
         let other = |node: u8| self.group.number(perm, node);
         match action {
-            Action::Deliver(message) => Action::Deliver(self.mail(message).twins[perm]),
+            Action::Deliver(message) => Action::Deliver(self.message_record(message).twins[perm]),
             Action::LinkDown { node, peer } => Action::LinkDown {
                 node: other(node),
                 peer: other(peer),
@@ -309,7 +309,7 @@ impl Table {
             let renamed = self.group.message(perm, &message);
             let (number, new) = self.message_index.insert(Fingerprint::of(&renamed));
             if new {
-                self.messages.push(Mail {
+                self.messages.push(MessageRecord {
                     message: renamed,
                     twins: Box::new([]),
                     parts: Box::new([]),
@@ -319,12 +319,12 @@ impl Table {
         }
         for (a, number) in numbers.iter().enumerate() {
             let twins: Box<[u32]> = (0..perms).map(|b| numbers[self.group.then(b, a)]).collect();
-            let mail = &mut self.messages[*number as usize];
-            mail.parts = twins
+            let message_record = &mut self.messages[*number as usize];
+            message_record.parts = twins
                 .iter()
                 .map(|twin| part(Part::Message, *twin))
                 .collect();
-            mail.twins = twins;
+            message_record.twins = twins;
         }
         numbers[0]
     }

@@ -2,17 +2,17 @@
 //!
 //! Each walk starts in the initial state and takes random steps, seeded by its number, until none
 //! is enabled or it reaches the length limit. Walks go far deeper than an incomplete search. A
-//! complete search already covers them, but with interned nodes and machines (`table`, `reading`).
+//! complete search already covers them, but with interned nodes and machines (`table`, `validator`).
 //! Each walk uses fresh instances, so it also checks that merging states was sound.
 //!
 //! The search's per-step checks apply to walks too.
 
 use super::action::Action;
+use super::cluster_checks;
 use super::host::Finding;
-use super::judge;
 use super::moves::{Effect, Moves};
-use super::reading;
 use super::replay::Replay;
+use super::validator;
 use super::world::World;
 use crate::refine::Machine;
 use raftwerk_sim::{Purpose, Stream};
@@ -50,10 +50,10 @@ impl Reader {
         let (replay, first) = Replay::new(&moves.table, moves.scope.nodes);
         let (config, members) = (&moves.table.setting.config, &moves.table.setting.members);
         let leases = config.switches.lease_reads;
-        let silence = leases.then_some(config.timing.election_min);
-        let machine = Machine::new(members).with_silence(silence);
+        let quiet_period = leases.then_some(config.timing.election_min);
+        let machine = Machine::new(members).with_quiet_period(quiet_period);
         let mut reader = Reader { replay, machine };
-        reading::read(&mut reader.machine, &first)?;
+        validator::read(&mut reader.machine, &first)?;
         for action in prelude {
             reader.follow(moves, *action)?;
         }
@@ -62,7 +62,7 @@ impl Reader {
 
     fn follow(&mut self, moves: &Moves, action: Action) -> Result<(), Finding> {
         let events = self.replay.act(&moves.table, action);
-        reading::read(&mut self.machine, &events)
+        validator::read(&mut self.machine, &events)
     }
 }
 
@@ -76,9 +76,9 @@ pub(crate) fn walk(
     moves: &mut Moves,
     start: &World,
     prelude: &[Action],
-    judged: &mut Coverage,
+    validated: &mut Coverage,
 ) -> Option<FailingPath> {
-    (0..moves.scope.walks).find_map(|number| one(moves, start, prelude, number, judged).err())
+    (0..moves.scope.walks).find_map(|number| one(moves, start, prelude, number, validated).err())
 }
 
 /// One walk.
@@ -87,15 +87,15 @@ fn one(
     start: &World,
     prelude: &[Action],
     number: u64,
-    judged: &mut Coverage,
+    validated: &mut Coverage,
 ) -> Result<(), FailingPath> {
-    let mut luck = Stream::new(number, Purpose::Walk, 0);
+    let mut rng = Stream::new(number, Purpose::Walk, 0);
     let mut path = Vec::new();
     let mut reader = Reader::new(moves, prelude).map_err(|found| (Vec::new(), found))?;
     let (mut world, mut after, mut options) = (start.clone(), World::default(), Vec::new());
     moves.options(&world, &mut options);
     while !options.is_empty() && path.len() < STEPS {
-        let action = options.swap_remove(luck.below(options.len() as u64) as usize);
+        let action = options.swap_remove(rng.below(options.len() as u64) as usize);
         let moved = match moves.act(&world, action, &mut after) {
             Effect::Nothing => continue,
             Effect::World(moved) => moved,
@@ -106,16 +106,16 @@ fn one(
         };
         path.push(action);
         let sound = moved.map_or(Ok(()), |node| {
-            judge::look(&after, &moves.table, &moves.chains, node)
+            cluster_checks::check(&after, &moves.table, &moves.chains, node)
         });
         let read = sound.and_then(|()| reader.follow(moves, action));
         read.map_err(|found| (path.clone(), found))?;
         std::mem::swap(&mut world, &mut after);
         moves.options(&world, &mut options);
     }
-    judged.walks += 1;
-    judged.steps += path.len() as u64;
-    judged.events += reader.machine.accepted() as u64;
+    validated.walks += 1;
+    validated.steps += path.len() as u64;
+    validated.events += reader.machine.accepted() as u64;
     Ok(())
 }
 
@@ -124,7 +124,7 @@ pub(crate) fn read(
     moves: &Moves,
     prelude: &[Action],
     path: &[Action],
-    judged: &mut Coverage,
+    validated: &mut Coverage,
 ) -> Option<String> {
     let mut accepted = 0;
     let mut follow = || {
@@ -137,8 +137,8 @@ pub(crate) fn read(
         Ok(())
     };
     let result: Result<(), Finding> = follow();
-    judged.walks += 1;
-    judged.steps += path.len() as u64;
-    judged.events += accepted as u64;
+    validated.walks += 1;
+    validated.steps += path.len() as u64;
+    validated.events += accepted as u64;
     result.err().map(|found| found.detail)
 }

@@ -34,7 +34,7 @@ pub struct Budgets {
     /// Crashes, each followed by a start.
     pub reboots: u8,
     /// Restarts with a corrupt log.
-    pub rots: u8,
+    pub corruptions: u8,
     /// Permanent disk failures.
     pub failures: u8,
     /// Messages that arrive twice.
@@ -64,7 +64,7 @@ pub(crate) enum Budget {
     Links,
     Delays,
     Forgeries,
-    Rots,
+    Corruptions,
 }
 
 /// Most terms of a world.
@@ -241,7 +241,7 @@ impl World {
             (Budget::Links, budgets.links),
             (Budget::Delays, budgets.delays),
             (Budget::Forgeries, budgets.forgeries),
-            (Budget::Rots, budgets.rots),
+            (Budget::Corruptions, budgets.corruptions),
         ];
         self.words[self.nodes + BUDGETS..self.nodes + FIXED].fill(0);
         for (budget, amount) in list {
@@ -293,7 +293,7 @@ impl World {
     }
 
     /// The next item in delivery order.
-    pub fn first_in_turn(&self) -> Option<u32> {
+    pub fn first_fifo(&self) -> Option<u32> {
         self.pending()
             .first()
             .copied()
@@ -323,8 +323,8 @@ impl World {
     /// Puts late items behind the others, sorted because their order does not matter.
     pub fn sort_late(&mut self) {
         let first = self.nodes + FIXED;
-        let in_turn = |item: u32| item & LATE == 0;
-        self.words[first..].sort_by_key(|item| if in_turn(*item) { 0 } else { *item });
+        let fifo = |item: u32| item & LATE == 0;
+        self.words[first..].sort_by_key(|item| if fifo(*item) { 0 } else { *item });
     }
 
     /// Removes a message or write, preferring a copy that is not delayed.

@@ -22,7 +22,7 @@ impl Recorder {
     ///
     /// # Panics
     /// If a write's response has the wrong type.
-    pub fn look(&mut self, world: &World) {
+    pub fn after_event(&mut self, world: &World) {
         self.newest.resize(world.setup().clients as usize, None);
         for (newest, client) in self.newest.iter_mut().zip(1..) {
             let Some(done) = world.last_operation(client) else {

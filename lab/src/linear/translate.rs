@@ -7,7 +7,7 @@
 use super::model::State;
 use super::pending::{self, Candidate};
 use super::{
-    Action, Expect, Impossible, Limit, Observation, Operation, Outcome, Payload, Verdict, words,
+    Action, Expect, Impossible, Limit, Observation, Operation, Outcome, Payload, Verdict, describe,
 };
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -51,7 +51,7 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
     Verdict::Impossible(Impossible {
         key,
         operation: dead_end.operation,
-        report: words::report(&history[dead_end.operation], &dead_end.state),
+        report: describe::report(&history[dead_end.operation], &dead_end.state),
     })
 }
 

@@ -211,7 +211,7 @@ impl Hosts {
     fn send(&self, world: &mut World, from: Name, to: Name, message: discovery::Message) {
         // The machine of a host that has just got its ID may not exist yet.
         if let (Some(sender), Some(receiver)) = (self.hosts.get(&from), self.hosts.get(&to))
-            && world.glance(receiver.machine).is_some()
+            && world.node_status(receiver.machine).is_some()
         {
             world.send(
                 sender.machine,
@@ -270,7 +270,7 @@ impl Platform for Hosts {
     }
 
     fn receive(&mut self, world: &mut World, from: u64, to: u64, message: &dyn Any) -> bool {
-        if matches!(world.glance(to), Some((.., Frozen))) {
+        if matches!(world.node_status(to), Some((.., Frozen))) {
             return true;
         }
         if let Some(message) = message.downcast_ref() {

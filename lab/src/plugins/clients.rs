@@ -9,7 +9,7 @@ use raftwerk_kv::{Answer, Store};
 use raftwerk_node::forward::{End, RetryWindow};
 use raftwerk_node::node::{Call, Failure, LockStep};
 use raftwerk_node::{AppliedWrite, Reply, Request, Subject, WriteOutcome};
-use raftwerk_sim::{CallNews, NodeEvent, Stream};
+use raftwerk_sim::{CallEvent, NodeEvent, Stream};
 use std::collections::BTreeMap;
 
 /// How long a client waits by default, microseconds.
@@ -103,7 +103,7 @@ impl Context {
 
     /// Prefixes for the workloads' keys. Without migrations, keys in `main` would block new ranges.
     pub(super) fn key_prefixes(&self) -> Vec<&str> {
-        match self.cluster.storm_keys() {
+        match self.cluster.workload_keys() {
             [] => self
                 .cluster
                 .map()
@@ -217,10 +217,10 @@ impl Context {
                     event => self.clients.observe((group, replica), event, store),
                 }
             }
-            for news in self.cluster.in_world(group, |it| it.take_call_news()) {
-                match news {
-                    CallNews::Ended(id, end) => self.on_failure(id, &end),
-                    CallNews::Lock(id, step) => drop(self.clients.lock_steps.insert(id, step)),
+            for event in self.cluster.in_world(group, |it| it.take_call_events()) {
+                match event {
+                    CallEvent::Ended(id, end) => self.on_failure(id, &end),
+                    CallEvent::Lock(id, step) => drop(self.clients.lock_steps.insert(id, step)),
                 }
             }
         }

@@ -3,7 +3,7 @@
 use super::schedule::{Choice, Picker, Schedule};
 use crate::runner::{Context, Plugin};
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{Intervention, Purpose, Stream};
+use raftwerk_sim::{Action, Purpose, Stream};
 
 /// Tells followers that their leader has stopped, which is sometimes false. Otherwise crashes are silent.
 pub struct Hints(Stream);
@@ -61,7 +61,7 @@ impl Plugin for Transfers {
                     .filter(|it| *it != node);
                 let result = cx
                     .cluster
-                    .in_world(group, |it| it.act(&Intervention::Transfer { node, to }));
+                    .in_world(group, |it| it.act(&Action::Transfer { node, to }));
                 cx.count("transfers.requested", result.is_ok().into());
             }
         }
@@ -87,7 +87,7 @@ pub fn clock_jumps(seed: u64) -> Schedule {
     let jump: Choice = (15, |pick| {
         let (node, by) = (pick.node(), pick.rng.within(1_000, 1_000_000));
         let is_safe = !pick.cluster.world(0).setup().switches.lease_reads;
-        Vec::from_iter(is_safe.then_some(Event::Machine(Intervention::JumpClock { node, by })))
+        Vec::from_iter(is_safe.then_some(Event::Machine(Action::JumpClock { node, by })))
     });
     Schedule::new(seed, 21, &[jump], &[])
 }

@@ -2,9 +2,9 @@
 
 use super::schedule::{Choice, Picker, Schedule};
 use crate::runner::{Context, Plugin};
-use raftwerk_sim::Intervention::{Clog, Cut, Restore, ResumeDisk, RunClock, StallDisk, Unclog};
+use raftwerk_sim::Action::{Clog, Cut, Restore, ResumeDisk, RunClock, StallDisk, Unclog};
 use raftwerk_sim::ranges::{Event, TICK};
-use raftwerk_sim::{Intervention, Purpose, Stream};
+use raftwerk_sim::{Action, Purpose, Stream};
 
 /// The bound on clock drift that all nodes are configured with.
 pub const DRIFT_PPM: u32 = 50_000;
@@ -47,7 +47,7 @@ pub fn clock_drift(seed: u64) -> Schedule {
 /// Faults that leave a machine partly working: one-way cuts, congested links and stalled disks.
 pub struct GrayFailures {
     /// The actions that end the current faults, with their times.
-    repairs: Vec<(u64, Intervention)>,
+    repairs: Vec<(u64, Action)>,
     rng: Stream,
 }
 

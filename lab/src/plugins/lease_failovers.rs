@@ -10,7 +10,7 @@ use crate::runner::{Context, Plugin};
 use raftwerk_kv::Command;
 use raftwerk_node::{Request, Subject};
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{HEALING_TIME, Intervention};
+use raftwerk_sim::{Action, HEALING_TIME};
 
 const TTL: u64 = 2_000_000;
 /// A TTL may restart once. The rest is for elections and commits.
@@ -82,7 +82,7 @@ fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
 fn request_transfer(cx: &mut Context, to: Option<u64>) {
     let node = leader(cx);
     cx.cluster
-        .in_world(0, |it| it.act(&Intervention::Transfer { node, to }).ok());
+        .in_world(0, |it| it.act(&Action::Transfer { node, to }).ok());
 }
 
 /// Crashes the leader, and isolates all other nodes for a TTL.
@@ -93,7 +93,7 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
     cx.act(Event::Crash(leader(cx)));
     for (node, _) in Vec::from_iter(cx.cluster.nodes()) {
         cx.cluster
-            .in_world(0, |it| it.act(&Intervention::Isolate(node)).ok());
+            .in_world(0, |it| it.act(&Action::Isolate(node)).ok());
     }
     sleep(cx, TTL)?;
     cx.cluster.heal();

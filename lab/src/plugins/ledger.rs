@@ -142,20 +142,20 @@ impl Ledger {
             before,
             after,
             revision,
-            is_handed,
+            is_migrated,
             ..
         } = change;
         let item = after.or(before).expect("a change has one of the two");
-        let is_routed = is_handed || self.is_routed(cluster, group, &item.key, change.index);
+        let is_routed = is_migrated || self.is_routed(cluster, group, &item.key, change.index);
         let history = self.keys.entry(item.key.clone()).or_default();
-        let arrives = is_handed && before.is_none();
+        let arrives = is_migrated && before.is_none();
         let wrong = if history.holder.is_some_and(|holder| holder != group) {
             "is in two groups"
         } else if history.item.as_ref() != if arrives { after } else { before } {
             "has lost its last write"
         } else if revision < history.revision + u64::from(!arrives) {
             "has a revision that falls"
-        } else if is_handed {
+        } else if is_migrated {
             if !arrives && after.is_some() {
                 "is changed by a migration"
             } else if has_past(cluster, group, &change) {
@@ -179,7 +179,7 @@ impl Ledger {
             ));
         }
         (history.holder, history.revision) = (after.map(|_| group), revision);
-        if !is_handed {
+        if !is_migrated {
             history.item = after.cloned();
             self.version += 1;
         }

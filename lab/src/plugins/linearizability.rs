@@ -26,7 +26,11 @@ impl Plugin for Linearizability {
         let recorders = self.recorders.clone();
         cx.observe(move |world| {
             let group = world.selected().incarnation();
-            recorders.borrow_mut().entry(group).or_default().look(world);
+            recorders
+                .borrow_mut()
+                .entry(group)
+                .or_default()
+                .after_event(world);
         });
     }
 
@@ -83,7 +87,7 @@ mod tests {
     use raftwerk_sim::{Setup, World};
 
     fn check(tamper: impl FnOnce(&mut Linearizability)) -> (Option<String>, Option<String>) {
-        let mut setup = Setup::storm(1);
+        let mut setup = Setup::random(1);
         (setup.workload.read_leader, setup.workload.keys) = (5, 1);
         let mut cx = Context::new(Cluster::of(World::new(&setup)), 1);
         let mut checker = Linearizability::default();

@@ -78,7 +78,7 @@ impl Readers {
     }
 
     fn random_key(&mut self, cluster: &Cluster) -> String {
-        if let keys @ [_, ..] = cluster.storm_keys() {
+        if let keys @ [_, ..] = cluster.workload_keys() {
             return keys[self.rng.below(keys.len() as u64) as usize].to_string();
         }
         // The newest range twice as often: it is the one that old maps lack.

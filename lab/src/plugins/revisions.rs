@@ -23,7 +23,7 @@ impl Plugin for Revisions {
         if self.0.is_empty() {
             self.0.extend(
                 cluster
-                    .storm_keys()
+                    .workload_keys()
                     .iter()
                     .map(|key| (key.to_string(), (0, 1))),
             );

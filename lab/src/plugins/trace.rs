@@ -53,7 +53,7 @@ impl Validator {
             return;
         }
         let setup = world.setup();
-        let new = || Machine::new(&setup.first_members()).with_silence(setup.silence());
+        let new = || Machine::new(&setup.initial_members()).with_quiet_period(setup.quiet_period());
         let machine = self.groups.entry(group).or_insert_with(new);
         let mut events = world.fresh_events().iter().filter(|it| it.id > seen);
         let result = events.try_for_each(|it| {
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_trace_without_its_first_election_is_rejected() {
-        let (mut world, mut validator) = (World::traced(&Setup::storm(1)), Validator::default());
+        let (mut world, mut validator) = (World::traced(&Setup::random(1)), Validator::default());
         validator.observe(&mut world);
         while world.events() < 3_000 && world.step() {}
         world.observe(move |world| validator.observe(world));

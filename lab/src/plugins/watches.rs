@@ -88,7 +88,7 @@ impl GroupWatches {
             if is_reachable
                 || keeps_leading
                 || !needs_peers
-                || !matches!(world.glance(replica), Some((.., Up)))
+                || !matches!(world.node_status(replica), Some((.., Up)))
             {
                 *since = world.now();
             } else if world.now() > *since + timeout {

@@ -64,7 +64,7 @@ pub fn mixed(seed: u64) -> Setup {
 
 /// Takes the network, disks, hosts and limits from the `classic` profile, which varies them more widely.
 pub fn service(seed: u64) -> Setup {
-    let classic = Setup::storm(seed);
+    let classic = Setup::random(seed);
     let mut setup = Setup::playground(classic.nodes.min(5), seed);
     (setup.clients, setup.as_server) = (CLIENTS, true);
     (setup.network, setup.disk) = (classic.network, classic.disk);

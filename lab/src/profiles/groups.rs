@@ -2,11 +2,11 @@
 //!
 //! `classic` injects random faults. The others cover situations that it reaches rarely or never.
 
-mod ages;
 mod availability;
 mod commit_notice;
 mod hard;
 mod late;
+mod staleness;
 
 use super::{Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Workload};
@@ -18,7 +18,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
     Profile {
         name: "classic",
         about: "A random cluster under random faults, followed by healing and a liveness check.",
-        setup: Setup::storm,
+        setup: Setup::random,
         driver: Driver::Events,
         plugins: CHECKERS,
     },
@@ -73,7 +73,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
         about: "A response arrives after the leader learns that the sender's log is corrupted. \
                 It must be ignored.",
         setup: late::setup,
-        driver: Driver::Scenario(late::answer),
+        driver: Driver::Scenario(late::response),
         plugins: CHECKERS,
     },
     Profile {
@@ -96,7 +96,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
         name: "handed-over",
         about: "Leadership is transferred. The target must take over immediately.",
         setup: late::setup,
-        driver: Driver::Scenario(hard::handed_over),
+        driver: Driver::Scenario(hard::transferred),
         plugins: CHECKERS,
     },
     Profile {
@@ -112,8 +112,8 @@ pub static GROUP_PROFILES: &[Profile] = &[
         name: "half",
         about: "During joint consensus, a leader reaches only the new voters while the old \
                 voters have another leader. It must not report its state as fresh.",
-        setup: ages::setup,
-        driver: Driver::Scenario(ages::half),
+        setup: staleness::setup,
+        driver: Driver::Scenario(staleness::half),
         plugins: CHECKERS,
     },
     Profile {
@@ -158,7 +158,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
         name: "server-options",
         about: "Random faults, with transactions and the server's replica options.",
         setup: |seed| {
-            let mut setup = Setup::storm(seed);
+            let mut setup = Setup::random(seed);
             (setup.as_server, setup.workload.transactions) = (true, true);
             setup
         },
@@ -168,8 +168,8 @@ pub static GROUP_PROFILES: &[Profile] = &[
 ];
 
 fn reads(seed: u64) -> Setup {
-    let mut rng = Stream::new(seed, Purpose::Course, 1);
-    let mut setup = Setup::storm(seed);
+    let mut rng = Stream::new(seed, Purpose::Profile, 1);
+    let mut setup = Setup::random(seed);
     let nodes = [3, 5, 7][rng.below(3) as usize];
     (setup.nodes, setup.learners, setup.autopilot) = (nodes, 0, None);
     (setup.newcomers, setup.clients) = (0, 6);
@@ -193,7 +193,7 @@ fn reads(seed: u64) -> Setup {
         pause_max: rng.between(30_000, 400_000),
         lasts_min: 100_000,
         lasts_max: rng.between(300_000, 1_500_000),
-        most_down: nodes / 2,
+        max_down: nodes / 2,
         aim_per_million: 800_000,
         freeze: rng.below(8) as u32,
         isolate: rng.below(8) as u32,
@@ -211,7 +211,7 @@ fn reads(seed: u64) -> Setup {
 }
 
 fn leases(seed: u64) -> Setup {
-    let mut rng = Stream::new(seed, Purpose::Course, 4);
+    let mut rng = Stream::new(seed, Purpose::Profile, 4);
     let mut setup = reads(seed);
     setup.switches.lease_reads = true;
     (setup.workload.read_leader, setup.workload.read_lease) = (0, 8);

@@ -2,7 +2,7 @@
 
 use super::snapshot::in_force;
 use super::state::{State, has, is_majority, term_at};
-use super::{Rule, Ruling, must};
+use super::{Rule, RuleResult, must};
 use raftwerk_core::trace::{CommitReason, Kind, ReadProof, Role};
 use raftwerk_core::{Index, LogId, NodeId};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// Checks commit, apply and read events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match kind {
         Kind::Committed { from, to, reason } => committed(state, id, *from, *to, reason),
         Kind::CommitWithheld { at, own } => withheld(state, id, *at, *own),
@@ -94,7 +94,7 @@ fn committed(
     from: Index,
     to: Index,
     reason: &CommitReason,
-) -> Ruling {
+) -> RuleResult {
     started_at(state, id, from)?;
     let node = state.node(id);
     let fits = from == node.commit && to > from && to.0 <= node.log.len() as u64;
@@ -107,7 +107,7 @@ fn committed(
     })?;
     match reason {
         CommitReason::Quorum { matched } => by_counting(state, id, to, matched)?,
-        CommitReason::Leader(leader) => by_word(state, id, to, *leader)?,
+        CommitReason::Leader(leader) => by_leader_commit(state, id, to, *leader)?,
         CommitReason::Snapshot(last) => {
             must(last.index == to, LEADER_TOLD, || {
                 format!("{last}, not {to}")
@@ -116,14 +116,14 @@ fn committed(
     }
     agrees_with_all(state, id, to)?;
     state.node_mut(id).commit = to;
-    if let Some(reign) = state.reign_of_mut(id) {
-        reign.commit = reign.commit.max(to);
+    if let Some(leader_state) = state.leader_state_of_mut(id) {
+        leader_state.commit = leader_state.commit.max(to);
     }
     Ok(())
 }
 
 /// P figure 2: commitIndex and lastApplied start at 0, or at the end of the snapshot (P7).
-fn started_at(state: &mut State, id: NodeId, at: Index) -> Ruling {
+fn started_at(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     let node = state.node_mut(id);
     if !std::mem::take(&mut node.starting) {
         return Ok(());
@@ -152,9 +152,9 @@ fn started_at(state: &mut State, id: NodeId, at: Index) -> Ruling {
 }
 
 /// P figure 2, Leaders: a majority of matchIndex at or above it, and log[N].term == currentTerm.
-fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) -> Ruling {
+fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) -> RuleResult {
     let node = state.node(id);
-    must(state.reign_of(id).is_some(), LEADER_COUNTS, || {
+    must(state.leader_state_of(id).is_some(), LEADER_COUNTS, || {
         format!("{:?} in term {}", node.role, node.term)
     })?;
     let term = term_at(&node.log, to);
@@ -191,15 +191,16 @@ fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]
 /// P figure 2, AppendEntries: commitIndex = min(leaderCommit, index of last new entry). A commit
 /// index from an earlier leader may be used if the log agrees with the present leader's, because
 /// that leader has everything committed before (P5.4).
-fn by_word(state: &State, id: NodeId, to: Index, leader: NodeId) -> Ruling {
+fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> RuleResult {
     let node = state.node(id);
-    let reign = state
-        .reigns
+    let leader_state = state
+        .leader_states
         .get(&node.term)
-        .filter(|reign| reign.leader == leader);
-    let earlier = state.reigns.range(..=node.term);
-    let reported = earlier.map(|(_, reign)| reign.commit).max();
-    let agrees = reign.is_some_and(|reign| term_at(&reign.log, to) == term_at(&node.log, to));
+        .filter(|leader_state| leader_state.leader == leader);
+    let earlier = state.leader_states.range(..=node.term);
+    let reported = earlier.map(|(_, leader_state)| leader_state.commit).max();
+    let agrees = leader_state
+        .is_some_and(|leader_state| term_at(&leader_state.log, to) == term_at(&node.log, to));
     let follows = node.role == Role::Follower;
     must(
         follows && reported >= Some(to) && agrees,
@@ -209,7 +210,7 @@ fn by_word(state: &State, id: NodeId, to: Index, leader: NodeId) -> Ruling {
 }
 
 /// P5.4.3, State Machine Safety: compared with everything that was ever committed.
-fn agrees_with_all(state: &mut State, id: NodeId, to: Index) -> Ruling {
+fn agrees_with_all(state: &mut State, id: NodeId, to: Index) -> RuleResult {
     let log = &state.nodes[&id].log;
     let (known, new) = (state.committed.len(), to.0 as usize);
     let shared = known.min(new);
@@ -226,10 +227,10 @@ fn agrees_with_all(state: &mut State, id: NodeId, to: Index) -> Ruling {
 }
 
 /// P5.4.2: a majority holds an entry of an older term, which does not commit it.
-fn withheld(state: &State, id: NodeId, at: LogId, own: Index) -> Ruling {
+fn withheld(state: &State, id: NodeId, at: LogId, own: Index) -> RuleResult {
     let node = state.node(id);
-    let reign = state.reign_of(id);
-    let opening = reign.and_then(|reign| reign.noop);
+    let leader_state = state.leader_state_of(id);
+    let opening = leader_state.and_then(|leader_state| leader_state.noop);
     let older = has(&node.log, at) && at.term < node.term && at.index > node.commit;
     must(opening == Some(own) && older, OWN_TERM, || {
         format!("{at} in term {}, opened at {opening:?}", node.term)
@@ -237,7 +238,7 @@ fn withheld(state: &State, id: NodeId, at: LogId, own: Index) -> Ruling {
 }
 
 /// P figure 2, All servers: if commitIndex > lastApplied, apply the next.
-fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> Ruling {
+fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult {
     started_at(state, id, Index(from.0.saturating_sub(1)))?;
     let node = state.node_mut(id);
     let fits = from.0 == node.applied.0 + 1 && to >= from && to <= node.commit;
@@ -252,9 +253,11 @@ fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> Ruling {
 }
 
 /// T6.4: the leader's read index.
-fn read_confirmed(state: &State, id: NodeId, index: Index) -> Ruling {
+fn read_confirmed(state: &State, id: NodeId, index: Index) -> RuleResult {
     let commit = state.node(id).commit;
-    let opening = state.reign_of(id).and_then(|reign| reign.noop);
+    let opening = state
+        .leader_state_of(id)
+        .and_then(|leader_state| leader_state.noop);
     let fits = opening.is_some_and(|opening| index >= opening && index <= commit.max(opening));
     must(fits, READ_POINT, || {
         format!("{index}; opened at {opening:?}, committed {commit}")
@@ -268,7 +271,7 @@ fn marked(
     membership: LogId,
     marks: &[(NodeId, Index)],
     index: Index,
-) -> Ruling {
+) -> RuleResult {
     let node = state.node(id);
     let longest = marks.iter().map(|(_, last)| *last).max();
     let members = state.memberships.get(&membership);
@@ -285,7 +288,7 @@ fn marked(
 }
 
 /// T6.4: when the read may be served.
-fn read_served(state: &State, id: NodeId, index: Index) -> Ruling {
+fn read_served(state: &State, id: NodeId, index: Index) -> RuleResult {
     let applied = state.node(id).highest_applied();
     must(index <= applied, READ_APPLIED, || {
         format!("{index}, applied {applied}")

@@ -1,7 +1,7 @@
 //! Terms, campaigns and leaders (P5.1, P5.2; P figure 2, "Rules for servers"; T9.6, T3.10).
 
-use super::state::{Campaign, Reign, State, is_majority};
-use super::{Breach, Rule, Ruling, must};
+use super::state::{Campaign, LeaderState, State, is_majority};
+use super::{Rule, RuleResult, RuleViolation, must};
 use raftwerk_core::trace::{ElectionReason, Event, FollowerReason, IgnoreReason, Kind, Role};
 use raftwerk_core::{HardState, LogId, Members, NodeId, Term};
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,7 +84,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// Checks election events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match kind {
         Kind::BecameFollower { was, reason } => {
             if let FollowerReason::HigherTerm { from, theirs, .. } = *reason {
@@ -103,7 +103,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
 }
 
 /// P5.1: an event happens in the node's term; only some events change it.
-pub(super) fn term_of(state: &State, event: &Event) -> Ruling {
+pub(super) fn term_of(state: &State, event: &Event) -> RuleResult {
     let (mine, term) = (state.node(event.node).term, event.term);
     let fits = match &event.kind {
         Kind::BecameFollower {
@@ -121,7 +121,7 @@ pub(super) fn term_of(state: &State, event: &Event) -> Ruling {
 }
 
 /// P5.1: a node adopts a higher term from a message, and can vote again.
-fn adopts_term(state: &mut State, id: NodeId, from: NodeId, term: Term) -> Ruling {
+fn adopts_term(state: &mut State, id: NodeId, from: NodeId, term: Term) -> RuleResult {
     let highest = state.nodes.get(&from).map(|node| node.highest);
     must(highest >= Some(term), TERM_EXISTS, || {
         format!("{from} never had term {term}")
@@ -139,7 +139,7 @@ fn enter_term(state: &mut State, id: NodeId, term: Term, vote: Option<NodeId>) {
 }
 
 /// P5.1, P5.2: a node becomes a follower for one of a few reasons.
-fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerReason) -> Ruling {
+fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerReason) -> RuleResult {
     let role = state.node(id).role;
     must(role == was, ROLE, || format!("was {role:?}, not {was:?}"))?;
     let campaigns = matches!(role, Role::Candidate | Role::PreCandidate);
@@ -178,13 +178,13 @@ fn became_follower(state: &mut State, id: NodeId, was: Role, reason: FollowerRea
 }
 
 /// P5.2: followers and candidates have an election timer, leaders do not.
-fn timed_out(state: &State, id: NodeId) -> Ruling {
+fn timed_out(state: &State, id: NodeId) -> RuleResult {
     let role = state.node(id).role;
     must(role != Role::Leader, LEADER_WAITS, || format!("{role:?}"))
 }
 
 /// T9.6: asks whether a campaign could succeed; changes neither term nor vote.
-fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> Ruling {
+fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> RuleResult {
     may_campaign(state, id, last)?;
     let term = state.node(id).term;
     must(proposed.0 == term.0 + 1, NEXT_TERM, || {
@@ -200,7 +200,7 @@ fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) 
     Ok(())
 }
 
-fn may_campaign(state: &State, id: NodeId, last: LogId) -> Ruling {
+fn may_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
     timed_out(state, id)?;
     let node = state.node(id);
     must(last == node.last(), OWN_LOG, || {
@@ -219,7 +219,12 @@ fn may_campaign(state: &State, id: NodeId, last: LogId) -> Ruling {
 }
 
 /// P5.2: a new term, a vote for itself, and requests to all others.
-fn started_election(state: &mut State, id: NodeId, reason: ElectionReason, last: LogId) -> Ruling {
+fn started_election(
+    state: &mut State,
+    id: NodeId,
+    reason: ElectionReason,
+    last: LogId,
+) -> RuleResult {
     may_campaign(state, id, last)?;
     match reason {
         ElectionReason::Timeout => {}
@@ -240,7 +245,7 @@ fn started_election(state: &mut State, id: NodeId, reason: ElectionReason, last:
     Ok(())
 }
 
-fn pre_vote_won(state: &State, id: NodeId) -> Ruling {
+fn pre_vote_won(state: &State, id: NodeId) -> RuleResult {
     let node = state.node(id);
     let yes = |voter: NodeId| node.votes.get(&voter) == Some(&true);
     let won = state
@@ -252,14 +257,14 @@ fn pre_vote_won(state: &State, id: NodeId) -> Ruling {
     })
 }
 
-fn asked_to_campaign(state: &State, id: NodeId, last: LogId) -> Ruling {
-    let reign = state.reigns.get(&state.node(id).term);
-    let asked = reign.is_some_and(|reign| reign.handed.contains(&(id, last)));
+fn asked_to_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
+    let leader_state = state.leader_states.get(&state.node(id).term);
+    let asked = leader_state.is_some_and(|leader_state| leader_state.handed.contains(&(id, last)));
     must(asked, ASKED_TO_CAMPAIGN, || format!("log ends at {last}"))
 }
 
 /// P5.2: more than half voted for it, so no other node can have as many.
-fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> Ruling {
+fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult {
     let node = state.node(id);
     let term = node.term;
     let members = state.membership(id).map(|(_, members)| members.clone());
@@ -276,10 +281,13 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> Ruling {
     must(elected, VOTES_COUNTED, || {
         format!("{votes:?}, counted {:?} as {:?}", node.votes, node.role)
     })?;
-    if let Some(reign) = state.reigns.get(&term) {
-        return Err(Breach(ONE_LEADER, format!("{} leads it", reign.leader)));
+    if let Some(leader_state) = state.leader_states.get(&term) {
+        return Err(RuleViolation(
+            ONE_LEADER,
+            format!("{} leads it", leader_state.leader),
+        ));
     }
-    let reign = Reign {
+    let leader_state = LeaderState {
         leader: id,
         log: node.log.clone(),
         noop: None,
@@ -288,7 +296,7 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> Ruling {
         handed: BTreeSet::new(),
         announced: None,
     };
-    state.reigns.insert(term, Arc::new(reign));
+    state.leader_states.insert(term, Arc::new(leader_state));
     let node = state.node_mut(id);
     node.role = Role::Leader;
     node.votes.clear();
@@ -297,22 +305,25 @@ fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> Ruling {
 }
 
 /// P5.2: a follower learns the leader of its term.
-fn found_leader(state: &State, id: NodeId, leader: NodeId) -> Ruling {
+fn found_leader(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let role = state.node(id).role;
     must(role == Role::Follower, ROLE, || format!("{role:?}"))?;
     leads(state, id, leader)
 }
 
-pub(super) fn leads(state: &State, id: NodeId, leader: NodeId) -> Ruling {
+pub(super) fn leads(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let term = state.node(id).term;
-    let reign = state.reigns.get(&term).map(|reign| reign.leader);
-    must(reign == Some(leader), LEADS, || {
-        format!("{leader} in term {term}, led by {reign:?}")
+    let leader_state = state
+        .leader_states
+        .get(&term)
+        .map(|leader_state| leader_state.leader);
+    must(leader_state == Some(leader), LEADS, || {
+        format!("{leader} in term {term}, led by {leader_state:?}")
     })
 }
 
 /// P5.1: a message of an older term has no effect.
-fn ignored(state: &State, id: NodeId, reason: &IgnoreReason) -> Ruling {
+fn ignored(state: &State, id: NodeId, reason: &IgnoreReason) -> RuleResult {
     let term = state.node(id).term;
     match reason {
         IgnoreReason::StaleTerm { theirs, mine } => {

@@ -2,7 +2,7 @@
 
 use super::replication::appended;
 use super::state::{State, has};
-use super::{Rule, Ruling, must};
+use super::{Rule, RuleResult, must};
 use raftwerk_core::trace::{Kind, Step};
 use raftwerk_core::{Index, LogId, Members, NodeId};
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// Checks membership and leadership transfer events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match kind {
         Kind::MembershipInForce {
             id: entry, members, ..
@@ -67,9 +67,11 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
         Kind::TransferAborted { .. } => {
             // The node may have stepped down, so look up the leader state by term.
             let term = state.node(id).term;
-            let reign = state.reigns.get_mut(&term);
-            if let Some(reign) = reign.filter(|reign| reign.leader == id) {
-                Arc::make_mut(reign).transfer = None;
+            let leader_state = state.leader_states.get_mut(&term);
+            if let Some(leader_state) =
+                leader_state.filter(|leader_state| leader_state.leader == id)
+            {
+                Arc::make_mut(leader_state).transfer = None;
             }
             Ok(())
         }
@@ -77,7 +79,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
         | Kind::ChangeStarted { .. }
         | Kind::LearnerCaughtUp { .. }
         | Kind::MetOutsider { .. }
-        | Kind::Parted { .. } => must(state.reign_of(id).is_some(), LEADER_CHANGES, || {
+        | Kind::Parted { .. } => must(state.leader_state_of(id).is_some(), LEADER_CHANGES, || {
             format!("{id} does not lead")
         }),
         _ => Ok(()),
@@ -86,28 +88,30 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
 
 /// T4.1, and the bug of 2015: no other change is under way, and the leader has committed an entry
 /// of its own.
-fn announced(state: &mut State, id: NodeId, entry: LogId, step: Step) -> Ruling {
+fn announced(state: &mut State, id: NodeId, entry: LogId, step: Step) -> RuleResult {
     let commit = state.node(id).commit;
     let before = state.membership(id).map(|(entry, _)| entry.index);
-    let opened = state.reign_of(id).and_then(|reign| reign.noop);
+    let opened = state
+        .leader_state_of(id)
+        .and_then(|leader_state| leader_state.noop);
     let free = before.is_none_or(|before| before <= commit);
     let opened = opened.is_some_and(|opened| opened <= commit);
     must(free && opened, ONE_AT_A_TIME, || {
         format!("{entry}; the one before at {before:?}, committed up to {commit}")
     })?;
     appended(state, id, entry, false)?;
-    if let Some(reign) = state.reign_of_mut(id) {
-        reign.announced = Some((entry, step));
+    if let Some(leader_state) = state.leader_state_of_mut(id) {
+        leader_state.announced = Some((entry, step));
     }
     Ok(())
 }
 
 /// P6: a node uses the newest membership in its log. A follower's entry may be among those that it
 /// is just accepting.
-fn in_force(state: &mut State, id: NodeId, entry: LogId, members: &Members) -> Ruling {
+fn in_force(state: &mut State, id: NodeId, entry: LogId, members: &Members) -> RuleResult {
     let announced = state
-        .reign_of_mut(id)
-        .and_then(|reign| reign.announced.take());
+        .leader_state_of_mut(id)
+        .and_then(|leader_state| leader_state.announced.take());
     if let Some((announced, step)) = announced {
         must(announced == entry, IN_THE_LOG, || {
             format!("{entry}, appended was {announced}")
@@ -121,8 +125,8 @@ fn in_force(state: &mut State, id: NodeId, entry: LogId, members: &Members) -> R
         readmit(state, id, members);
     }
     let node = state.node(id);
-    let reign = state.reigns.get(&node.term);
-    let arriving = reign.is_some_and(|reign| has(&reign.log, entry));
+    let leader_state = state.leader_states.get(&node.term);
+    let arriving = leader_state.is_some_and(|leader_state| has(&leader_state.log, entry));
     let known = state.memberships.get(&entry) == Some(members);
     must(
         known && (has(&node.log, entry) || arriving),
@@ -141,7 +145,7 @@ fn readmit(state: &mut State, id: NodeId, members: &Members) {
 
 /// T4.1: one voter is added or removed. P6, T4.3: otherwise both sets decide together, and then the
 /// new one.
-fn overlaps(before: &Members, after: &Members, step: Step) -> Ruling {
+fn overlaps(before: &Members, after: &Members, step: Step) -> RuleResult {
     let (old, new) = (&before.voters, &after.voters);
     let come = new.iter().filter(|voter| !old.contains(voter)).count();
     let go = old.iter().filter(|voter| !new.contains(voter)).count();
@@ -156,21 +160,21 @@ fn overlaps(before: &Members, after: &Members, step: Step) -> Ruling {
 }
 
 /// T3.10: transfers leadership to another voter.
-fn transfer_started(state: &mut State, id: NodeId, to: NodeId) -> Ruling {
+fn transfer_started(state: &mut State, id: NodeId, to: NodeId) -> RuleResult {
     let voter = state.membership(id).is_some_and(|(_, m)| m.is_voter(to));
-    let Some(reign) = state.reign_of_mut(id) else {
+    let Some(leader_state) = state.leader_state_of_mut(id) else {
         return must(false, LEADER_CHANGES, || format!("{id} does not lead"));
     };
-    let free = reign.transfer.is_none();
+    let free = leader_state.transfer.is_none();
     must(free && voter && to != id, ONE_TRANSFER, || {
-        format!("to {to}, running to {:?}", reign.transfer)
+        format!("to {to}, running to {:?}", leader_state.transfer)
     })?;
-    reign.transfer = Some(to);
+    leader_state.transfer = Some(to);
     Ok(())
 }
 
 /// T3.10: the transfer target has the full log.
-fn sent_timeout_now(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> Ruling {
+fn sent_timeout_now(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> RuleResult {
     let node = state.node(id);
     let matched = node.matched.get(&to).copied().unwrap_or(Index(0));
     let all = last == node.last() && matched >= last.index && node.commit >= last.index;
@@ -178,12 +182,12 @@ fn sent_timeout_now(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> R
         let commit = node.commit;
         format!("{to} matches up to {matched}, committed {commit}, log ends at {last}")
     })?;
-    let Some(reign) = state.reign_of_mut(id) else {
+    let Some(leader_state) = state.leader_state_of_mut(id) else {
         return must(false, LEADER_CHANGES, || format!("{id} does not lead"));
     };
-    must(reign.transfer == Some(to), ONE_TRANSFER, || {
-        format!("to {to}, running to {:?}", reign.transfer)
+    must(leader_state.transfer == Some(to), ONE_TRANSFER, || {
+        format!("to {to}, running to {:?}", leader_state.transfer)
     })?;
-    reign.handed.insert((to, last));
+    leader_state.handed.insert((to, last));
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::disk::Disk;
 use super::state::{Log, Node, State, last};
-use super::{Breach, Rule, Ruling, must};
+use super::{Rule, RuleResult, RuleViolation, must};
 use raftwerk_core::trace::{Event, Held, Kind, Role};
 use raftwerk_core::{HardState, Index, LogId, NodeId, Suspicion, Term, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +54,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// Checks disk events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::HeldForDisk { what } => held(state, id, what),
         Kind::Released { what } => released(state, id, what),
@@ -70,7 +70,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
 }
 
 /// The node must be running.
-pub(super) fn runs(state: &State, event: &Event) -> Ruling {
+pub(super) fn runs(state: &State, event: &Event) -> RuleResult {
     let runs = state.nodes.get(&event.node).is_some_and(|node| node.runs);
     // A fenced node still reports the requests that it abandons.
     let notice = matches!(
@@ -90,7 +90,7 @@ pub(super) fn booted(
     term: Term,
     vote: Option<NodeId>,
     last: LogId,
-) -> Ruling {
+) -> RuleResult {
     let hard = HardState { term, vote };
     let first = (BTreeSet::new(), Index(0), term);
     let (log, (snapshots, untold, highest)) = match state.nodes.get(&id) {
@@ -144,7 +144,7 @@ pub(super) fn booted(
 }
 
 /// P figure 2: the log is empty at first; here it starts with the entry that names the members.
-fn first_log(state: &State, id: NodeId, hard: HardState, end: LogId) -> Result<Log, Breach> {
+fn first_log(state: &State, id: NodeId, hard: HardState, end: LogId) -> Result<Log, RuleViolation> {
     let log: Log = if state.first.contains(id) {
         vec![Term(0)]
     } else {
@@ -158,7 +158,7 @@ fn first_log(state: &State, id: NodeId, hard: HardState, end: LogId) -> Result<L
 }
 
 /// P figure 2: currentTerm and votedFor are on stable storage before anything relies on them.
-fn hard_state_kept(before: &Node, hard: HardState) -> Ruling {
+fn hard_state_kept(before: &Node, hard: HardState) -> RuleResult {
     must(before.disk.may_hold(hard), HARD_STATE_KEPT, || {
         format!(
             "{hard:?}, the disk may hold {:?}",
@@ -168,22 +168,22 @@ fn hard_state_kept(before: &Node, hard: HardState) -> Ruling {
 }
 
 /// P figure 2: log entries are on stable storage before they are acknowledged.
-fn log_kept(before: &Node, last: LogId) -> Result<Log, Breach> {
+fn log_kept(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
     // Corrupt entries were truncated. A suspect node that finds more corruption reports the lowest
     // index ever lost, which does not determine where its log now ends.
     let first = |rot: &Suspicion| before.suspect.is_none() && last.index >= rot.from;
-    let rotted = before.rot.filter(|rot| !first(rot));
+    let corrupted = before.rot.filter(|rot| !first(rot));
     let found = before.disk.log_ending_at(last);
-    let found = found.or_else(|| rotted.and_then(|_| before.disk.log_cut_to(last)));
+    let found = found.or_else(|| corrupted.and_then(|_| before.disk.log_cut_to(last)));
     found.ok_or_else(|| {
         let (durable, end) = (before.durable, before.last());
         let detail = format!("ends at {last}; was on disk up to {durable}, in memory up to {end}");
-        Breach(LOG_KEPT, detail)
+        RuleViolation(LOG_KEPT, detail)
     })
 }
 
 /// T10.2.1: the disk follows memory.
-fn persisted(state: &mut State, id: NodeId, durable: Index) -> Ruling {
+fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
     let node = state.node_mut(id);
     let fits = durable >= node.durable && durable <= node.last().index;
     must(fits, DURABLE, || {
@@ -199,7 +199,7 @@ fn persisted(state: &mut State, id: NodeId, durable: Index) -> Ruling {
 }
 
 /// A message starts to wait for the disk.
-fn held(state: &State, id: NodeId, what: Held) -> Ruling {
+fn held(state: &State, id: NodeId, what: Held) -> RuleResult {
     let node = state.node(id);
     match what {
         Held::Vote(to) => is_the_vote(node, to),
@@ -209,7 +209,7 @@ fn held(state: &State, id: NodeId, what: Held) -> Ruling {
 }
 
 /// A message that waited for the disk leaves: from now on another node may rely on it.
-fn released(state: &mut State, id: NodeId, what: Held) -> Ruling {
+fn released(state: &mut State, id: NodeId, what: Held) -> RuleResult {
     let node = state.node_mut(id);
     let term = node.term;
     match what {
@@ -234,13 +234,13 @@ fn released(state: &mut State, id: NodeId, what: Held) -> Ruling {
     Ok(())
 }
 
-fn is_the_vote(node: &Node, to: NodeId) -> Ruling {
+fn is_the_vote(node: &Node, to: NodeId) -> RuleResult {
     must(node.vote == Some(to), VOTE_WAITS, || {
         format!("for {to}, given to {:?}", node.vote)
     })
 }
 
-fn acknowledges(node: &Node, durable: Index) -> Ruling {
+fn acknowledges(node: &Node, durable: Index) -> RuleResult {
     must(durable <= node.durable, ACK_WAITS, || {
         format!("{durable}, on disk up to {}", node.durable)
     })

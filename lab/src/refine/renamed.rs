@@ -1,9 +1,9 @@
 //! Permutes node IDs in the reference machine, for the model checker's symmetry reduction.
 //!
-//! `explore::reading` verifies that no rule favors a node ID: it compares this module's result with
+//! `explore::validator` verifies that no rule favors a node ID: it compares this module's result with
 //! a machine that has validated the permuted trace.
 
-use super::state::{Node, Reign, State};
+use super::state::{LeaderState, Node, State};
 use raftwerk_core::{HardState, Members, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,15 +21,15 @@ pub(super) fn state(state: &State, names: Names<'_>) -> State {
     let named = state.memberships.iter();
     let named = named.map(|(entry, listed)| (*entry, members(listed, names)));
     let nodes = state.nodes.iter();
-    let reigns = state.reigns.iter();
+    let leader_states = state.leader_states.iter();
     State {
         first: Arc::new(members(&state.first, names)),
-        silence: state.silence,
+        quiet_period: state.quiet_period,
         nodes: nodes
             .map(|(id, one)| (names(*id), Arc::new(node(one, names))))
             .collect(),
-        reigns: reigns
-            .map(|(term, one)| (*term, Arc::new(reign(one, names))))
+        leader_states: leader_states
+            .map(|(term, one)| (*term, Arc::new(leader_state(one, names))))
             .collect(),
         campaigns: by_term(&state.campaigns, names),
         pre_campaigns: by_term(&state.pre_campaigns, names),
@@ -38,7 +38,7 @@ pub(super) fn state(state: &State, names: Names<'_>) -> State {
         claims: by_term(&state.claims, names),
         committed: Arc::clone(&state.committed),
         memberships: Arc::new(named.collect()),
-        rotted: Arc::new(state.rotted.iter().map(|id| names(*id)).collect()),
+        corrupted: Arc::new(state.corrupted.iter().map(|id| names(*id)).collect()),
     }
 }
 
@@ -57,13 +57,13 @@ fn node(node: &Node, names: Names<'_>) -> Node {
     }
 }
 
-fn reign(reign: &Reign, names: Names<'_>) -> Reign {
-    let handed = reign.handed.iter();
-    Reign {
-        leader: names(reign.leader),
-        transfer: reign.transfer.map(names),
+fn leader_state(leader_state: &LeaderState, names: Names<'_>) -> LeaderState {
+    let handed = leader_state.handed.iter();
+    LeaderState {
+        leader: names(leader_state.leader),
+        transfer: leader_state.transfer.map(names),
         handed: handed.map(|(to, last)| (names(*to), *last)).collect(),
-        ..reign.clone()
+        ..leader_state.clone()
     }
 }
 

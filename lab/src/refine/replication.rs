@@ -2,7 +2,7 @@
 
 use super::election::leads;
 use super::state::{State, agreement, has, last, term_at};
-use super::{Breach, Rule, Ruling, must};
+use super::{Rule, RuleResult, RuleViolation, must};
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::{Index, LogId, NodeId, Term};
 
@@ -34,7 +34,7 @@ const AS_THE_LEADER: Rule = Rule {
     says: "after accepting entries the log agrees with the leader's up to the last of them",
     section: "P5.3",
 };
-const TRUE_REFUSAL: Rule = Rule {
+const VALID_REJECTION: Rule = Rule {
     says: "entries are rejected only if the one before them is missing or conflicts",
     section: "P5.3",
 };
@@ -64,7 +64,7 @@ pub(super) const RULES: &[Rule] = &[
     FOLLOWER_ACCEPTS,
     PREVIOUS_FITS,
     AS_THE_LEADER,
-    TRUE_REFUSAL,
+    VALID_REJECTION,
     COMMITTED_STAYS,
     REAL_CONFLICT,
     MATCHES,
@@ -72,7 +72,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// Checks replication events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::AppendedNoop { id: entry } => opened(state, id, entry),
         Kind::AppendedCommand { id: entry, .. } => appended(state, id, entry, true),
@@ -100,30 +100,32 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
 }
 
 /// P8: a leader starts its term with a no-op entry.
-fn opened(state: &mut State, id: NodeId, entry: LogId) -> Ruling {
-    let reign = state.reign_of(id);
-    let first = reign.is_some_and(|reign| reign.noop.is_none());
+fn opened(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
+    let leader_state = state.leader_state_of(id);
+    let first = leader_state.is_some_and(|leader_state| leader_state.noop.is_none());
     must(first, OPENING, || format!("{entry} comes again"))?;
     append(state, id, entry)?;
-    if let Some(reign) = state.reign_of_mut(id) {
-        reign.noop = Some(entry.index);
+    if let Some(leader_state) = state.leader_state_of_mut(id) {
+        leader_state.noop = Some(entry.index);
     }
     Ok(())
 }
 
 /// P5.3: a command or membership entry.
-pub(super) fn appended(state: &mut State, id: NodeId, entry: LogId, command: bool) -> Ruling {
-    let reign = state.reign_of(id);
-    let opened = reign.is_some_and(|reign| reign.noop.is_some());
-    must(opened || reign.is_none(), OPENING, || format!("{entry}"))?;
-    let handing = reign.is_some_and(|reign| reign.transfer.is_some());
+pub(super) fn appended(state: &mut State, id: NodeId, entry: LogId, command: bool) -> RuleResult {
+    let leader_state = state.leader_state_of(id);
+    let opened = leader_state.is_some_and(|leader_state| leader_state.noop.is_some());
+    must(opened || leader_state.is_none(), OPENING, || {
+        format!("{entry}")
+    })?;
+    let handing = leader_state.is_some_and(|leader_state| leader_state.transfer.is_some());
     must(!(handing && command), NOTHING_NEW, || format!("{entry}"))?;
     append(state, id, entry)
 }
 
-fn append(state: &mut State, id: NodeId, entry: LogId) -> Ruling {
+fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     let node = state.node(id);
-    must(state.reign_of(id).is_some(), LEADER_APPENDS, || {
+    must(state.leader_state_of(id).is_some(), LEADER_APPENDS, || {
         format!("{:?} in term {}", node.role, node.term)
     })?;
     let next = LogId {
@@ -134,8 +136,8 @@ fn append(state: &mut State, id: NodeId, entry: LogId) -> Ruling {
         format!("{entry}, not {next}")
     })?;
     state.node_mut(id).append(entry.term);
-    if let Some(reign) = state.reign_of_mut(id) {
-        reign.log.push(entry.term);
+    if let Some(leader_state) = state.leader_state_of_mut(id) {
+        leader_state.log.push(entry.term);
     }
     Ok(())
 }
@@ -148,14 +150,14 @@ fn accepted(
     prev: LogId,
     to: Index,
     new: usize,
-) -> Ruling {
+) -> RuleResult {
     follows(state, id, leader)?;
     let node = state.node(id);
     must(has(&node.log, prev), PREVIOUS_FITS, || {
         format!("{prev} is not in a log that ends at {}", node.last())
     })?;
     let term = node.term;
-    let theirs = &state.reigns[&term].log;
+    let theirs = &state.leader_states[&term].log;
     let from = node.log.len();
     let added = (to.0 as usize).saturating_sub(from);
     let fits = added == new && (to.0 as usize) <= theirs.len();
@@ -168,27 +170,34 @@ fn accepted(
     let entries = theirs[from.min(to.0 as usize)..to.0 as usize].to_vec();
     let node = state.node_mut(id);
     entries.into_iter().for_each(|term| node.append(term));
-    let (node, theirs) = (state.node(id), &state.reigns[&term].log);
+    let (node, theirs) = (state.node(id), &state.leader_states[&term].log);
     let agreed = agreement(&node.log, theirs);
     must(agreed >= to, AS_THE_LEADER, || {
         format!("agrees up to {agreed}, not {to}")
     })
 }
 
-fn follows(state: &State, id: NodeId, leader: NodeId) -> Ruling {
+fn follows(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
     let node = state.node(id);
     must(node.role == Role::Follower, FOLLOWER_ACCEPTS, || {
         format!("{:?}", node.role)
     })?;
-    leads(state, id, leader).map_err(|Breach(_, detail)| Breach(FOLLOWER_ACCEPTS, detail))
+    leads(state, id, leader)
+        .map_err(|RuleViolation(_, detail)| RuleViolation(FOLLOWER_ACCEPTS, detail))
 }
 
 /// P figure 2, AppendEntries: false if the log has no such entry.
-fn refused(state: &State, id: NodeId, leader: NodeId, prev: LogId, mine: Option<Term>) -> Ruling {
+fn refused(
+    state: &State,
+    id: NodeId,
+    leader: NodeId,
+    prev: LogId,
+    mine: Option<Term>,
+) -> RuleResult {
     follows(state, id, leader)?;
     let node = state.node(id);
     let is_true = mine.is_none() || term_at(&node.log, prev.index) == mine;
-    must(!has(&node.log, prev) && is_true, TRUE_REFUSAL, || {
+    must(!has(&node.log, prev) && is_true, VALID_REJECTION, || {
         format!(
             "{prev} is rejected, {:?} is there",
             term_at(&node.log, prev.index)
@@ -197,13 +206,20 @@ fn refused(state: &State, id: NodeId, leader: NodeId, prev: LogId, mine: Option<
 }
 
 /// P figure 2, AppendEntries: delete a conflicting entry and all that follow it.
-fn cut(state: &mut State, id: NodeId, at: Index, mine: Term, theirs: Term, removed: u64) -> Ruling {
+fn cut(
+    state: &mut State,
+    id: NodeId,
+    at: Index,
+    mine: Term,
+    theirs: Term,
+    removed: u64,
+) -> RuleResult {
     let node = state.node(id);
     must(at > node.commit, COMMITTED_STAYS, || {
         format!("{at} is cut, committed up to {}", node.commit)
     })?;
-    let reign = state.reigns.get(&node.term);
-    let leaders = reign.and_then(|reign| term_at(&reign.log, at));
+    let leader_state = state.leader_states.get(&node.term);
+    let leaders = leader_state.and_then(|leader_state| term_at(&leader_state.log, at));
     let here = term_at(&node.log, at);
     let conflict = here == Some(mine) && leaders == Some(theirs) && mine != theirs;
     let all = node.log.len() as u64 + 1 - at.0.min(node.log.len() as u64 + 1) == removed;
@@ -216,8 +232,8 @@ fn cut(state: &mut State, id: NodeId, at: Index, mine: Term, theirs: Term, remov
 }
 
 /// P figure 2, matchIndex: known to be replicated, and on disk (T10.2.1).
-fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> Ruling {
-    must(state.reign_of(id).is_some(), MATCHES, || {
+fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult {
+    must(state.leader_state_of(id).is_some(), MATCHES, || {
         format!("{id} does not lead")
     })?;
     let term = state.node(id).term;
@@ -233,9 +249,9 @@ fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> Ruling {
 }
 
 /// P5.3: nextIndex falls back until the logs meet, but never to what is known to match.
-fn next_index(state: &State, id: NodeId, peer: NodeId, next: Index) -> Ruling {
+fn next_index(state: &State, id: NodeId, peer: NodeId, next: Index) -> RuleResult {
     let matched = state.node(id).matched.get(&peer).copied();
-    let leads = state.reign_of(id).is_some();
+    let leads = state.leader_state_of(id).is_some();
     let above = next > matched.unwrap_or_default();
     must(leads && above, NEXT_INDEX, || {
         format!("{next} for {peer}, which matches up to {matched:?}")

@@ -1,7 +1,7 @@
 //! Snapshots (P7, P figure 13; T5.1).
 
 use super::state::{Log, State, agreement, has, last, term_at};
-use super::{Rule, Ruling, must};
+use super::{Rule, RuleResult, must};
 use raftwerk_core::trace::{InstallReason, Kind, Role, SnapshotUseless};
 use raftwerk_core::{Index, LogId, NodeId};
 
@@ -41,7 +41,7 @@ pub(super) const RULES: &[Rule] = &[
 ];
 
 /// Checks snapshot events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::SnapshotTaken { last, .. } => taken(state, id, last),
         Kind::Trimmed { base, .. } => trimmed(state, id, base),
@@ -68,7 +68,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
 }
 
 /// P7: a snapshot of the node's own state machine.
-fn taken(state: &mut State, id: NodeId, last: LogId) -> Ruling {
+fn taken(state: &mut State, id: NodeId, last: LogId) -> RuleResult {
     let node = state.node_mut(id);
     let fits = last.index <= node.applied && has(&node.log, last);
     must(fits, HOLDS_APPLIED, || {
@@ -85,7 +85,7 @@ pub(super) fn in_force(snapshots: &mut std::collections::BTreeSet<Index>, end: I
 }
 
 /// P7: what a snapshot covers may be dropped from the log.
-fn trimmed(state: &State, id: NodeId, base: LogId) -> Ruling {
+fn trimmed(state: &State, id: NodeId, base: LogId) -> RuleResult {
     let node = state.node(id);
     let newest = node.snapshots.last().copied().unwrap_or_default();
     let fits = base.index <= newest && has(&node.log, base);
@@ -95,7 +95,7 @@ fn trimmed(state: &State, id: NodeId, base: LogId) -> Ruling {
 }
 
 /// P figure 13: a snapshot that is not needed.
-fn ignored(state: &State, id: NodeId, end: LogId, why: SnapshotUseless) -> Ruling {
+fn ignored(state: &State, id: NodeId, end: LogId, why: SnapshotUseless) -> RuleResult {
     let node = state.node(id);
     let fits = match why {
         SnapshotUseless::Older { newest } => end.index <= newest.index,
@@ -107,18 +107,20 @@ fn ignored(state: &State, id: NodeId, end: LogId, why: SnapshotUseless) -> Rulin
 }
 
 /// T5.1: for a peer that needs trimmed entries.
-fn sent(state: &State, id: NodeId, end: LogId) -> Ruling {
+fn sent(state: &State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node(id);
     // The trace may not have named the snapshot that it started from yet.
     let started = node.starting && end.index <= node.untold;
     let own = (node.snapshots.contains(&end.index) || started) && has(&node.log, end);
-    must(state.reign_of(id).is_some() && own, LEADER_SENDS, || {
-        format!("{end}, its snapshots end at {:?}", node.snapshots)
-    })
+    must(
+        state.leader_state_of(id).is_some() && own,
+        LEADER_SENDS,
+        || format!("{end}, its snapshots end at {:?}", node.snapshots),
+    )
 }
 
 /// P figure 13: the log is replaced.
-fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) -> Ruling {
+fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) -> RuleResult {
     must(has(&state.committed, end), COMMITTED_ONLY, || {
         format!("{end}, committed up to {}", last(&state.committed))
     })?;
@@ -148,7 +150,7 @@ fn installing(state: &mut State, id: NodeId, end: LogId, reason: InstallReason) 
 }
 
 /// P figure 13: reset the state machine from the snapshot.
-fn installed(state: &mut State, id: NodeId, end: LogId) -> Ruling {
+fn installed(state: &mut State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node_mut(id);
     let fits = node.installing.take() == Some(end) && node.durable >= end.index;
     must(fits, ON_DISK_FIRST, || {

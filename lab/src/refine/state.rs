@@ -55,7 +55,7 @@ pub(super) struct Node {
 
 /// The leader state of one term.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Reign {
+pub(super) struct LeaderState {
     pub leader: NodeId,
     /// Everything the leader had and appended, which its messages carry.
     pub log: Log,
@@ -87,9 +87,9 @@ pub(super) struct Campaign {
 pub(super) struct State {
     pub first: Arc<Members>,
     /// The length of the quiet period, if it is checked.
-    pub silence: Option<Span>,
+    pub quiet_period: Option<Span>,
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
-    pub reigns: BTreeMap<Term, Arc<Reign>>,
+    pub leader_states: BTreeMap<Term, Arc<LeaderState>>,
     pub campaigns: Arc<BTreeMap<(Term, NodeId), Campaign>>,
     /// Requests for pre-votes: the proposed term, the node, and its logs.
     pub pre_campaigns: Arc<BTreeMap<(Term, NodeId), BTreeSet<LogId>>>,
@@ -104,16 +104,16 @@ pub(super) struct State {
     /// The memberships named by entries.
     pub memberships: Arc<BTreeMap<LogId, Members>>,
     /// Nodes whose log was ever corrupt.
-    pub rotted: Arc<BTreeSet<NodeId>>,
+    pub corrupted: Arc<BTreeSet<NodeId>>,
 }
 
 impl State {
     pub fn new(first: &Members) -> State {
         State {
             first: Arc::new(first.clone()),
-            silence: None,
+            quiet_period: None,
             nodes: BTreeMap::new(),
-            reigns: BTreeMap::new(),
+            leader_states: BTreeMap::new(),
             campaigns: Arc::default(),
             pre_campaigns: Arc::default(),
             votes: Arc::default(),
@@ -121,7 +121,7 @@ impl State {
             claims: Arc::default(),
             committed: Arc::default(),
             memberships: Arc::new(BTreeMap::from([(LogId::new(0, 1), first.clone())])),
-            rotted: Arc::default(),
+            corrupted: Arc::default(),
         }
     }
 
@@ -136,16 +136,16 @@ impl State {
     }
 
     /// This node's leader state, if it leads.
-    pub fn reign_of(&self, id: NodeId) -> Option<&Reign> {
+    pub fn leader_state_of(&self, id: NodeId) -> Option<&LeaderState> {
         let node = self.node(id);
-        let reign = self.reigns.get(&node.term)?;
-        (node.role == Role::Leader && reign.leader == id).then_some(&**reign)
+        let leader_state = self.leader_states.get(&node.term)?;
+        (node.role == Role::Leader && leader_state.leader == id).then_some(&**leader_state)
     }
 
-    pub fn reign_of_mut(&mut self, id: NodeId) -> Option<&mut Reign> {
-        self.reign_of(id)?;
+    pub fn leader_state_of_mut(&mut self, id: NodeId) -> Option<&mut LeaderState> {
+        self.leader_state_of(id)?;
         let term = self.node(id).term;
-        self.reigns.get_mut(&term).map(Arc::make_mut)
+        self.leader_states.get_mut(&term).map(Arc::make_mut)
     }
 
     /// A node's active membership: the latest in its log (T4.1).
@@ -169,8 +169,8 @@ impl State {
     /// to replace the log. So this is called then, and at the end of a term.
     pub fn note_claim(&mut self, id: NodeId) {
         let node = self.node(id);
-        if let Some(reign) = self.reigns.get(&node.term) {
-            let agreed = agreement(&node.log, &reign.log).min(node.durable);
+        if let Some(leader_state) = self.leader_states.get(&node.term) {
+            let agreed = agreement(&node.log, &leader_state.log).min(node.durable);
             let at = (node.term, id);
             let claim = Arc::make_mut(&mut self.claims).entry(at).or_default();
             *claim = agreed.max(*claim);

@@ -1,7 +1,7 @@
 //! Log corruption (FAST 2018, protocol-aware recovery): a suspect node abstains until repaired.
 
 use super::state::{State, agreement, term_at};
-use super::{Rule, Ruling, must};
+use super::{Rule, RuleResult, must};
 use raftwerk_core::trace::{Kind, ReadProof, TrustReason};
 use raftwerk_core::{Index, NodeId, Suspicion};
 use std::sync::Arc;
@@ -28,18 +28,18 @@ const LOST: Rule = Rule {
 pub(super) const RULES: &[Rule] = &[FOUND_AT_START, SILENT, TRUSTED, LOST];
 
 /// A starting node detects log corruption.
-pub(super) fn found(state: &mut State, id: NodeId, suspicion: Suspicion) -> Ruling {
+pub(super) fn found(state: &mut State, id: NodeId, suspicion: Suspicion) -> RuleResult {
     let node = state.nodes.get_mut(&id).filter(|node| node.rot.is_none());
     let had = node.is_some();
     if let Some(node) = node {
         Arc::make_mut(node).rot = Some(suspicion);
     }
-    Arc::make_mut(&mut state.rotted).insert(id);
+    Arc::make_mut(&mut state.corrupted).insert(id);
     must(had, FOUND_AT_START, || format!("{suspicion:?}"))
 }
 
 /// Events that only a trusted node may cause.
-pub(super) fn silent(state: &State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn silent(state: &State, id: NodeId, kind: &Kind) -> RuleResult {
     let claims = match kind {
         Kind::GrantedVote { .. }
         | Kind::StartedPreVote { .. }
@@ -59,7 +59,7 @@ pub(super) fn silent(state: &State, id: NodeId, kind: &Kind) -> Ruling {
 }
 
 /// Checks events of suspect nodes and their leaders.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::Trusted { reason, durable } => trusted(state, id, reason, durable),
         Kind::ElectionForgone { .. } => {
@@ -67,9 +67,9 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
             must(suspect, SILENT, || "it may campaign".to_string())
         }
         Kind::PeerSuspect { peer, .. } => {
-            let leads = state.reign_of(id).is_some();
-            let rotted = state.rotted.contains(&peer);
-            must(leads && rotted, LOST, || format!("{peer}"))?;
+            let leads = state.leader_state_of(id).is_some();
+            let corrupted = state.corrupted.contains(&peer);
+            must(leads && corrupted, LOST, || format!("{peer}"))?;
             state.node_mut(id).matched.remove(&peer);
             Ok(())
         }
@@ -77,15 +77,15 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     }
 }
 
-fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -> Ruling {
+fn trusted(state: &mut State, id: NodeId, reason: TrustReason, durable: Index) -> RuleResult {
     let node = state.node(id);
     let has_it = |suspicion: Suspicion| match reason {
         TrustReason::NewerTerm { since } => {
             since == suspicion.since && term_at(&node.log, durable) > Some(since)
         }
         TrustReason::Covered { to } => {
-            let leaders = state.reigns.range(suspicion.since..=node.term);
-            let mut logs = leaders.map(|(_, reign)| &reign.log);
+            let leaders = state.leader_states.range(suspicion.since..=node.term);
+            let mut logs = leaders.map(|(_, leader_state)| &leader_state.log);
             let as_leader = logs.any(|log| agreement(log, &node.log) >= to);
             // A snapshot holds committed entries, whoever leads.
             let committed = agreement(&state.committed, &node.log) >= to;

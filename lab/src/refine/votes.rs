@@ -1,7 +1,7 @@
 //! Giving votes and counting them (P5.2, P5.4.1; P figure 2, "RequestVote RPC"; T9.6, T4.2.3).
 
 use super::state::{Node, State};
-use super::{Rule, Ruling, must};
+use super::{Rule, RuleResult, must};
 use raftwerk_core::trace::{Kind, Role, VoteRefusal};
 use raftwerk_core::{HardState, LogId, NodeId, Term};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ const WAS_ASKED: Rule = Rule {
     says: "a vote answers a request of that candidate with that log",
     section: "P5.2, T9.6",
 };
-const TRUE_REFUSAL: Rule = Rule {
+const VALID_REJECTION: Rule = Rule {
     says: "a vote is rejected for a reason that is true",
     section: "P5.2, P5.4.1, T4.2.3",
 };
@@ -50,14 +50,14 @@ pub(super) const RULES: &[Rule] = &[
     LOG_UP_TO_DATE,
     OWN_END,
     WAS_ASKED,
-    TRUE_REFUSAL,
+    VALID_REJECTION,
     ASKED_FOR,
     WAS_GIVEN,
     TALLY,
 ];
 
 /// Checks voting events.
-pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
+pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult {
     match *kind {
         Kind::GrantedVote {
             to,
@@ -90,7 +90,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
     }
 }
 
-fn ends(node: &Node, mine: LogId) -> Ruling {
+fn ends(node: &Node, mine: LogId) -> RuleResult {
     must(mine == node.last(), OWN_END, || {
         format!("{mine}, log ends at {}", node.last())
     })
@@ -98,7 +98,7 @@ fn ends(node: &Node, mine: LogId) -> Ruling {
 
 /// P figure 2, RequestVote: grant if votedFor is null or the candidate, and its log is at least
 /// as up-to-date.
-fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: LogId) -> Ruling {
+fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: LogId) -> RuleResult {
     let node = state.node(id);
     must(proposed == node.term, OWN_TERM, || {
         format!("term {proposed} in {}", node.term)
@@ -127,7 +127,7 @@ fn granted_pre_vote(
     to: NodeId,
     proposed: Term,
     theirs: LogId,
-) -> Ruling {
+) -> RuleResult {
     let node = state.node(id);
     must(proposed >= node.term, OWN_TERM, || {
         format!("term {proposed} in {}", node.term)
@@ -141,7 +141,7 @@ fn granted_pre_vote(
 }
 
 /// P5.4.1: the later last term wins, then the longer log.
-fn up_to_date(node: &Node, theirs: LogId) -> Ruling {
+fn up_to_date(node: &Node, theirs: LogId) -> RuleResult {
     let mine = node.last();
     let fits = (theirs.term, theirs.index) >= (mine.term, mine.index);
     must(fits, LOG_UP_TO_DATE, || format!("{theirs} against {mine}"))
@@ -155,12 +155,12 @@ fn refused(
     pre: bool,
     proposed: Term,
     reason: VoteRefusal,
-) -> Ruling {
+) -> RuleResult {
     let node = state.node(id);
     let fits = match reason {
         VoteRefusal::LeaderAlive { leader, .. } => {
-            let reign = state.reigns.get(&node.term);
-            reign.is_some_and(|reign| reign.leader == leader)
+            let leader_state = state.leader_states.get(&node.term);
+            leader_state.is_some_and(|leader_state| leader_state.leader == leader)
         }
         VoteRefusal::OlderTerm { theirs, mine } => {
             mine == node.term && theirs == proposed && theirs < mine
@@ -172,7 +172,7 @@ fn refused(
         VoteRefusal::Leading => node.role == Role::Leader && proposed <= node.term,
         VoteRefusal::NoMembership => state.membership(id).is_none(),
         VoteRefusal::Suspect => node.suspect.is_some(),
-        // `silence` checks the quiet period.
+        // `quiet_period` checks the quiet period.
         VoteRefusal::Silent { .. } => true,
     };
     if let VoteRefusal::LogBehind { theirs, .. } = reason
@@ -183,7 +183,7 @@ fn refused(
         state.node_mut(id).blocked_under = Some(entry);
     }
     let kind = if pre { "pre-vote" } else { "vote" };
-    must(fits, TRUE_REFUSAL, || {
+    must(fits, VALID_REJECTION, || {
         format!("{kind} for {to} in {proposed} because of {reason:?}")
     })
 }
@@ -196,7 +196,7 @@ fn counted(
     pre: bool,
     granted: bool,
     tally: (usize, usize),
-) -> Ruling {
+) -> RuleResult {
     let node = state.node(id);
     let phase = if pre {
         Role::PreCandidate
@@ -224,7 +224,7 @@ fn counted(
     })
 }
 
-fn was_given(state: &State, id: NodeId, from: NodeId, pre: bool) -> Ruling {
+fn was_given(state: &State, id: NodeId, from: NodeId, pre: bool) -> RuleResult {
     let term = state.node(id).term;
     let given = if from == id {
         let campaign = state.campaigns.get(&(term, id));

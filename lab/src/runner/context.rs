@@ -139,7 +139,7 @@ impl Context {
     pub(crate) fn tick(&mut self) -> Result<(), String> {
         self.recovered.clear();
         self.cluster.tick();
-        match self.cluster.take_refusal() {
+        match self.cluster.take_rejection() {
             Some(why) if why.contains("stays a member") => {
                 self.count("placement.leave_rejected", 1)
             }

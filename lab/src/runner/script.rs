@@ -15,7 +15,7 @@
 
 use crate::profiles::{Driver, GROUP_PROFILES, PluginEntry, Profile};
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{Act, Intervention, Run, Setup};
+use raftwerk_sim::{Action, Run, Setup, TimedAction};
 use serde_json::{Value, json};
 use std::fmt;
 use std::str::FromStr;
@@ -85,7 +85,7 @@ impl Script {
     }
 
     pub(super) fn load(&mut self, run: &Run) {
-        let (faults, healing) = run.acts.split_at(run.deeds());
+        let (faults, healing) = run.actions.split_at(run.fault_phase_len());
         self.setup = run.setup.clone();
         self.actions = faults
             .iter()
@@ -100,10 +100,10 @@ impl Script {
             Event::Machine(what) => Some((*at, what.clone())),
             _ => None,
         });
-        let acts = faults.chain(self.heals.then_some((self.heal_at, Intervention::Calm)));
+        let actions = faults.chain(self.heals.then_some((self.heal_at, Action::StopFaults)));
         Run {
             setup: self.setup.clone(),
-            acts: acts.map(|(at, what)| Act { at, what }).collect(),
+            actions: actions.map(|(at, what)| TimedAction { at, what }).collect(),
             until: self.heal_at,
             claim: None,
         }

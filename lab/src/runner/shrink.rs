@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     fn script(actions: impl IntoIterator<Item = Event>) -> Script {
-        let mut script = Script::classic(Setup::storm(3));
+        let mut script = Script::classic(Setup::random(3));
         script.actions.extend(actions.into_iter().map(|it| (0, it)));
         script
     }

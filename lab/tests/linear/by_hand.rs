@@ -79,12 +79,12 @@ pub fn contradiction(history: &[Operation]) -> Impossible {
 }
 
 #[test]
-fn nothing_has_an_order() {
+fn an_empty_history_is_linearizable() {
     assert!(has_order(&[]));
 }
 
 #[test]
-fn one_open_operation_has_an_order() {
+fn one_pending_operation_is_linearizable() {
     assert!(has_order(&[unknown(1, put("1"), 5)]));
     assert!(has_order(&[unknown(1, Action::Get, 5)]));
 }
@@ -168,7 +168,7 @@ fn an_unknown_write_may_never_appear() {
 }
 
 #[test]
-fn an_unknown_write_may_explain_an_answer_that_began_before_it() {
+fn an_unknown_write_may_explain_an_operation_that_began_before_it() {
     assert!(has_order(&[
         read(2, Some("1"), 0, 10),
         unknown(1, put("1"), 10)
@@ -189,7 +189,7 @@ fn two_unknown_writes_may_appear_in_either_order_but_each_only_once() {
 }
 
 #[test]
-fn what_certainly_failed_never_happened() {
+fn a_definite_failure_has_no_effect() {
     let history = [
         asked(1, put("1"), 0, Outcome::Failed),
         read(2, Some("1"), 10, 20),
@@ -243,7 +243,7 @@ fn an_unknown_comparison_may_explain_a_lost_race() {
 }
 
 #[test]
-fn a_delete_is_seen() {
+fn a_delete_is_visible() {
     let history = [
         done(1, put("1"), 0, 5),
         done(1, Action::Delete, 6, 10),
@@ -258,7 +258,7 @@ fn a_delete_is_seen() {
 }
 
 #[test]
-fn called_in_the_microsecond_of_an_answer_is_concurrent() {
+fn a_call_in_the_same_microsecond_as_a_response_is_concurrent() {
     let tied = [
         done(1, put("1"), 0, 10),
         done(1, put("2"), 10, 20),
@@ -286,7 +286,7 @@ fn everything_in_one_microsecond_is_concurrent() {
 }
 
 #[test]
-fn keys_are_judged_apart() {
+fn keys_are_checked_independently() {
     let mut other = read(2, Some("7"), 3, 4);
     other.key = bytes("y");
     let history = [done(1, put("1"), 0, 5), other, read(1, Some("1"), 6, 7)];
@@ -296,7 +296,7 @@ fn keys_are_judged_apart() {
 }
 
 #[test]
-fn a_search_that_is_too_hard_says_so() {
+fn a_search_over_its_limit_is_inconclusive() {
     // Sixteen concurrent comparisons that change the key back and forth, and a read of something
     // else: every possible subset of them is searched.
     let turn = |at: u64| {

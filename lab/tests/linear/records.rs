@@ -29,7 +29,7 @@ fn response(
 }
 
 #[test]
-fn versions_and_revisions_of_an_answer_count() {
+fn versions_and_revisions_in_responses_are_checked() {
     let history = |version, created, modified| {
         [
             response(1, put("1"), (0, 5), Observation::Absent, 2),
@@ -55,7 +55,7 @@ fn versions_and_revisions_of_an_answer_count() {
 }
 
 #[test]
-fn a_revision_that_nobody_was_told_lies_between_its_neighbours() {
+fn an_unreported_revision_lies_between_its_neighbours() {
     let history = |modified| {
         [
             response(1, put("1"), (0, 5), Observation::Absent, 4),
@@ -72,7 +72,7 @@ fn a_revision_that_nobody_was_told_lies_between_its_neighbours() {
 }
 
 #[test]
-fn a_put_that_came_too_low_is_found() {
+fn a_put_with_too_low_a_revision_is_detected() {
     let history = [
         response(1, put("1"), (0, 5), Observation::Unknown, 7),
         response(1, put("2"), (6, 9), Observation::Unknown, 7),

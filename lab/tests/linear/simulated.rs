@@ -1,17 +1,17 @@
 //! Simulated client histories are linearizable, unless all nodes lose acknowledged writes.
 
 use raftwerk_lab::linear::{Limit, Outcome, Recorder, Verdict, check};
-use raftwerk_sim::{Intervention, Op, Setup, World};
+use raftwerk_sim::{Action, Op, Setup, World};
 use raftwerk_wire::client::ReadMode;
 
 #[test]
-fn histories_of_storms_have_an_order() {
+fn random_histories_are_linearizable() {
     let (mut operations, mut unknown) = (0, 0);
     for seed in 1..=40 {
-        let mut world = World::new(&Setup::storm(seed));
+        let mut world = World::new(&Setup::random(seed));
         let mut recorder = Recorder::default();
         while world.events() < 10_000 && world.step() {
-            recorder.look(&world);
+            recorder.after_event(&world);
         }
         let history = recorder.history(&world);
         operations += history.len();
@@ -35,25 +35,25 @@ fn run(world: &mut World, recorder: &mut Recorder, micros: u64) {
     let until = world.now() + micros;
     while world.next_time().is_some_and(|next| next <= until) {
         world.step();
-        recorder.look(world);
+        recorder.after_event(world);
     }
 }
 
 fn ask(world: &mut World, recorder: &mut Recorder, op: Op) {
     let node = world.newest_leader().expect("an election has been won");
-    let ask = Intervention::Ask {
+    let ask = Action::Ask {
         client: 1,
         node,
         op,
     };
     world.act(&ask).expect("the client is idle");
     while !world.is_idle(1) && world.step() {
-        recorder.look(world);
+        recorder.after_event(world);
     }
 }
 
 #[test]
-fn a_write_that_lying_disks_lose_is_missed() {
+fn a_write_lost_by_lying_disks_is_detected() {
     let mut setup = Setup::playground(3, 11);
     setup.disk.lies = 2;
     let (mut world, mut recorder) = (World::new(&setup), Recorder::default());
@@ -64,8 +64,8 @@ fn a_write_that_lying_disks_lose_is_missed() {
     };
     ask(&mut world, &mut recorder, put);
     for node in 1..=3 {
-        world.act(&Intervention::Crash(node)).expect("it runs");
-        world.act(&Intervention::Restart(node)).expect("it is down");
+        world.act(&Action::Crash(node)).expect("it runs");
+        world.act(&Action::Restart(node)).expect("it is down");
     }
     run(&mut world, &mut recorder, 3_000_000);
     let get = Op::Get {

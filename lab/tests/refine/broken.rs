@@ -24,34 +24,34 @@ const IMPLIED: [&str; 2] = [
 
 /// A valid trace prefix, and the rules tested so far.
 #[derive(Clone)]
-struct Tale {
+struct TraceBuilder {
     machine: Machine,
     broken: BTreeSet<&'static str>,
     /// The time on every clock.
     now: Time,
 }
 
-impl Tale {
+impl TraceBuilder {
     /// Three nodes that have just started.
-    fn new() -> Tale {
-        Tale::of(Machine::new(&voters(&[1, 2, 3])))
+    fn new() -> TraceBuilder {
+        TraceBuilder::of(Machine::new(&voters(&[1, 2, 3])))
     }
 
-    fn of(machine: Machine) -> Tale {
+    fn of(machine: Machine) -> TraceBuilder {
         let (broken, now) = (BTreeSet::new(), Time(0));
-        let mut tale = Tale {
+        let mut trace = TraceBuilder {
             machine,
             broken,
             now,
         };
-        tale.broken(1, 0, timed_out(), "only a running node");
-        tale.broken(1, 3, booted(3, None, at(0, 1)), "a new node knows no term");
-        (1..=3).for_each(|node| tale.so(node, 0, booted(0, None, at(0, 1))));
-        tale
+        trace.broken(1, 0, timed_out(), "only a running node");
+        trace.broken(1, 3, booted(3, None, at(0, 1)), "a new node knows no term");
+        (1..=3).for_each(|node| trace.accept(node, 0, booted(0, None, at(0, 1))));
+        trace
     }
 
     /// Appends an event that must be accepted.
-    fn so(&mut self, node: u64, term: u64, kind: Kind) {
+    fn accept(&mut self, node: u64, term: u64, kind: Kind) {
         if let Err(rejection) = self.machine.accept(&self.event(node, term, kind)) {
             panic!("{rejection}");
         }
@@ -78,40 +78,43 @@ impl Tale {
 
     /// A node campaigns in a term, and another one votes for it.
     fn campaign(&mut self, node: u64, term: u64, voter: u64, last: LogId, mine: LogId) {
-        let before = self.machine.look(NodeId(voter)).expect("it has started");
-        self.so(node, term, started(last));
-        self.so(node, term, released(Held::OwnVote));
-        self.so(node, term, counted(node, 1));
-        self.so(voter, term, higher(before.role, node, before.term.0, term));
-        self.so(voter, term, granted(node, term, last, mine));
-        self.so(voter, term, released(Held::Vote(NodeId(node))));
-        self.so(node, term, counted(voter, 2));
+        let before = self
+            .machine
+            .node_state(NodeId(voter))
+            .expect("it has started");
+        self.accept(node, term, started(last));
+        self.accept(node, term, released(Held::OwnVote));
+        self.accept(node, term, counted(node, 1));
+        self.accept(voter, term, higher(before.role, node, before.term.0, term));
+        self.accept(voter, term, granted(node, term, last, mine));
+        self.accept(voter, term, released(Held::Vote(NodeId(node))));
+        self.accept(node, term, counted(voter, 2));
     }
 
     /// S1 leads term 1, and its no-op entry is on the disks of S1 and S2 and committed by S1.
-    fn led() -> Tale {
-        let mut tale = Tale::new();
-        tale.campaign(1, 1, 2, at(0, 1), at(0, 1));
-        tale.so(1, 1, leads(&[1, 2]));
-        tale.so(1, 1, Kind::AppendedNoop { id: at(1, 2) });
-        tale.so(1, 1, persisted(2));
-        tale.so(2, 1, accepted(1, at(0, 1), 2, 1));
-        tale.so(2, 1, persisted(2));
-        tale.so(1, 1, matched(2, 2));
-        tale.so(1, 1, by_counting(0, 2, &[(1, 2), (2, 2), (3, 0)]));
-        tale
+    fn led() -> TraceBuilder {
+        let mut trace = TraceBuilder::new();
+        trace.campaign(1, 1, 2, at(0, 1), at(0, 1));
+        trace.accept(1, 1, leads(&[1, 2]));
+        trace.accept(1, 1, Kind::AppendedNoop { id: at(1, 2) });
+        trace.accept(1, 1, persisted(2));
+        trace.accept(2, 1, accepted(1, at(0, 1), 2, 1));
+        trace.accept(2, 1, persisted(2));
+        trace.accept(1, 1, matched(2, 2));
+        trace.accept(1, 1, by_counting(0, 2, &[(1, 2), (2, 2), (3, 0)]));
+        trace
     }
 }
 
 #[test]
-fn every_rule_is_missed_where_it_is_broken() {
+fn every_rule_rejects_a_trace_that_violates_it() {
     let parts = [
         elections::elections(),
         replication::replication(),
         members::members_and_transfer(),
         recovery::snapshots(),
         recovery::rot(),
-        recovery::silence(),
+        recovery::quiet_period(),
     ];
     let mut left: BTreeSet<&str> = rules().iter().map(|rule| rule.says).collect();
     parts.iter().flatten().for_each(|rule| {

@@ -113,7 +113,7 @@ pub fn by_counting(from: u64, to: u64, matched: &[(u64, u64)]) -> Kind {
     committed(from, to, CommitReason::Quorum { matched })
 }
 
-pub fn by_word(from: u64, to: u64, leader: u64) -> Kind {
+pub fn by_leader_commit(from: u64, to: u64, leader: u64) -> Kind {
     committed(from, to, CommitReason::Leader(NodeId(leader)))
 }
 
@@ -164,7 +164,7 @@ pub fn sent_timeout_now(to: u64, last: LogId) -> Kind {
     Kind::SentTimeoutNow { to, last }
 }
 
-pub fn handing_over(to: u64) -> Kind {
+pub fn transfer_started(to: u64) -> Kind {
     Kind::TransferStarted {
         to: NodeId(to),
         why: TransferReason::Asked,

@@ -2,7 +2,7 @@
 //! Some cannot be, because other events say the same, or because no rule is about the changed
 //! number.
 
-use super::storms::{machine, trace};
+use super::simulated::{machine, trace};
 use raftwerk_core::trace::{CommitReason, Event, Kind};
 use raftwerk_core::{Index, LogId, NodeId, Term};
 use raftwerk_sim::{Setup, World};
@@ -184,7 +184,7 @@ fn most_mutants_are_rejected() {
     let mut tried = [0u64; CHANGES.len()];
     let mut rejected = tried;
     for seed in 1..=SEEDS {
-        let setup = Setup::storm(seed);
+        let setup = Setup::random(seed);
         let trace = trace(&mut World::traced(&setup), EVENTS);
         // No later event could contradict a change near the end.
         let checked = &trace[..trace.len() - trace.len() / 5];

@@ -3,7 +3,7 @@
 //! Votes are counted when they are sent, so a candidate that miscounts is detected even if no other
 //! node wins.
 
-use super::halves::Halves;
+use super::quorum::Quorum;
 use super::{Check, Checks};
 use crate::node::Node;
 use raftwerk_core::{NodeId, Raft};
@@ -49,7 +49,7 @@ impl Checks {
             Some((newest, to)) => *newest > term || (*newest == term && *to == own),
             None => false,
         };
-        if !Halves::of(&membership.members).majority(voted) {
+        if !Quorum::of(&membership.members).majority(voted) {
             let members = &membership.members;
             let given: Vec<NodeId> = members.all().into_iter().filter(|n| voted(*n)).collect();
             let detail = format!("{own} leads term {term}; {given:?} of {members:?} voted for it");

@@ -4,7 +4,7 @@
 //! The configuration bounds each of these. The checks recompute the values from the node's inputs
 //! and outputs instead of trusting its counters (thesis 4.2.1, 6.2, 10.2.2).
 
-use super::halves::Halves;
+use super::quorum::Quorum;
 use super::{Check, Checks};
 use raftwerk_core::trace::{Pace, Role};
 use raftwerk_core::{
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// The checker's state for one leader.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reign {
+pub(super) struct LeaderState {
     /// The leader's term and the index of its membership entry.
     of: (u64, Index),
     since: Time,
@@ -38,15 +38,15 @@ struct TimedRound {
 
 /// The leader's view of a peer at the time the peer's AppendEntries rejection arrives.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RefusalContext {
+pub(crate) struct RejectionContext {
     peer: Peer,
     probe: LogId,
     hint: LogId,
 }
 
-impl RefusalContext {
+impl RejectionContext {
     /// Called before the message is processed.
-    pub fn new(view: View, message: &Message) -> Option<RefusalContext> {
+    pub fn new(view: View, message: &Message) -> Option<RejectionContext> {
         let Body::AppendReply {
             result: AppendResult::Refused { probe, hint },
             ..
@@ -55,7 +55,7 @@ impl RefusalContext {
             return None;
         };
         let (peer, probe, hint) = (peer(view, message.from)?, *probe, *hint);
-        Some(RefusalContext { peer, probe, hint })
+        Some(RejectionContext { peer, probe, hint })
     }
 }
 
@@ -65,17 +65,17 @@ fn peer(view: View, id: NodeId) -> Option<Peer> {
 }
 
 impl Checks {
-    fn reign(&mut self, node: NodeId) -> &mut Reign {
+    fn leader_state(&mut self, node: NodeId) -> &mut LeaderState {
         let at = node.0 as usize - 1;
-        if self.reigns.len() <= at {
-            self.reigns.resize_with(at + 1, Reign::default);
+        if self.leader_states.len() <= at {
+            self.leader_states.resize_with(at + 1, LeaderState::default);
         }
-        &mut self.reigns[at]
+        &mut self.leader_states[at]
     }
 
     /// Records that a node received a message in its current term.
     pub(super) fn in_touch(&mut self, own: NodeId, from: NodeId, now: Time) {
-        self.reign(own).heard.insert(from, now);
+        self.leader_state(own).heard.insert(from, now);
     }
 
     /// After a drain, a leader with no overdue deadline must have heard from a majority of each
@@ -86,31 +86,31 @@ impl Checks {
         let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
             return;
         };
-        let (of, halves) = (
+        let (of, quorum) = (
             (view.term().0, membership.index()),
-            Halves::of(&membership.members),
+            Quorum::of(&membership.members),
         );
-        let reign = self.reign(own);
-        if reign.of.0 != of.0 {
-            reign.rounds.clear();
+        let leader_state = self.leader_state(own);
+        if leader_state.of.0 != of.0 {
+            leader_state.rounds.clear();
         }
-        if reign.of != of {
-            (reign.of, reign.since) = (of, now);
+        if leader_state.of != of {
+            (leader_state.of, leader_state.since) = (of, now);
         }
-        reign.follow_rounds(view, now);
+        leader_state.follow_rounds(view, now);
         if view.check_quorum().is_none() || raft.deadline() <= now {
             return;
         }
-        let since = reign.since;
+        let since = leader_state.since;
         let last = |node: NodeId| {
-            reign
+            leader_state
                 .heard
                 .get(&node)
                 .map_or(since, |heard| since.max(*heard))
         };
-        if !halves.majority(|node| node == own || now.since(last(node)) < limit) {
-            let heard = &reign.heard;
-            let detail = format!("{own} still leads {halves} at {now:?}; it heard {heard:?}");
+        if !quorum.majority(|node| node == own || now.since(last(node)) < limit) {
+            let heard = &leader_state.heard;
+            let detail = format!("{own} still leads {quorum} at {now:?}; it heard {heard:?}");
             self.fail(Check::FitToLead, detail);
         }
     }
@@ -121,8 +121,8 @@ impl Checks {
     pub(super) fn too_slow(&self, view: View, node: NodeId, end: Index, now: Time) -> bool {
         let matched = peer(view, node).map_or(Index(0), |peer| peer.matched);
         let by = view.change().map(|change| change.ticket);
-        let reign = self.reigns.get(view.id().0 as usize - 1);
-        let round = reign.and_then(|reign| reign.rounds.get(&node));
+        let leader_state = self.leader_states.get(view.id().0 as usize - 1);
+        let round = leader_state.and_then(|leader_state| leader_state.rounds.get(&node));
         let Some(round) = round.filter(|round| by == Some(round.by)) else {
             return false;
         };
@@ -152,9 +152,9 @@ impl Checks {
     /// the last probe counts (pitfall R10). The leader must skip back to an entry whose term is at
     /// most the peer's hinted term. Otherwise it would need a round trip for each entry of a term
     /// that the peer lacks (pitfall R9).
-    pub(super) fn looked_back(&mut self, raft: &Raft, before: RefusalContext) {
+    pub(super) fn check_backtracking(&mut self, raft: &Raft, before: RejectionContext) {
         let view = raft.view();
-        let RefusalContext {
+        let RejectionContext {
             peer: was,
             probe,
             hint,
@@ -172,19 +172,19 @@ impl Checks {
         };
         if was.pace == Pace::Probe && probe.index != was.next.prev() {
             let detail = describe(&format!("its last probe was {}", was.next.prev()));
-            return self.fail(Check::LookingBack, detail);
+            return self.fail(Check::Backtracking, detail);
         }
         let must = now.matched.next().max(view.first());
         let term = view.term_at(next.prev());
         let newer = next > must && term.is_some_and(|term| term > hint.term);
         if now.pace == Pace::Probe && (newer || hint.term > probe.term) {
             let detail = describe(&format!("the entry before is of {term:?}"));
-            self.fail(Check::LookingBack, detail);
+            self.fail(Check::Backtracking, detail);
         }
     }
 }
 
-impl Reign {
+impl LeaderState {
     fn follow_rounds(&mut self, view: View, now: Time) {
         let Some(change) = view.change() else {
             return self.rounds.clear();

@@ -4,7 +4,7 @@
 //! holds for every entry ever seen in any log, two logs with the same id at a position are equal up
 //! to it. That is log matching (paper 5.3), checked with one lookup per new entry.
 
-use super::halves::Halves;
+use super::quorum::Quorum;
 use crate::shared::SharedList;
 use raftwerk_core::{Entry, EntryBody, Index, LogId, Members, Raft, StableHasher};
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub(super) struct CommitRecord {
     /// Term of the node that first committed it, which is its leader's term.
     pub by: u64,
     /// That node's voters at the time, a quorum of which stored the entry.
-    pub halves: Halves,
+    pub quorum: Quorum,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -13,10 +13,10 @@ pub(crate) enum Check {
     CompleteLog,
     Elected,
     ElectionTimer,
-    Silence,
+    QuietPeriod,
     FitToLead,
-    Handover,
-    LookingBack,
+    LeadershipTransfer,
+    Backtracking,
     BoundedLog,
     ElectionSafety,
     AppendOnly,
@@ -29,14 +29,14 @@ pub(crate) enum Check {
     SameState,
     Snapshots,
     Acknowledged,
-    SessionAnswers,
+    SessionResponses,
     FreshReads,
     OneLease,
     Linearizable,
     History,
     Refinement,
     Files,
-    Turns,
+    ApplyLimit,
     Tickets,
     Progress,
     Availability,
@@ -53,7 +53,7 @@ impl Check {
     pub fn is_everywhere(self) -> bool {
         !matches!(
             self,
-            Check::History | Check::Refinement | Check::Files | Check::Turns
+            Check::History | Check::Refinement | Check::Files | Check::ApplyLimit
         )
     }
 }
@@ -86,10 +86,10 @@ pub(super) const ALL: [(Check, &str, &str); 37] = [
         "Election timer",
         "check.election_timer",
     ),
-    (Check::Silence, "Silence kept", "check.silence"),
+    (Check::QuietPeriod, "Silence kept", "check.silence"),
     (Check::FitToLead, "Fit to lead", "check.fit_to_lead"),
-    (Check::Handover, "Handing over", "check.handover"),
-    (Check::LookingBack, "Looking back", "check.looking_back"),
+    (Check::LeadershipTransfer, "Handing over", "check.handover"),
+    (Check::Backtracking, "Looking back", "check.looking_back"),
     (Check::BoundedLog, "Bounded log", "check.bounded_log"),
     (
         Check::ElectionSafety,
@@ -131,7 +131,7 @@ pub(super) const ALL: [(Check, &str, &str); 37] = [
         "check.acknowledged",
     ),
     (
-        Check::SessionAnswers,
+        Check::SessionResponses,
         "Session answers identical",
         "check.session_answers",
     ),
@@ -149,7 +149,7 @@ pub(super) const ALL: [(Check, &str, &str); 37] = [
         "check.refinement",
     ),
     (Check::Files, "Synced data survives", "check.files"),
-    (Check::Turns, "Short turns", "check.turns"),
+    (Check::ApplyLimit, "Short turns", "check.turns"),
     (Check::Tickets, "Every ticket ends once", "check.tickets"),
     (Check::Progress, "Progress after healing", "check.progress"),
     (Check::Availability, "Availability", "check.availability"),

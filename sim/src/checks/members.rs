@@ -123,7 +123,7 @@ fn is_step(old: &Members, new: &Members) -> bool {
 /// Whether a node's disk holds an entry, in its log or inside its snapshot, or held it when it was
 /// wiped or corrupted. A wiped node never votes again, and a node with a corrupt log does not vote
 /// until it is trusted again. So an election among the others without the entry is no easier than
-/// if the node still had it (pitfalls D3, D9, `faults::atlas`).
+/// if the node still had it (pitfalls D3, D9, `faults::tolerance`).
 pub(super) fn holds(nodes: &[Node], node: NodeId, id: LogId) -> bool {
     let holds = |device: &Device| device.holds(id.index.0, Some(id.term.0));
     let node = nodes.get(node.0 as usize - 1);
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_keeps_majorities_in_touch() {
+    fn consecutive_memberships_have_overlapping_majorities() {
         let of = |voters: &[u64], outgoing: &[u64]| Members {
             outgoing: outgoing.iter().copied().map(NodeId).collect(),
             ..Members::of_voters(voters.iter().copied().map(NodeId))

@@ -1,8 +1,8 @@
 //! Checks a node after each input against its previous state, the ledger and the disks.
 
-use super::halves::Halves;
 use super::ledger::{CommitRecord, EntryRecord, hash_of};
 use super::members::holds;
+use super::quorum::Quorum;
 use super::{Check, Checks};
 use crate::machine::Machine;
 use crate::node::{Node, NodeRef};
@@ -54,7 +54,7 @@ impl Checks {
             self.fail(Check::Monotonic, detail);
         }
         self.on_term_after_boot(node.id, now.term);
-        self.promises_silence(raft, node.time(self.now));
+        self.start_quiet_period(raft, node.time(self.now));
         self.note_entries(node.id, raft, 1, now.last.index.0);
         self.on_members(&[], raft, &now, &now);
         if now.snapshot != LogId::ORIGIN {
@@ -99,7 +99,7 @@ impl Checks {
             return now;
         }
         self.monotonic(node.id, &was, &now);
-        self.keeps_silent(raft, node.time(self.now), &was, &now);
+        self.check_quiet_period(raft, node.time(self.now), &was, &now);
         if now.snapshot != was.snapshot {
             self.in_force(node.id, now.snapshot);
         }
@@ -254,7 +254,7 @@ impl Checks {
         let last = now.last.index.0;
         let at = raft.view().term_at(Index(now.commit)).map(|term| term.0);
         let members = raft.view().membership().map(|now| &now.members);
-        let halves = members.map(Halves::of).unwrap_or_default();
+        let quorum = members.map(Quorum::of).unwrap_or_default();
         let led = was.role == Role::Leader && now.role == Role::Leader && was.term == now.term;
         if led && at != Some(now.term) {
             let detail = format!(
@@ -285,7 +285,7 @@ impl Checks {
                         term: id.term.0,
                         hash,
                         by: now.term,
-                        halves,
+                        quorum,
                     });
                 }
             }
@@ -301,11 +301,11 @@ impl Checks {
             return;
         };
         let id = LogId::new(committed.term, index);
-        if !committed.halves.majority(|node| holds(nodes, node, id)) {
+        if !committed.quorum.majority(|node| holds(nodes, node, id)) {
             let all = nodes.iter().map(|node| NodeId(node.id));
             let on = all.filter(|node| holds(nodes, *node, id));
             let on: Vec<String> = on.map(|node| node.to_string()).collect();
-            let (by, on) = (committed.halves, on.join(" "));
+            let (by, on) = (committed.quorum, on.join(" "));
             let on = if on.is_empty() { "nobody" } else { &on };
             self.fail(
                 Check::MajorityOnDisk,
@@ -318,11 +318,11 @@ impl Checks {
     pub fn everything(&mut self, nodes: &[Node], machines: &[Machine]) {
         // Work on a copy and keep only violations, so that checking does not change the run.
         let mut all = self.clone();
-        all.look_at_everything(nodes, machines);
+        all.check_all(nodes, machines);
         (self.violation, self.broken) = (all.violation, all.broken);
     }
 
-    fn look_at_everything(&mut self, nodes: &[Node], machines: &[Machine]) {
+    fn check_all(&mut self, nodes: &[Node], machines: &[Machine]) {
         for node in nodes.iter().map(|node| node.on(machines)) {
             if let Some((raft, store)) = node.raft().zip(node.store()) {
                 self.note_entries(node.id, raft, 1, raft.view().last().index.0);

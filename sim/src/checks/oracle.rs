@@ -11,11 +11,11 @@
 //! Written independently of `raftwerk_kv` on purpose; only the types of requests and answers are
 //! shared. The past is kept, so that a read can be compared with the state it was served from.
 
-mod hand_over;
-mod laboratory;
+mod migration;
+mod mvcc;
 
-pub(crate) use hand_over::is_turned_away;
-pub use laboratory::ModelChange;
+pub(crate) use migration::is_rejected_as_sealed;
+pub use mvcc::ModelChange;
 
 use crate::shared::SharedList;
 use raftwerk_kv::{
@@ -31,7 +31,7 @@ struct Change {
     index: u64,
     revision: u64,
     /// The key has left or arrived in a hand-over.
-    is_handed: bool,
+    is_migrated: bool,
     /// Number of the previous change of the same key.
     before: Option<usize>,
     /// The new content of the key; `None` if it was deleted.
@@ -59,7 +59,7 @@ struct Session {
 
 /// The answer that an entry must produce.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ExpectedAnswer {
+pub(super) enum ExpectedResponse {
     /// The request was executed now.
     First(Answer),
     /// The request was executed earlier, or cannot be: this answer is repeated.
@@ -82,7 +82,7 @@ pub(super) struct Oracle {
     /// Index of the last step of a hand-over; 0 if there was none.
     last_step: u64,
     /// The id of the newest hand-over, and the index of its first step.
-    hand_over: (u64, u64),
+    migration: (u64, u64),
     after_steps: Vec<Store>,
 }
 
@@ -97,7 +97,7 @@ impl Default for Oracle {
             compacted: None,
             settings: Vec::new(),
             last_step: 0,
-            hand_over: (0, 0),
+            migration: (0, 0),
             after_steps: Vec::new(),
         }
     }
@@ -106,28 +106,28 @@ impl Default for Oracle {
 impl Oracle {
     /// Executes the next command of the committed log. The answer that a store has `given` counts only
     /// where it depends on a hand-over.
-    pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedAnswer {
+    pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedResponse {
         self.begin_versions(&request.command);
-        let is_refused = self.last_step > 0 && is_turned_away(&request.command, given);
+        let is_refused = self.last_step > 0 && is_rejected_as_sealed(&request.command, given);
         let Some(tag) = request.session else {
-            return ExpectedAnswer::First(match is_refused {
+            return ExpectedResponse::First(match is_refused {
                 true => given.clone(),
                 false => self.perform(index, &request.command, given),
             });
         };
         let Some(session) = self.sessions.get_mut(&tag.session) else {
-            return ExpectedAnswer::Again(Answer::UnknownSession);
+            return ExpectedResponse::Again(Answer::UnknownSession);
         };
         session.used = index;
         let last = session.newest.as_ref().map_or(0, |newest| newest.sequence);
         match &session.newest {
             Some(newest) if last == tag.sequence => {
-                return ExpectedAnswer::Again(newest.answer.clone());
+                return ExpectedResponse::Again(newest.answer.clone());
             }
             _ if last >= tag.sequence => {
-                return ExpectedAnswer::Again(Answer::StaleSequence { last });
+                return ExpectedResponse::Again(Answer::StaleSequence { last });
             }
-            _ if is_refused => return ExpectedAnswer::Again(given.clone()),
+            _ if is_refused => return ExpectedResponse::Again(given.clone()),
             _ => {}
         }
         let answer = self.perform(index, &request.command, given);
@@ -139,7 +139,7 @@ impl Oracle {
                 answer: answer.clone(),
             });
         }
-        ExpectedAnswer::First(answer)
+        ExpectedResponse::First(answer)
     }
 
     fn perform(&mut self, index: u64, command: &Command, given: &Answer) -> Answer {
@@ -181,7 +181,7 @@ impl Oracle {
                 Some(_) => Answer::SessionClosed,
                 None => Answer::UnknownSession,
             },
-            Command::Transaction(transaction) if hand_over::is_conflict_search(transaction) => {
+            Command::Transaction(transaction) if migration::is_conflict_search(transaction) => {
                 given.clone()
             }
             Command::Transaction(transaction) => self.transact(index, transaction),
@@ -351,7 +351,7 @@ impl Oracle {
         self.changes.push(Change {
             index,
             revision: self.revision,
-            is_handed: index == self.last_step,
+            is_migrated: index == self.last_step,
             before,
             item,
         });
@@ -454,7 +454,7 @@ mod tests {
         let transaction = compared.prop_map(|(key, expect, value)| {
             let (key, value) = (key.to_string(), value.to_string());
             let expect = expect.map(|expect| expect.to_string());
-            let op = crate::intervention::Op::CompareAndSet { key, expect, value };
+            let op = crate::action::Op::CompareAndSet { key, expect, value };
             crate::transact::command(&op).expect("it writes")
         });
         prop_oneof![
@@ -472,7 +472,7 @@ mod tests {
     proptest! {
             /// Two independently written machines give the same answers, and the past does not change.
             #[test]
-            fn gives_what_the_store_gives(
+            fn the_model_matches_the_store(
                 entries in prop::collection::vec(
                     (command(), prop::option::of((1..6u64, 0..4u64))), 1..80,
                 ),
@@ -487,7 +487,7 @@ mod tests {
                 for (at, request) in opening.chain(others).enumerate() {
                     let index = 2 * at as u64 + 1;
                     let expected = store.apply(index, 0, &request.encode());
-                    let (ExpectedAnswer::First(answer) | ExpectedAnswer::Again(answer)) = oracle.execute(index, request, &Answer::Malformed);
+                    let (ExpectedResponse::First(answer) | ExpectedResponse::Again(answer)) = oracle.execute(index, request, &Answer::Malformed);
                     prop_assert_eq!(answer, expected);
                     past.push((index, store.clone()));
                 }

@@ -34,13 +34,13 @@ impl Checks {
         match snapshot.load() {
             Ok(store) => {
                 self.on_load(node, meta.last.index.0, &store);
-                self.looked_into(node, meta.last, &store);
+                self.inspect(node, meta.last, &store);
             }
             Err(why) => self.on_unreadable(node, meta.last.index.0, &why.to_string()),
         }
     }
 
-    fn looked_into(&mut self, node: u64, last: LogId, store: &Store) {
+    fn inspect(&mut self, node: u64, last: LogId, store: &Store) {
         let wrong = match self.oracle.differs_from(store, last.index.0) {
             Some(wrong) => wrong,
             None => return,

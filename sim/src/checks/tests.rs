@@ -1,15 +1,15 @@
 //! Shows that every check can fail (pitfall X6): each test corrupts a world and expects a report.
 
-mod answers;
 mod leading;
 mod members;
+mod responses;
 mod snapshots;
 mod tickets;
 mod timers;
 
 use super::{ALL, Check, Checks};
+use crate::action::{Action, Op};
 use crate::heal::heal;
-use crate::intervention::{Intervention, Op};
 use crate::setup::Setup;
 use crate::world::World;
 use raftwerk_core::trace::Role;
@@ -53,7 +53,7 @@ fn settled_as(seed: u64) -> (World, u64) {
 
 fn ask(world: &mut World, node: u64, op: Op) {
     world
-        .act(&Intervention::Ask {
+        .act(&Action::Ask {
             client: 1,
             node,
             op,
@@ -92,9 +92,9 @@ fn others(leader: u64) -> impl Iterator<Item = u64> {
 
 /// Removes the log and the last term from every node but the leader.
 fn rob(world: &mut World, leader: u64, terms: u64) {
-    world.act(&Intervention::Isolate(leader)).unwrap();
+    world.act(&Action::Isolate(leader)).unwrap();
     for node in others(leader) {
-        world.act(&Intervention::Crash(node)).unwrap();
+        world.act(&Action::Crash(node)).unwrap();
         world.nodes[node as usize - 1]
             .disk
             .forge(|hard_state, entries| {
@@ -102,12 +102,12 @@ fn rob(world: &mut World, leader: u64, terms: u64) {
                 hard_state.vote = None;
                 entries.truncate(1);
             });
-        world.act(&Intervention::Restart(node)).unwrap();
+        world.act(&Action::Restart(node)).unwrap();
     }
 }
 
 #[test]
-fn two_leaders_of_one_term_are_seen() {
+fn two_leaders_of_one_term_are_detected() {
     // With some seeds the two nodes split the vote and elect a leader in a later term.
     let seen = (1..20).any(|seed| {
         let (mut world, leader) = settled_as(seed);
@@ -118,7 +118,7 @@ fn two_leaders_of_one_term_are_seen() {
 }
 
 #[test]
-fn a_leader_without_committed_entries_and_what_it_commits_are_seen() {
+fn a_leader_without_committed_entries_and_what_it_commits_are_detected() {
     let (mut world, leader) = settled();
     rob(&mut world, leader, 0);
     let found = failing_checks(&mut world, 3_000_000);
@@ -127,16 +127,16 @@ fn a_leader_without_committed_entries_and_what_it_commits_are_seen() {
 }
 
 #[test]
-fn an_entry_that_changed_on_disk_is_seen() {
+fn an_entry_that_changed_on_disk_is_detected() {
     let (mut world, leader) = settled();
     let node = leader % 3 + 1;
-    world.act(&Intervention::Crash(node)).unwrap();
+    world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1].disk.forge(|_, entries| {
         let last = entries.len() - 1;
         let bytes = Request::from(Command::put("x", "forged")).encode();
         entries.get_mut(last).unwrap().body = EntryBody::Command(bytes.into());
     });
-    world.act(&Intervention::Restart(node)).unwrap();
+    world.act(&Action::Restart(node)).unwrap();
     assert_eq!(
         world.violation().map(|v| v.check),
         Some(name(Check::LogMatching))
@@ -144,19 +144,19 @@ fn an_entry_that_changed_on_disk_is_seen() {
 }
 
 #[test]
-fn a_disk_that_makes_no_sense_is_seen() {
+fn an_inconsistent_disk_is_detected() {
     let (mut world, leader) = settled();
     let node = leader % 3 + 1;
-    world.act(&Intervention::Crash(node)).unwrap();
+    world.act(&Action::Crash(node)).unwrap();
     world.nodes[node as usize - 1]
         .disk
         .forge(|hard_state, _| hard_state.term = Term(0));
-    world.act(&Intervention::Restart(node)).unwrap();
+    world.act(&Action::Restart(node)).unwrap();
     assert_eq!(world.violation().map(|v| v.check), Some(name(Check::Node)));
 }
 
 #[test]
-fn disks_that_lost_a_committed_entry_are_seen() {
+fn disks_that_lost_a_committed_entry_are_detected() {
     let (mut world, leader) = settled();
     for node in others(leader) {
         world.nodes[node as usize - 1]
@@ -171,11 +171,11 @@ fn disks_that_lost_a_committed_entry_are_seen() {
 }
 
 #[test]
-fn a_state_machine_that_differs_is_seen() {
+fn a_state_machine_that_differs_is_detected() {
     let (mut world, leader) = settled();
     let node = leader % 3 + 1;
-    world.act(&Intervention::Crash(node)).unwrap();
-    world.act(&Intervention::Restart(node)).unwrap();
+    world.act(&Action::Crash(node)).unwrap();
+    world.act(&Action::Restart(node)).unwrap();
     let replica = world.node(node as usize - 1).replica().unwrap();
     let mut store = replica.store().clone();
     store.apply(1, 0, b"junk");
@@ -191,7 +191,7 @@ fn a_state_machine_that_differs_is_seen() {
 }
 
 #[test]
-fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
+fn regressed_changed_truncated_or_miscounted_state_is_detected() {
     let broken = |change: fn(&mut super::NodeSummary)| {
         let (mut world, leader) = settled();
         change(&mut world.nodes[leader as usize - 1].summary);
@@ -231,7 +231,7 @@ fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
 }
 
 #[test]
-fn a_promise_the_disk_does_not_hold_is_seen() {
+fn a_promise_the_disk_does_not_hold_is_detected() {
     let (world, leader) = settled();
     let node = world.node(leader as usize - 1);
     let raft = node.raft().cloned().unwrap();
@@ -252,20 +252,20 @@ fn a_promise_the_disk_does_not_hold_is_seen() {
         token: raftwerk_core::AgeToken::default(),
     };
     let (id, last) = (raft.view().last(), raft.view().last().index);
-    let judge = |body| {
+    let verdict = |body| {
         let mut checks = Checks::default();
         checks.on_send(&raft, &node.disk, &send(body));
         checks.violation().map(|violation| violation.check)
     };
-    assert_eq!(judge(accepted(last)), None);
+    assert_eq!(verdict(accepted(last)), None);
     assert_eq!(
-        judge(accepted(last.next())),
+        verdict(accepted(last.next())),
         Some(name(Check::DurableFirst))
     );
-    assert_eq!(judge(Body::VoteReply { granted: false }), None);
+    assert_eq!(verdict(Body::VoteReply { granted: false }), None);
     let granted = Body::VoteReply { granted: true };
     assert_eq!(
-        judge(granted),
+        verdict(granted),
         Some(name(Check::DurableFirst)),
         "the leader voted for itself"
     );
@@ -273,14 +273,14 @@ fn a_promise_the_disk_does_not_hold_is_seen() {
         last,
         transfer: false,
     };
-    assert_eq!(judge(asks(id)), None);
+    assert_eq!(verdict(asks(id)), None);
     let beyond = LogId::new(id.term.0, last.0 + 1);
-    assert_eq!(judge(asks(beyond)), Some(name(Check::DurableFirst)));
+    assert_eq!(verdict(asks(beyond)), Some(name(Check::DurableFirst)));
 }
 
 /// The second vote of a term, as from a node that forgot the first in a crash.
 #[test]
-fn a_vote_forgotten_in_a_crash_is_seen() {
+fn a_vote_forgotten_in_a_crash_is_detected() {
     let (world, leader) = settled();
     let node = world.node(leader as usize - 1);
     let (raft, mut disk) = (node.raft().cloned().unwrap(), node.disk.clone());
@@ -309,7 +309,7 @@ fn a_vote_forgotten_in_a_crash_is_seen() {
 }
 
 #[test]
-fn a_committed_entry_that_disks_remove_is_seen_at_once() {
+fn a_committed_entry_that_disks_remove_is_detected_at_once() {
     let (mut world, leader) = settled();
     for node in others(leader) {
         let removes = raftwerk_core::Write {
@@ -336,7 +336,7 @@ fn nothing() -> raftwerk_core::Write {
 }
 
 #[test]
-fn a_wrong_order_in_a_drain_is_seen() {
+fn a_wrong_order_in_a_drain_is_detected() {
     let mut checks = Checks::default();
     let mut reached = 0;
     let apply = Output::Apply {
@@ -353,7 +353,7 @@ fn a_wrong_order_in_a_drain_is_seen() {
 }
 
 #[test]
-fn a_cluster_that_stands_still_is_seen() {
+fn a_stalled_cluster_is_detected() {
     let (mut world, _) = settled();
     // No message ever arrives, but there is no fault that could be healed.
     world.network.model.delay_min = 60_000_000;

@@ -93,7 +93,7 @@ impl Checks {
         match (open.remove(place).1, outcome) {
             (TicketKind::Read, None) => {}
             (TicketKind::Entry(id), Some(outcome)) => self.on_settled(node, id, outcome, given),
-            (TicketKind::Transfer, Some(Outcome::HandedOver(to))) => self.on_handed_over(node, to),
+            (TicketKind::Transfer, Some(Outcome::HandedOver(to))) => self.on_transferred(node, to),
             (TicketKind::Change, Some(Outcome::Committed(id))) => {
                 self.on_settled(node, id, Outcome::Committed(id), given);
             }
@@ -132,7 +132,7 @@ impl Checks {
         );
     }
 
-    fn on_handed_over(&mut self, node: u64, to: NodeId) {
+    fn on_transferred(&mut self, node: u64, to: NodeId) {
         if !self.leaders.iter().any(|(_, leader)| *leader == to.0) {
             let detail = format!("S{node} reports a leadership transfer to {to}, which never led");
             self.fail(Check::Tickets, detail);

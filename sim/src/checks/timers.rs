@@ -5,8 +5,8 @@
 //! heard from the current leader nor voted. Nothing else may reset the timer, or a node that cannot
 //! win could block the nodes that can. Every message from the leader must reset it (pitfall E8).
 
-use super::leading::RefusalContext;
-use super::{Check, Checks, silence};
+use super::leading::RejectionContext;
+use super::{Check, Checks, quiet_period};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Deadline, Entry, LogId, Message, NodeId, Raft, Time, WriteSeq};
 use std::collections::VecDeque;
@@ -16,17 +16,17 @@ use std::collections::VecDeque;
 pub(crate) struct Arrival {
     from: NodeId,
     term: u64,
-    what: What,
+    what: MessageKind,
     handed: bool,
     role: Role,
     /// The receiver's currentTerm and votedFor.
     ballot: (u64, Option<NodeId>),
     was: Option<Deadline>,
-    refused: Option<RefusalContext>,
+    refused: Option<RejectionContext>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum What {
+enum MessageKind {
     /// Only a leader sends this.
     Leader,
     /// RequestVote, with the candidate's last log entry.
@@ -39,21 +39,21 @@ impl Arrival {
     pub fn new(raft: &Raft, message: &Message) -> Arrival {
         let view = raft.view();
         let what = match &message.body {
-            _ if message.cluster != view.config().cluster => What::Other,
-            Body::Append { prev, entries, .. } if !follow(*prev, entries) => What::Other,
-            Body::Append { .. } | Body::SnapshotOffer { .. } => What::Leader,
-            Body::Vote { last, .. } => What::Vote(*last),
-            _ => What::Other,
+            _ if message.cluster != view.config().cluster => MessageKind::Other,
+            Body::Append { prev, entries, .. } if !follow(*prev, entries) => MessageKind::Other,
+            Body::Append { .. } | Body::SnapshotOffer { .. } => MessageKind::Leader,
+            Body::Vote { last, .. } => MessageKind::Vote(*last),
+            _ => MessageKind::Other,
         };
         Arrival {
             from: message.from,
             term: message.term.0,
             what,
-            handed: silence::is_handed(message),
+            handed: quiet_period::is_transfer(message),
             role: view.role(),
             ballot: (view.term().0, view.vote()),
             was: view.election(),
-            refused: RefusalContext::new(view, message),
+            refused: RejectionContext::new(view, message),
         }
     }
 }
@@ -71,23 +71,24 @@ pub(super) type Writing = VecDeque<(WriteSeq, Time)>;
 impl Checks {
     /// A message is about to be processed.
     pub fn on_arrival(&mut self, arrival: &Arrival) {
-        self.hands_over(arrival.handed);
+        self.set_transferring(arrival.handed);
     }
 
     /// A message was processed, at `now` by the node's clock.
     pub fn on_handled(&mut self, raft: &Raft, now: Time, arrival: Arrival) {
-        self.hands_over(false);
+        self.set_transferring(false);
         let view = raft.view();
         let own_term = arrival.term == view.term().0;
         if own_term {
             self.in_touch(view.id(), arrival.from, now);
         }
         if let Some(refused) = arrival.refused {
-            self.looked_back(raft, refused);
+            self.check_backtracking(raft, refused);
         }
-        let spoke = arrival.what == What::Leader && own_term && view.leader() == Some(arrival.from);
+        let spoke =
+            arrival.what == MessageKind::Leader && own_term && view.leader() == Some(arrival.from);
         if spoke {
-            self.promises_silence(raft, now);
+            self.start_quiet_period(raft, now);
         }
         let (Some(was), Some(is)) = (arrival.was, view.election()) else {
             return;
@@ -102,7 +103,9 @@ impl Checks {
             return self.fail(Check::ElectionTimer, detail);
         }
         let asked = match arrival.what {
-            What::Vote(theirs) if own_term && view.vote() == Some(arrival.from) => Some(theirs),
+            MessageKind::Vote(theirs) if own_term && view.vote() == Some(arrival.from) => {
+                Some(theirs)
+            }
             _ => None,
         };
         // A node that was asked for a vote, voted for the candidate, and restarted its timer has
@@ -119,7 +122,7 @@ impl Checks {
             return self.fail(Check::ElectionTimer, detail);
         }
         if voted && is.set == now {
-            self.promises_silence(raft, now);
+            self.start_quiet_period(raft, now);
         }
         let campaigns = view.role() == Role::Candidate && arrival.role != Role::Candidate;
         if was != is && !spoke && !voted && !campaigns {

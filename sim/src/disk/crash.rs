@@ -15,7 +15,7 @@ use raftwerk_core::Write;
 
 impl Disk {
     /// Simulates power loss, which drops some or all unsynced writes.
-    pub fn crash(&mut self, model: &DiskModel, luck: &mut Stream) {
+    pub fn crash(&mut self, model: &DiskModel, rng: &mut Stream) {
         let lost = std::mem::take(&mut self.waiting).into_iter();
         let lost: Vec<Write> = lost.map(|(write, _)| write).collect();
         self.syncing = 0;
@@ -24,34 +24,34 @@ impl Disk {
             self.device = really;
             return;
         }
-        if !luck.chance(model.keep_per_million) {
+        if !rng.chance(model.keep_per_million) {
             return;
         }
-        if luck.chance(model.reorder_per_million) {
+        if rng.chance(model.reorder_per_million) {
             let count = lost.iter().map(pieces).sum();
-            let reached = any_of(count, luck);
+            let reached = any_of(count, rng);
             return self.read_back(lost, &reached);
         }
-        self.leave_beginning(lost, model, luck);
+        self.leave_beginning(lost, model, rng);
     }
 
     /// Keeps a prefix of the writes, possibly ending in a torn write.
-    fn leave_beginning(&mut self, lost: Vec<Write>, model: &DiskModel, luck: &mut Stream) {
-        let whole = luck.below(lost.len() as u64 + 1) as usize;
+    fn leave_beginning(&mut self, lost: Vec<Write>, model: &DiskModel, rng: &mut Stream) {
+        let whole = rng.below(lost.len() as u64 + 1) as usize;
         let mut lost = lost.into_iter();
         for write in lost.by_ref().take(whole) {
             if !self.fits(&write) {
                 return;
             }
-            self.struck.once(Class::Kept);
+            self.injected.once(Class::Kept);
             self.land(write);
         }
         if let Some(write) = lost.next()
-            && luck.chance(model.tear_per_million)
+            && rng.chance(model.tear_per_million)
             && self.fits(&write)
         {
-            self.struck.once(Class::Torn);
-            let kept = luck.below(pieces(&write));
+            self.injected.once(Class::Torn);
+            let kept = rng.below(pieces(&write));
             self.land(beginning(write, kept));
             self.torn = Some(self.device.end());
         }
@@ -69,22 +69,22 @@ impl Disk {
             }
             left -= kept;
             if kept == pieces(&write) {
-                self.struck.once(Class::Kept);
+                self.injected.once(Class::Kept);
                 self.land(write);
             } else {
                 self.land(beginning(write, kept));
             }
         }
-        if self.struck.if_so(Class::Reordered, behind) {
+        if self.injected.if_so(Class::Reordered, behind) {
             self.torn = Some(self.device.end());
         }
     }
 }
 
 /// Draws which pieces reached the device, from about half to nearly all.
-fn any_of(count: u64, luck: &mut Stream) -> Vec<bool> {
-    let missing = [2, 4, 16][luck.below(3) as usize];
-    (0..count).map(|_| luck.below(missing) > 0).collect()
+fn any_of(count: u64, rng: &mut Stream) -> Vec<bool> {
+    let missing = [2, 4, 16][rng.below(3) as usize];
+    (0..count).map(|_| rng.below(missing) > 0).collect()
 }
 
 /// The number of independently persisted pieces in a write, at least one: the hard state, the

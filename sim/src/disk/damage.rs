@@ -6,7 +6,7 @@
 //! records are corrupt. A running node notices nothing, because it reads its log only at startup.
 //!
 //! The hard state is overwritten in place and stored twice. If neither copy is readable, the node
-//! must not start under its ID (`World::refuse_start`). Rewriting any record repairs it.
+//! must not start under its ID (`World::fail_start`). Rewriting any record repairs it.
 //!
 //! A node verifies a snapshot's hash before loading it. A corrupt snapshot loses the compacted log
 //! prefix, which makes the remaining entries useless, so they are dropped too. The node is then
@@ -90,7 +90,7 @@ impl Damage {
 
 impl Device {
     /// Drops corrupt snapshots, active or staged. Returns false if there were any.
-    pub(super) fn drop_rotten_snapshots(&mut self, damage: &mut Damage) -> bool {
+    pub(super) fn drop_corrupt_snapshots(&mut self, damage: &mut Damage) -> bool {
         let before = self.staged.len();
         self.staged.retain(|staged| staged.is_whole());
         let whole = self.staged.len() == before;
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_behind_damage_goes_and_a_suspicion_stays() {
+    fn entries_after_corruption_are_dropped_and_the_log_stays_suspect() {
         let (mut device, mut damage) = (device(9), Damage::default());
         device.recover(&mut damage);
         assert!(!damage.is_any());

@@ -98,8 +98,8 @@ impl Device {
     /// Activates a local snapshot if it is newer, or replaces a corrupt one at the same index.
     pub fn keep(&mut self, snapshot: Arc<Snapshot>) {
         let last = snapshot.meta.last.index.0;
-        let rotten = self.snapshot.as_ref().is_some_and(|one| !one.is_whole());
-        if last > self.covered() || (rotten && last == self.covered()) {
+        let corrupt = self.snapshot.as_ref().is_some_and(|one| !one.is_whole());
+        if last > self.covered() || (corrupt && last == self.covered()) {
             self.snapshot = Some(snapshot);
         }
     }
@@ -250,7 +250,7 @@ mod tests {
     /// Pitfall S3: after a crash at any point of a write that installs a snapshot, the disk holds
     /// the old log or the snapshot, and a node can start from either.
     #[test]
-    fn an_install_is_there_in_whole_or_not_at_all() {
+    fn a_snapshot_install_is_atomic() {
         let mut before = device();
         let new = snapshot(2, 7);
         before.staged.push(new.clone());

@@ -26,7 +26,7 @@ const SHUFFLED: DiskModel = DiskModel {
     ..ROUGH
 };
 
-fn luck(seed: u64) -> Stream {
+fn rng(seed: u64) -> Stream {
     Stream::new(seed, Purpose::Tear, 1)
 }
 
@@ -60,7 +60,7 @@ fn a_crash_loses_exactly_what_was_not_synced() {
         Some(WriteSeq(1))
     );
     disk.start_sync();
-    disk.crash(&PLAIN, &mut luck(1));
+    disk.crash(&PLAIN, &mut rng(1));
     let found = disk.open();
     assert_eq!(found.condition, Condition::Clean);
     assert_eq!(found.hard_state.term, Term(1));
@@ -130,7 +130,7 @@ fn every_prefix(model: &DiskModel, seeds: u64) {
     let (mut torn, mut clean) = (0, 0);
     for seed in 0..seeds {
         let mut disk = busy();
-        disk.crash(model, &mut luck(seed));
+        disk.crash(model, &mut rng(seed));
         let left = state(&disk);
         match disk.open().condition {
             Condition::TornTail { cut_at } => {
@@ -153,7 +153,7 @@ fn every_prefix(model: &DiskModel, seeds: u64) {
 /// Pitfall D3: tries every subset of the pending pieces. Pieces after the first gap are not
 /// recovered, even if intact, and do not reappear later.
 #[test]
-fn d3_what_is_behind_a_hole_is_not_taken() {
+fn d3_entries_after_a_hole_are_discarded() {
     let all: Vec<Write> = busy()
         .waiting
         .iter()
@@ -195,9 +195,9 @@ fn d3_what_is_behind_a_hole_is_not_taken() {
 proptest! {
     /// Whatever a crash leaves, a node can start from it: no holes, no term above the disk's.
     #[test]
-    fn what_is_left_is_a_log(seed: u64, writes in 1..8u64, shuffled: bool) {
+    fn a_crash_leaves_a_valid_log(seed: u64, writes in 1..8u64, shuffled: bool) {
         let mut disk = Disk::default();
-        let mut draw = luck(seed.wrapping_add(1));
+        let mut draw = rng(seed.wrapping_add(1));
         for seq in 1..=writes {
             let last = disk.device.entries.len() as u64;
             let cut = (last > 0 && draw.chance(MILLION / 3)).then(|| draw.within(1, last));
@@ -212,7 +212,7 @@ proptest! {
             }
         }
         let model = if shuffled { &SHUFFLED } else { &ROUGH };
-        disk.crash(model, &mut luck(seed));
+        disk.crash(model, &mut rng(seed));
         let found = disk.open();
         let holes = |(at, entry): (usize, &Entry)| entry.id.index.0 != at as u64 + 1;
         prop_assert!(!found.entries.iter().enumerate().any(holes));

@@ -10,19 +10,19 @@ use crate::setup::{Bursts, Setup};
 
 /// The time of the next fault in a burst, and the number remaining.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Storms {
+pub(super) struct BurstInjector {
     pub next: u64,
     left: u64,
     restarts: bool,
     stream: Stream,
 }
 
-impl Storms {
-    pub fn new(setup: &Setup) -> Storms {
+impl BurstInjector {
+    pub fn new(setup: &Setup) -> BurstInjector {
         let plan = &setup.faults.bursts;
         let mut stream = Stream::new(setup.seed, Purpose::Burst, 0);
         let next = super::first(&mut stream, plan.is_on(), plan.pause_min, plan.pause_max);
-        Storms {
+        BurstInjector {
             next,
             left: 0,
             restarts: false,
@@ -58,9 +58,9 @@ mod tests {
     use crate::queue::NEVER;
 
     #[test]
-    fn a_storm_has_its_number_and_then_it_is_quiet() {
+    fn a_burst_is_bounded_and_followed_by_a_pause() {
         let mut setup = Setup::playground(3, 1);
-        assert_eq!(Storms::new(&setup).next, NEVER);
+        assert_eq!(BurstInjector::new(&setup).next, NEVER);
         setup.faults.bursts = Bursts {
             pause_min: 1_000_000,
             pause_max: 2_000_000,
@@ -69,7 +69,7 @@ mod tests {
             restart: 1,
             transfer: 1,
         };
-        let mut storms = Storms::new(&setup);
+        let mut bursts = BurstInjector::new(&setup);
         let state = State {
             nodes: 3,
             leader: Some(2),
@@ -77,11 +77,11 @@ mod tests {
             stalled: 0,
             leads: 0b100,
         };
-        let (mut now, mut long, mut drawn) = (storms.next, 0, Vec::new());
+        let (mut now, mut long, mut drawn) = (bursts.next, 0, Vec::new());
         for _ in 0..400 {
-            drawn.extend(storms.draw(now, &setup.faults.bursts, state));
-            long += u32::from(storms.next - now > 10);
-            now = storms.next;
+            drawn.extend(bursts.draw(now, &setup.faults.bursts, state));
+            long += u32::from(bursts.next - now > 10);
+            now = bursts.next;
         }
         assert_eq!(drawn.len(), 400);
         assert!((80..=200).contains(&long), "{long} bursts of two to five");

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn one_node_comes_goes_and_changes_its_part() {
+    fn one_node_joins_leaves_or_changes_role() {
         let of = |role| AdminAction::One { node: 3, role };
         let with = Members {
             learners: vec![NodeId(3)],
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn wishes_are_made_to_who_believes_to_lead() {
+    fn admin_requests_go_to_a_presumed_leader() {
         let mut setup = Setup::playground(5, 7);
         assert_eq!(ChurnPlan::new(&setup).next, NEVER);
         setup.faults.churn = Churn {

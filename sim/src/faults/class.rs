@@ -19,8 +19,8 @@ pub(crate) enum Class {
     DiskFails,
     DiskFull,
     NoSpace,
-    RestartStorm,
-    TransferStorm,
+    RestartBurst,
+    TransferBurst,
     Transfer,
     Members,
     ClockRate,
@@ -31,9 +31,9 @@ pub(crate) enum Class {
     Rot,
     Misdirected,
     LostWrite,
-    RottenVote,
+    CorruptVote,
     Refused,
-    RottenSnapshot,
+    CorruptSnapshot,
     FoundSnapshot,
     Suspect,
     Trusted,
@@ -61,8 +61,8 @@ const ALL: [(Class, &str); 38] = [
     (Class::DiskFails, "failed write"),
     (Class::DiskFull, "disk low on space"),
     (Class::NoSpace, "write without space"),
-    (Class::RestartStorm, "restart in a storm of them"),
-    (Class::TransferStorm, "transfer in a storm of them"),
+    (Class::RestartBurst, "restart in a storm of them"),
+    (Class::TransferBurst, "transfer in a storm of them"),
     (Class::Transfer, "transfer"),
     (Class::Members, "other members"),
     (Class::ClockRate, "clock at another rate"),
@@ -73,9 +73,9 @@ const ALL: [(Class, &str); 38] = [
     (Class::Rot, "rotten record"),
     (Class::Misdirected, "misdirected write"),
     (Class::LostWrite, "lost write"),
-    (Class::RottenVote, "rotten term and vote"),
+    (Class::CorruptVote, "rotten term and vote"),
     (Class::Refused, "no start without term and vote"),
-    (Class::RottenSnapshot, "rotten snapshot"),
+    (Class::CorruptSnapshot, "rotten snapshot"),
     (Class::FoundSnapshot, "rotten snapshot found"),
     (Class::Suspect, "start with damaged log"),
     (Class::Trusted, "damaged log trusted again"),
@@ -143,8 +143,8 @@ impl Fault {
             Fault::Stall(_) => Class::DiskHangs,
             Fault::FailDisk(_) => Class::DiskFails,
             Fault::Fill(..) => Class::DiskFull,
-            Fault::Restart(_) => Class::RestartStorm,
-            Fault::Urge(_) => Class::TransferStorm,
+            Fault::Restart(_) => Class::RestartBurst,
+            Fault::Urge(_) => Class::TransferBurst,
             Fault::Admin(AdminRequest {
                 what: AdminAction::Transfer(_),
                 ..
@@ -158,8 +158,8 @@ impl Fault {
             Fault::Rot(..) => Class::Rot,
             Fault::Misdirect(..) => Class::Misdirected,
             Fault::LoseWrite(_) => Class::LostWrite,
-            Fault::RotVote(_) => Class::RottenVote,
-            Fault::RotSnapshot(_) => Class::RottenSnapshot,
+            Fault::RotVote(_) => Class::CorruptVote,
+            Fault::RotSnapshot(_) => Class::CorruptSnapshot,
         }
     }
 }
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_strikes_is_counted() {
+    fn injected_faults_are_counted() {
         let (mut one, mut other) = (FaultCounts::default(), FaultCounts::default());
         one.once(Class::Busy);
         assert!(other.if_so(Class::Busy, true) && !other.if_so(Class::Busy, false));

@@ -12,17 +12,17 @@ use crate::setup::{Clocks, MILLION, Setup};
 
 /// The clock fault schedule.
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Drifts {
+pub(super) struct DriftInjector {
     pub next: u64,
     /// The number of nodes that have been given their initial rate, at time zero.
     begun: u64,
     stream: Stream,
 }
 
-impl Drifts {
-    pub fn new(setup: &Setup) -> Drifts {
+impl DriftInjector {
+    pub fn new(setup: &Setup) -> DriftInjector {
         let on = setup.faults.clocks.is_on();
-        Drifts {
+        DriftInjector {
             next: if on { 0 } else { NEVER },
             begun: 0,
             stream: Stream::new(setup.seed, Purpose::Clock, 0),
@@ -67,14 +67,14 @@ mod tests {
     #[test]
     fn every_node_has_a_rate_at_once_and_then_they_change() {
         let mut setup = Setup::playground(3, 1);
-        assert_eq!(Drifts::new(&setup).next, NEVER);
+        assert_eq!(DriftInjector::new(&setup).next, NEVER);
         setup.faults.clocks = Clocks {
             pause_min: 10,
             pause_max: 20,
             drift_ppm: 100,
             jump_max: 50,
         };
-        let mut drifts = Drifts::new(&setup);
+        let mut drifts = DriftInjector::new(&setup);
         let state = State {
             nodes: 3,
             leader: None,

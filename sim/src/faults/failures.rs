@@ -32,6 +32,6 @@ impl Failures {
         self.next = now + draw.within(plan.fail_pause_min.max(1), plan.fail_pause_max);
         let lasts = draw.within(plan.lasts_min, plan.lasts_max);
         let node = draw.within(1, state.nodes);
-        (state.down < plan.most_down).then_some((node, lasts))
+        (state.down < plan.max_down).then_some((node, lasts))
     }
 }

@@ -11,13 +11,13 @@ use crate::setup::Setup;
 /// Retry delay for a wipe that the cluster cannot tolerate yet, in microseconds.
 const LATER: u64 = 300_000;
 /// The operator's maximum polling interval, in microseconds.
-const LOOKS: u64 = 800_000;
+const MAX_POLL_INTERVAL: u64 = 800_000;
 
 /// The wipe schedule and the operator's state.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct WipePlan {
     wipe_at: u64,
-    look_at: u64,
+    poll_at: u64,
     node: u64,
     piloted: bool,
     /// Whether there is an operator. In a replayed run its recorded requests are repeated instead.
@@ -33,10 +33,10 @@ impl WipePlan {
         let on = plan.wiped > 0 && setup.newcomers > 0;
         WipePlan {
             wipe_at: if on { plan.wiped_at } else { NEVER },
-            look_at: NEVER,
+            poll_at: NEVER,
             node: plan.wiped,
             piloted: setup.autopilot.is_some(),
-            watched: on || plan.rots.vote > 0,
+            watched: on || plan.corruption.vote > 0,
             back: Vec::new(),
             stream: Stream::new(setup.seed, Purpose::Wipe, 0),
         }
@@ -44,12 +44,12 @@ impl WipePlan {
 
     /// When the next event is due.
     pub fn due(&self) -> u64 {
-        self.wipe_at.min(self.look_at)
+        self.wipe_at.min(self.poll_at)
     }
 
     /// No more wipes, and the operator stops.
     pub fn stop(&mut self) {
-        (self.wipe_at, self.look_at) = (NEVER, NEVER);
+        (self.wipe_at, self.poll_at) = (NEVER, NEVER);
         self.watched = false;
     }
 
@@ -63,7 +63,7 @@ impl WipePlan {
             self.wipe_at = NEVER;
         }
         if self.watched {
-            self.look_at = self.look_at.min(now + LATER);
+            self.poll_at = self.poll_at.min(now + LATER);
         }
     }
 
@@ -73,7 +73,7 @@ impl WipePlan {
             self.wipe_at = now + LATER;
             return Some(Fault::Wipe(self.node));
         }
-        self.look_at = now + self.stream.within(1, LOOKS);
+        self.poll_at = now + self.stream.within(1, MAX_POLL_INTERVAL);
         let one = match self.back.len() as u64 {
             1 => 0,
             count => self.stream.below(count.max(1)) as usize,

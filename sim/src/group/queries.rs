@@ -3,7 +3,7 @@
 use super::Group;
 use crate::checks::{ModelChange, Violation};
 use crate::clients::{Client, Ending, FinishedOperation};
-use crate::{Act, Counts, Op, Setup};
+use crate::{Counts, Op, Setup, TimedAction};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_wire::view::NodeCondition::{self, Up};
@@ -62,7 +62,7 @@ impl Group {
 
     /// Role, term and process state of a node; for a crashed one, its last role and term.
     #[must_use]
-    pub fn glance(&self, node: u64) -> Option<(Role, u64, NodeCondition)> {
+    pub fn node_status(&self, node: u64) -> Option<(Role, u64, NodeCondition)> {
         let node = self
             .nodes
             .get(usize::try_from(node.checked_sub(1)?).ok()?)?;
@@ -91,7 +91,7 @@ impl Group {
 
     /// The node that responded to a client's last operation, or `None`.
     #[must_use]
-    pub fn answered_by(&self, client: u64) -> Option<u64> {
+    pub fn responder(&self, client: u64) -> Option<u64> {
         let last = self.client(client)?.done.back()?;
         let answered = matches!(last.ending, Ending::Written(_) | Ending::Read { .. });
         answered.then_some(last.node)
@@ -99,7 +99,7 @@ impl Group {
 
     /// Whether a client's last operation failed or has an unknown outcome.
     #[must_use]
-    pub fn last_was_unanswered(&self, client: u64) -> bool {
+    pub fn last_had_no_response(&self, client: u64) -> bool {
         let last = self.client(client).and_then(|client| client.done.back());
         last.is_some_and(|last| matches!(last.ending, Ending::Failed(_) | Ending::Unknown(_)))
     }
@@ -143,7 +143,7 @@ impl Group {
     /// Whether the latest key migration rejected a client's write. An older rejection proves
     /// nothing: another attempt may have been executed since.
     pub(crate) fn is_held(&self, client: u64) -> bool {
-        let began = self.checks.hand_over_began();
+        let began = self.checks.migration_began();
         self.client(client)
             .is_some_and(|client| client.held_at > began)
     }
@@ -166,7 +166,7 @@ impl Group {
 
     /// The recorded actions; empty unless recording is enabled.
     #[must_use]
-    pub fn journal(&self) -> &[Act] {
+    pub fn journal(&self) -> &[TimedAction] {
         self.journal.as_deref().unwrap_or_default()
     }
 

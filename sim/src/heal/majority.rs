@@ -4,8 +4,8 @@
 //! many nodes down as the memberships allow, and requires the others to commit a write.
 
 use super::accepts_write;
+use crate::action::Action;
 use crate::checks::Check;
-use crate::intervention::Intervention;
 use crate::world::World;
 use raftwerk_wire::view::NodeCondition;
 
@@ -17,13 +17,11 @@ pub(super) fn failure(mut world: World) -> Option<String> {
         let is_up = world.nodes[*id as usize - 1].condition == NodeCondition::Up;
         (is_up, world.newest_leader() != Some(*id))
     });
-    let _ = world.act(&Intervention::Calm);
+    let _ = world.act(&Action::StopFaults);
     let mut down = Vec::new();
     for node in nodes {
         down.push(node);
-        if !world.selected().has_quorum_without(&down)
-            || world.act(&Intervention::Crash(node)).is_err()
-        {
+        if !world.selected().has_quorum_without(&down) || world.act(&Action::Crash(node)).is_err() {
             down.pop();
         }
     }

@@ -24,7 +24,7 @@ pub(super) struct Branch<S: Simulation = World> {
     /// The last recorded position.
     pub end: u64,
     /// Actions and their times, by position.
-    pub acts: BTreeMap<u64, (u64, S::Action)>,
+    pub actions: BTreeMap<u64, (u64, S::Action)>,
     /// Remarks by position.
     pub remarks: BTreeMap<u64, String>,
     pub snapshots: BTreeMap<u64, S>,
@@ -46,7 +46,7 @@ impl<S: Simulation> Branch<S> {
             fork_time: world.now(),
             fork_event: world.as_world().map_or(0, |world| world.traced),
             end: world.events(),
-            acts: BTreeMap::new(),
+            actions: BTreeMap::new(),
             remarks: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             snapshot_bytes: 0,
@@ -92,11 +92,11 @@ impl<S: Simulation> Branch<S> {
 
     /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
-        let acts = 96 * self.acts.len() as u64;
+        let actions = 96 * self.actions.len() as u64;
         self.snapshot_bytes
             + self.events.memory()
             + self.times.memory()
-            + acts
+            + actions
             + self.timeline.memory()
     }
 }

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn events_come_back_as_they_went_in() {
+    fn events_round_trip() {
         let mut log = EventLog::default();
         let all: Vec<EventView> = (1..2_000)
             .map(|id| event(id, 2 * id, id % 100 == 0))
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_when_the_limit_is_reached() {
+    fn the_oldest_events_are_dropped_at_the_limit() {
         let mut log = EventLog::default();
         let many = MAX_BYTES / 12;
         (1..many).for_each(|id| log.push(&event(id, id, false)));

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The cache is cleared when it exceeds this many messages.
-const MOST: usize = 24_000;
+const MAX_MESSAGES: usize = 24_000;
 
 /// A message as the UI displays it.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +23,7 @@ pub enum Sent {
 
 /// The delivery or loss of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PassageEnd {
+pub struct MessageOutcome {
     /// The event number.
     pub event: u64,
     /// The time in microseconds.
@@ -34,13 +34,13 @@ pub struct PassageEnd {
 
 /// A message and its outcome.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Passage {
+pub struct TracedMessage {
     /// The message. It keeps its scheduled arrival time even if it is lost.
     pub sent: Sent,
     /// The event that sent the message, or `None` if the replay started later.
     pub left: Option<u64>,
     /// `None` while the message is in flight.
-    pub end: Option<PassageEnd>,
+    pub end: Option<MessageOutcome>,
     /// A heartbeat, or the reply to one.
     pub routine: bool,
 }
@@ -53,10 +53,10 @@ pub struct Messages {
     copy: World,
     /// The replayed event intervals `(from, to]`, sorted and disjoint.
     read: Vec<(u64, u64)>,
-    passages: BTreeMap<u64, Passage>,
+    passages: BTreeMap<u64, TracedMessage>,
     events: BTreeMap<u64, EventView>,
     /// IDs of the messages in flight in the replayed world.
-    under_way: Vec<u64>,
+    in_flight: Vec<u64>,
     /// The highest message ID seen during the replay.
     newest: u64,
 }
@@ -106,7 +106,7 @@ impl Messages {
             read: Vec::new(),
             passages: BTreeMap::new(),
             events: BTreeMap::new(),
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             newest: 0,
         };
         messages.note(true);
@@ -120,13 +120,13 @@ impl Messages {
     }
 
     /// All cached messages, in ID order.
-    pub fn all(&self) -> impl DoubleEndedIterator<Item = &Passage> {
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = &TracedMessage> {
         self.passages.values()
     }
 
     /// Looks up a message by ID.
     #[must_use]
-    pub fn get(&self, id: u64) -> Option<&Passage> {
+    pub fn get(&self, id: u64) -> Option<&TracedMessage> {
         self.passages.get(&id)
     }
 
@@ -138,7 +138,7 @@ impl Messages {
     /// Restarts the replay from this state.
     fn begin(&mut self, world: &World) {
         self.copy = world.clone();
-        self.under_way.clear();
+        self.in_flight.clear();
         self.newest = 0;
         self.note(true);
     }
@@ -149,20 +149,20 @@ impl Messages {
         let (event, time) = (copy.events(), copy.now());
         let flights = copy.network.flights(copy.index);
         // A heartbeat's response is sent in the event that delivers the heartbeat.
-        let mut beat = first;
-        self.under_way.retain(|id| {
-            let Some(passage) = passages.get_mut(id) else {
+        let mut heartbeat = first;
+        self.in_flight.retain(|id| {
+            let Some(traced) = passages.get_mut(id) else {
                 return false;
             };
             let found = flights.binary_search_by_key(id, |flight| flight.id);
             if let Ok(at) = found {
                 let flight = flights[at];
                 let cut = copy.network.is_cut(flight.from, flight.to);
-                passage.sent.renew(flight.arrives(), flight.lost || cut);
+                traced.sent.renew(flight.arrives(), flight.lost || cut);
             } else {
-                let heard = passage.sent.due() == Some(time) && is_heard(copy, &passage.sent);
-                passage.end = Some(PassageEnd { event, time, heard });
-                beat |= heard && passage.sent.is_heartbeat();
+                let heard = traced.sent.due() == Some(time) && is_heard(copy, &traced.sent);
+                traced.end = Some(MessageOutcome { event, time, heard });
+                heartbeat |= heard && traced.sent.is_heartbeat();
             }
             found.is_ok()
         });
@@ -170,10 +170,10 @@ impl Messages {
         let clients = clients.into_iter().map(Sent::Client);
         for sent in peers.into_iter().map(Sent::Peer).chain(clients) {
             let id = sent.id();
-            let routine = sent.is_heartbeat() || beat && sent.is_accepted();
+            let routine = sent.is_heartbeat() || heartbeat && sent.is_accepted();
             let left = (!first).then_some(event);
-            self.under_way.push(id);
-            let fresh = Passage {
+            self.in_flight.push(id);
+            let fresh = TracedMessage {
                 sent,
                 left,
                 end: None,
@@ -223,7 +223,7 @@ fn is_heard(world: &World, sent: &Sent) -> bool {
         Sent::Client(flight) => (flight.lost, (!flight.content.reply).then_some(flight.node)),
     };
     let runs = |node| {
-        let condition = world.glance(node).map(|(_, _, condition)| condition);
+        let condition = world.node_status(node).map(|(_, _, condition)| condition);
         matches!(condition, Some(NodeCondition::Up | NodeCondition::Frozen))
     };
     !lost && node.is_none_or(runs)
@@ -233,7 +233,7 @@ impl History {
     /// Caches the messages of the events in `(from, to]`, replaying at most `most` events. Returns
     /// the number replayed, which is 0 once the range is cached.
     pub fn read_messages(&self, known: &mut Messages, from: u64, to: u64, most: u64) -> u64 {
-        if !known.are_of(self) || known.passages.len() > MOST {
+        if !known.are_of(self) || known.passages.len() > MAX_MESSAGES {
             *known = Messages::new(self);
         }
         let to = to.min(self.end());

@@ -1,12 +1,12 @@
 //! Converts between a history and its recording.
 
 use super::{History, MAX_POSITION, Simulation};
-use crate::recording::{Deed, Line, Moment, Recording, Remark};
+use crate::recording::{Line, Moment, RecordedAction, Recording, Remark};
 use crate::run::{PANIC, Run};
 use crate::world::World;
 
 /// Event limit between two actions that have a time but no event number.
-const MOST_EVENTS: u64 = 2_000_000;
+const MAX_EVENTS: u64 = 2_000_000;
 
 impl History {
     /// The setup, all actions and the current position.
@@ -35,8 +35,8 @@ impl<S: Simulation> History<S> {
         let place = |id| self.branches.iter().position(|branch| branch.id == id);
         let line = |branch: &super::Branch<S>| Line {
             from: branch.parent.and_then(place).map(|at| (at, branch.fork)),
-            deeds: (branch.acts.iter())
-                .map(|(position, (at, what))| Deed {
+            actions: (branch.actions.iter())
+                .map(|(position, (at, what))| RecordedAction {
                     event: position + 1,
                     at: *at,
                     what: what.clone(),
@@ -79,7 +79,7 @@ impl<S: Simulation> History<S> {
                 let room = history.branch_here();
                 assert!(room.is_ok(), "a recording has as many branches: {room:?}");
             }
-            history.repeat(&line.deeds, last);
+            history.repeat(&line.actions, last);
             history.play_to(line.end.min(last));
             let remarks = line.remarks.iter();
             let remarks = remarks.map(|remark| (remark.event, remark.text.clone()));
@@ -100,19 +100,21 @@ impl<S: Simulation> History<S> {
         history
     }
 
-    fn repeat(&mut self, deeds: &[Deed<S::Action>], last: u64) {
+    fn repeat(&mut self, actions: &[RecordedAction<S::Action>], last: u64) {
         let mut before = None;
-        for deed in deeds {
-            match deed.event.checked_sub(1) {
+        for action in actions {
+            match action.event.checked_sub(1) {
                 Some(event) => self.play_to(event.min(last)),
-                None if before.replace(deed.at) != Some(deed.at) => self.play_until(deed.at, last),
+                None if before.replace(action.at) != Some(action.at) => {
+                    self.play_until(action.at, last)
+                }
                 None => {}
             }
             if self.position() >= last {
                 return;
             }
             // Like every replay, skip actions that are not possible.
-            let _ = self.act(deed.what.clone(), deed.at);
+            let _ = self.act(action.what.clone(), action.at);
         }
     }
 
@@ -124,6 +126,6 @@ impl<S: Simulation> History<S> {
     /// Plays all events up to a time, but none after `last`.
     fn play_until(&mut self, time: u64, last: u64) {
         let most = last.saturating_sub(self.position());
-        self.run_until(time, most.min(MOST_EVENTS));
+        self.run_until(time, most.min(MAX_EVENTS));
     }
 }

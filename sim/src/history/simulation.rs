@@ -1,6 +1,6 @@
 //! The interface between a [`History`](super::History) and the simulation that it records.
 
-use crate::intervention::Intervention;
+use crate::action::Action;
 use crate::timeline::Subject;
 use crate::world::World;
 use raftwerk_core::trace::Role;
@@ -59,7 +59,7 @@ pub trait Simulation: Clone {
 }
 
 impl Simulation for World {
-    type Action = Intervention;
+    type Action = Action;
 
     const SNAPSHOT_INTERVAL: u64 = 256;
 
@@ -79,7 +79,7 @@ impl Simulation for World {
         self.step()
     }
 
-    fn act_at(&mut self, action: &Intervention, at: u64) -> Result<(), String> {
+    fn act_at(&mut self, action: &Action, at: u64) -> Result<(), String> {
         self.act_at(action, at)
     }
 
@@ -98,11 +98,11 @@ impl Simulation for World {
     }
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
-        (1..).map_while(|node| Some((node, self.glance(node)?)))
+        (1..).map_while(|node| Some((node, self.node_status(node)?)))
     }
 
-    fn marks(&self, action: Option<&Intervention>) -> Vec<Subject> {
-        use Intervention::{Ask, Confirm, Propose};
+    fn marks(&self, action: Option<&Action>) -> Vec<Subject> {
+        use Action::{Ask, Confirm, Propose};
         match action {
             None | Some(Ask { .. } | Propose { .. } | Confirm(_)) => Vec::new(),
             Some(fault) => vec![Subject::Fault(fault.clone())],

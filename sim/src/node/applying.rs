@@ -65,7 +65,7 @@ impl NodeMut<'_> {
     /// Completes the current batch or snapshot load.
     pub fn apply(&mut self, now: u64) {
         #[cfg(feature = "sabotage")]
-        let _mutant = self.careless.map(crate::HostRule::activate);
+        let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         self.apply_at = NEVER;
         let (node, now, to) = (self.id, self.time(now), Index(self.applying));
         let loading = self.loading.take();
@@ -73,8 +73,8 @@ impl NodeMut<'_> {
             return;
         };
         let replica = &process[host.group];
-        if let Some(turns) = host.turns() {
-            turns.begin();
+        if let Some(apply_limiter) = host.apply_limiter() {
+            apply_limiter.begin();
         }
         let Some(snapshot) = loading else {
             // Otherwise the snapshot to install is missing, which a check has reported.
@@ -97,8 +97,8 @@ impl NodeMut<'_> {
         checks
             .node_events
             .add(node, &store, || NodeEvent::Installed);
-        if let Some(turns) = host.turns() {
-            turns.forget();
+        if let Some(apply_limiter) = host.apply_limiter() {
+            apply_limiter.forget();
         }
         process.step(now, host.group, Step::Install(store.into()), &mut host);
     }

@@ -1,6 +1,6 @@
 //! Translates between simulated clients and the replica, and lets the checks see what it does.
 
-use super::{NodeMut, NodeRef, Turns};
+use super::{ApplyLimiter, NodeMut, NodeRef};
 use crate::Roster;
 use crate::checks::{Check, Checks, TicketKind};
 use crate::machine::{RequestId, Served};
@@ -33,7 +33,7 @@ pub(crate) struct Attempt {
 pub(crate) enum Caller {
     Client(Attempt),
     /// A lab workload's call, with its deadline in the node's local time.
-    Laboratory {
+    Workload {
         group: usize,
         number: u64,
         until: Time,
@@ -52,7 +52,7 @@ pub(crate) enum Caller {
 
 impl node::Caller for Caller {
     fn is_gone(&self, now: Time) -> bool {
-        matches!(self, Caller::Laboratory { until, .. } if now >= *until)
+        matches!(self, Caller::Workload { until, .. } if now >= *until)
     }
 }
 
@@ -73,8 +73,8 @@ pub(crate) struct CheckedHost<'a> {
 }
 
 impl CheckedHost<'_> {
-    pub fn turns(&mut self) -> Option<&mut Turns> {
-        self.state.as_mut()?.turns.as_mut()
+    pub fn apply_limiter(&mut self) -> Option<&mut ApplyLimiter> {
+        self.state.as_mut()?.apply_limiter.as_mut()
     }
 }
 
@@ -145,8 +145,8 @@ impl Host for CheckedHost<'_> {
         _: &Payload,
         entry: &DecodedEntry,
     ) -> bool {
-        let turns = self.turns();
-        turns.is_none_or(|turns| turns.can_execute(store, index, entry))
+        let apply_limiter = self.apply_limiter();
+        apply_limiter.is_none_or(|apply_limiter| apply_limiter.can_execute(store, index, entry))
     }
 
     fn is_executing(&self) -> bool {
@@ -154,22 +154,25 @@ impl Host for CheckedHost<'_> {
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
-        match self.turns() {
-            Some(turns) => turns.execute(store, index, entry),
+        match self.apply_limiter() {
+            Some(apply_limiter) => apply_limiter.execute(store, index, entry),
             None => store.apply_decoded(index, 0, entry),
         }
     }
 
     fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
-        if let Some(work) = self.turns().and_then(|turns| turns.excess()) {
+        if let Some(work) = self
+            .apply_limiter()
+            .and_then(|apply_limiter| apply_limiter.excess())
+        {
             let detail = format!("S{} touches {work} keys in one turn", self.node);
-            self.checks.fail(Check::Turns, detail);
+            self.checks.fail(Check::ApplyLimit, detail);
         }
         let (index, digest) = (store.applied(), store.digest());
         self.checks
             .on_apply(self.node, index, digest, command, answer);
         if matches!(answer, Answer::Staged { .. } | Answer::Imported { .. }) {
-            self.checks.on_hand_over(store);
+            self.checks.on_migration(store);
         }
         let applied = || NodeEvent::Applied(command.into(), answer.clone());
         self.checks.node_events.add(self.node, store, applied);
@@ -233,7 +236,7 @@ impl NodeMut<'_> {
     /// The replica's next output, if it runs.
     pub fn poll(&mut self, now: Time) -> Option<ReplicaOutput<Caller>> {
         #[cfg(feature = "sabotage")]
-        let _mutant = self.careless.map(crate::HostRule::activate);
+        let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         let (process, mut host) = self.hosted()?;
         process.poll_replica(now, host.group, &mut host)
     }
@@ -257,7 +260,7 @@ impl NodeMut<'_> {
     ) -> Option<Reply> {
         let caller = match caller {
             Some(Caller::Client(attempt)) => attempt,
-            Some(Caller::Laboratory { number, .. }) => {
+            Some(Caller::Workload { number, .. }) => {
                 let replied = || NodeEvent::Replied(number, reply);
                 let store = self.view().store()?.clone();
                 self.checks.node_events.add(self.host.id, &store, replied);

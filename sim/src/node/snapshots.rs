@@ -69,9 +69,9 @@ impl Snapshots {
 
     /// Simulates a crash. A file being written or synced survives completely or not at all. A
     /// partly received snapshot may leave a prefix, possibly with a torn end.
-    pub fn crash(&mut self, disk: &mut Disk, model: &DiskModel, luck: &mut Stream) {
+    pub fn crash(&mut self, disk: &mut Disk, model: &DiskModel, rng: &mut Stream) {
         let old = std::mem::replace(self, Snapshots::new(self.pace));
-        let mut survives = || luck.chance(model.keep_per_million) && luck.below(2) == 0;
+        let mut survives = || rng.chance(model.keep_per_million) && rng.below(2) == 0;
         if let Some((snapshot, _)) = old.taking.filter(|_| survives()) {
             disk.keep(snapshot);
         }
@@ -79,7 +79,7 @@ impl Snapshots {
             disk.stage(syncing.snapshot);
         }
         let incoming = old.incoming.filter(|_| survives());
-        self.incoming = incoming.map(|incoming| incoming.torn(model, luck));
+        self.incoming = incoming.map(|incoming| incoming.torn(model, rng));
     }
 
     /// The random stream, for the next incarnation to continue.
@@ -152,13 +152,13 @@ impl Snapshots {
 
 impl Incoming {
     /// The part of the transfer that survives a crash.
-    fn torn(mut self, model: &DiskModel, luck: &mut Stream) -> Incoming {
-        let kept = luck.below(self.bytes.len() as u64 + 1) as usize;
+    fn torn(mut self, model: &DiskModel, rng: &mut Stream) -> Incoming {
+        let kept = rng.below(self.bytes.len() as u64 + 1) as usize;
         self.bytes.truncate(kept);
-        if luck.chance(model.tear_per_million)
+        if rng.chance(model.tear_per_million)
             && let Some(last) = self.bytes.last_mut()
         {
-            *last ^= 1 << luck.below(8);
+            *last ^= 1 << rng.below(8);
         }
         self
     }
@@ -170,7 +170,7 @@ impl NodeMut<'_> {
     /// Starts to write the store to disk.
     pub fn begin_snapshot(&mut self, now: u64, meta: SnapshotMeta, model: &SnapshotModel) {
         #[cfg(feature = "sabotage")]
-        let _mutant = self.careless.map(crate::HostRule::activate);
+        let _mutant = self.host_mutant.map(crate::HostMutant::activate);
         if let Some(store) = self.view().store() {
             let snapshot = Arc::new(Snapshot::of(store, meta));
             let takes = self.snapshots.pace.within(model.take_min, model.take_max);

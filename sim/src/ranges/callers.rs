@@ -1,7 +1,7 @@
 //! Sends operator requests and join requests to the leader of `main`.
 
 use super::Cluster;
-use crate::Intervention;
+use crate::Action;
 use crate::node::Caller;
 use crate::world::Notice;
 use raftwerk_core::NodeId;
@@ -44,11 +44,11 @@ impl Cluster {
                 }
                 Notice::MembersChanged(node) => self.machines[node as usize - 1].is_adding = false,
                 Notice::RangesChanged(node, Caller::Operator(number), outcome) => {
-                    self.answer_operator(node as usize - 1, number, outcome)
+                    self.respond_to_operator(node as usize - 1, number, outcome)
                 }
                 Notice::RangesChanged(node, Caller::Leaver, Err(ChangeError::Impossible(why))) => {
-                    self.refusal = Some(format!("node {node} stops, but stays a member: {why}"));
-                    self.intervene(Intervention::Crash(node));
+                    self.rejection = Some(format!("node {node} stops, but stays a member: {why}"));
+                    self.apply_action(Action::Crash(node));
                 }
                 Notice::RangesChanged(..) => {}
                 Notice::Copying(copying) => self.copying = Some(copying),
@@ -80,7 +80,7 @@ impl Cluster {
         for id in 1..=self.machines.len() as u64 {
             let is_gone = !in_use.contains(&id);
             if !std::mem::replace(&mut self.machines[id as usize - 1].is_gone, is_gone) && is_gone {
-                self.intervene(Intervention::Crash(id));
+                self.apply_action(Action::Crash(id));
             }
         }
         Ok(())
@@ -94,7 +94,7 @@ impl Cluster {
             if self.is_membership_delegated || members.contains(NodeId(id)) {
                 machine.has_joined = true;
             } else if machine.has_joined && !std::mem::replace(&mut machine.is_gone, true) {
-                self.intervene(Intervention::Crash(id));
+                self.apply_action(Action::Crash(id));
             }
         }
         self.totals.scalings += u64::from(members != self.members);
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// A request is retried until it succeeds or is rejected as impossible.
-    pub(super) fn answer_operator(
+    pub(super) fn respond_to_operator(
         &mut self,
         at: usize,
         number: u64,
@@ -155,7 +155,7 @@ impl Cluster {
         }
         match outcome {
             Ok(()) => {}
-            Err(ChangeError::Impossible(why)) => self.refusal = Some(why),
+            Err(ChangeError::Impossible(why)) => self.rejection = Some(why),
             Err(_) => return,
         }
         self.requests.remove(0);

@@ -90,7 +90,7 @@ impl Cluster {
             })?;
             self.heal();
         }
-        let is_calm = |it: &Cluster| {
+        let is_settled = |it: &Cluster| {
             it.writers.waiting.iter().all(Option::is_none)
                 && it.is_at_rest()
                 && it.has_all_writes()
@@ -98,13 +98,13 @@ impl Cluster {
         };
         self.wait(
             "a write is lost, or placement or a key migration does not end",
-            &is_calm,
+            &is_settled,
         )?;
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
             let (node, key) = (range.replicas[0].node, format!("{}0", range.from));
             self.act(Event::Write { node, key })?;
-            self.wait("a write after healing is lost", &is_calm)?;
+            self.wait("a write after healing is lost", &is_settled)?;
             if self.totals.written == before {
                 return Err(format!("range {} accepts no write", range.name));
             }
@@ -213,16 +213,16 @@ mod tests {
     use super::*;
     use crate::Setup;
 
-    fn verdict(spoil: impl Fn(&mut Cluster)) -> String {
+    fn verdict(corrupt: impl Fn(&mut Cluster)) -> String {
         let mut cluster = Cluster::new(Setup::playground(3, 1), 0);
         cluster.act(Event::add("r", "a", "b")).unwrap();
         cluster.finish().unwrap();
-        spoil(&mut cluster);
+        corrupt(&mut cluster);
         cluster.finish().unwrap_err()
     }
 
     #[test]
-    fn a_hidden_write_a_lost_one_and_a_destroyed_voter_are_noticed() {
+    fn a_hidden_write_a_lost_one_and_a_destroyed_voter_are_detected() {
         assert!(verdict(|it| it.writers.receipts[0].group = 0).contains("is hidden"));
         assert!(verdict(|it| it.writers.receipts[0].revision += 1).contains("is lost"));
         assert!(

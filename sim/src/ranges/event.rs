@@ -3,7 +3,7 @@
 use super::{Cluster, Member};
 use crate::node::Caller;
 use crate::setup::MILLION;
-use crate::{HostAction, Intervention};
+use crate::{Action, HostAction};
 
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::RangeChange;
@@ -36,7 +36,7 @@ pub enum Event {
     /// Sets the load, in writes per million ticks.
     Load(u32),
     /// A link, disk stall or clock intervention. It names machines, and affects all their replicas.
-    Machine(Intervention),
+    Machine(Action),
     /// An action for the platforms beneath this machine.
     Host(u64, HostAction),
 }
@@ -76,7 +76,7 @@ impl Cluster {
                 }
                 let id = self.machines.len() as u64 + 1;
                 self.machines.push(Member::new(id));
-                self.intervene(Intervention::Join(id));
+                self.apply_action(Action::Join(id));
                 if !self.cut_off.is_empty() {
                     self.partition();
                 }
@@ -89,11 +89,11 @@ impl Cluster {
             }
             Event::Crash(node) => {
                 self.existing(node)?;
-                self.intervene(Intervention::Crash(node));
+                self.apply_action(Action::Crash(node));
             }
             Event::Freeze(node) => {
                 self.running(node)?;
-                self.intervene(Intervention::Freeze(node));
+                self.apply_action(Action::Freeze(node));
             }
             Event::Start(node) => {
                 self.existing(node)?;
@@ -109,7 +109,7 @@ impl Cluster {
                 }
             }
             Event::Machine(what) => {
-                use Intervention as It;
+                use Action as It;
                 let is_supported = matches!(
                     what,
                     It::Cut { .. }
@@ -121,7 +121,7 @@ impl Cluster {
                         | It::RunClock { .. }
                         | It::JumpClock { .. }
                 );
-                if !is_supported || !self.intervene(what) {
+                if !is_supported || !self.apply_action(what) {
                     return Err("This fault cannot be injected now.");
                 }
             }
@@ -143,31 +143,31 @@ impl Cluster {
     }
 
     /// Returns false if the intervention is not possible now.
-    pub(super) fn intervene(&mut self, what: Intervention) -> bool {
+    pub(super) fn apply_action(&mut self, what: Action) -> bool {
         let has_acted = self.world.act(&what).is_ok();
         self.take_notices();
         has_acted
     }
 
     fn start(&mut self, node: u64) {
-        self.intervene(match self.world.main_host(node).condition {
-            Crashed => Intervention::Restart(node),
-            Frozen => Intervention::Thaw(node),
+        self.apply_action(match self.world.main_host(node).condition {
+            Crashed => Action::Restart(node),
+            Frozen => Action::Thaw(node),
             _ => return,
         });
     }
 
     fn partition(&mut self) {
-        self.intervene(match self.cut_off[..] {
-            [] => Intervention::Heal,
-            _ => Intervention::Partition(vec![self.cut_off.clone()]),
+        self.apply_action(match self.cut_off[..] {
+            [] => Action::Heal,
+            _ => Action::Partition(vec![self.cut_off.clone()]),
         });
     }
 
     /// Ends all faults and the load: every node that has not left runs, and no message is lost or held up.
     pub fn heal(&mut self) {
         self.writers.rate = 0;
-        // `Intervention::Calm` would also start the machines that were removed.
+        // `Action::StopFaults` would also start the machines that were removed.
         let model = &mut self.world.network.model;
         (model.loss_per_million, model.reorder_per_million) = (0, 0);
         self.cut_off.clear();
@@ -175,9 +175,9 @@ impl Cluster {
             self.partition();
         }
         for (node, _) in Vec::from_iter(self.nodes()) {
-            self.intervene(Intervention::ResumeDisk(node));
+            self.apply_action(Action::ResumeDisk(node));
             if self.world.main_host(node).clock.drifts() {
-                self.intervene(Intervention::RunClock {
+                self.apply_action(Action::RunClock {
                     node,
                     rate: MILLION,
                 });

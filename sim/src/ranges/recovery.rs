@@ -7,7 +7,7 @@ use super::Cluster;
 use crate::machine::CONFIRMED;
 use crate::node::{Caller, Node, Stage};
 use crate::setup::MILLION;
-use crate::{Ending, Group, GroupView, Intervention, Op};
+use crate::{Action, Ending, Group, GroupView, Op};
 use raftwerk_kv::Answer;
 use raftwerk_node::node::Input;
 use raftwerk_wire::ranges::{KeyRange, RangeMap};
@@ -50,7 +50,7 @@ impl Cluster {
                     .or_else(|| (1..=world.setup.nodes).find(|id| world.raft(*id).is_some()))?;
                 let (key, value) = ("#lost".to_string(), world.now.to_string());
                 let (client, op) = (STALE_CLIENT, Op::Put { key, value });
-                world.act(&Intervention::Ask { client, node, op }).ok()
+                world.act(&Action::Ask { client, node, op }).ok()
             });
         }
     }

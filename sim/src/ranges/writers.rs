@@ -107,8 +107,8 @@ impl Cluster {
         for at in 0..WRITERS {
             self.end_write(at);
         }
-        if self.luck.chance(self.writers.rate) {
-            let node = self.luck.within(1, self.machines.len() as u64);
+        if self.rng.chance(self.writers.rate) {
+            let node = self.rng.within(1, self.machines.len() as u64);
             let key = self.random_key();
             if self.is_up(node) {
                 self.begin_write(node, key);
@@ -117,11 +117,11 @@ impl Cluster {
     }
 
     fn random_key(&mut self) -> String {
-        if self.storms_hand_overs() {
-            return self.keys[self.luck.below(self.keys.len() as u64) as usize].to_string();
+        if self.tests_migrations() {
+            return self.keys[self.rng.below(self.keys.len() as u64) as usize].to_string();
         }
-        let group = self.luck.below(self.groups().len() as u64) as u32;
-        let number = self.luck.below(8);
+        let group = self.rng.below(self.groups().len() as u64) as u32;
+        let number = self.rng.below(8);
         // Other keys of `main` would stand in the way of later ranges.
         let first = self
             .map()

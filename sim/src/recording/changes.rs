@@ -105,7 +105,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_a_build_does_not_know_is_not_left_out() {
+    fn unknown_settings_are_rejected() {
         let error = read(3, 1, &json!({"disk": {"melts": true}})).unwrap_err();
         assert!(error.contains("melts"), "{error}");
         assert_eq!(read(3, 1, &json!({})), Ok(Setup::playground(3, 1)));
@@ -113,7 +113,7 @@ mod tests {
 
     /// A build without mutants rejects the run and names the missing feature.
     #[test]
-    fn a_rule_that_is_switched_off_goes_with_the_run() {
+    fn a_mutant_is_stored_with_the_run() {
         let read = read(3, 1, &json!({"sabotage": {"rule": "e1-vote", "nodes": 4}}));
         #[cfg(not(feature = "sabotage"))]
         {

@@ -8,11 +8,11 @@ fn played() -> Recording {
     let mut history = History::new(Setup::playground(5, 7));
     history.run_until(400_000, 1_000);
     history
-        .act(Intervention::Partition(vec![vec![1, 2]]), 400_000)
+        .act(Action::Partition(vec![vec![1, 2]]), 400_000)
         .unwrap();
     history.run_until(900_000, 1_000);
     history.seek(30);
-    history.act(Intervention::Crash(3), 0).unwrap();
+    history.act(Action::Crash(3), 0).unwrap();
     history.run_until(500_000, 1_000);
     history.seek(31);
     history.remark("Grüezi, S3").unwrap();
@@ -21,11 +21,11 @@ fn played() -> Recording {
 }
 
 #[test]
-fn a_word_and_a_file_give_the_same_history() {
+fn a_token_and_a_file_give_the_same_history() {
     let recording = played();
-    let word = recording.to_word();
-    assert!(word.len() < 120, "{word}");
-    assert_eq!(Recording::from_word(&word).as_ref(), Ok(&recording));
+    let token = recording.to_token();
+    assert!(token.len() < 120, "{token}");
+    assert_eq!(Recording::from_token(&token).as_ref(), Ok(&recording));
     let file = recording.to_file();
     let read = Recording::from_file(file.as_bytes());
     assert_eq!(read.as_ref(), Ok(&recording));
@@ -58,48 +58,48 @@ fn a_remark_is_shown_at_its_event() {
 
 /// The link must fit in a chat message.
 #[test]
-fn a_link_with_thirty_deeds_is_short() {
+fn a_link_with_thirty_actions_is_short() {
     let mut history = History::new(Setup::playground(5, 7));
-    for deed in 0..30 {
-        let (node, time) = (deed / 2 % 5 + 1, 500_000 + 100_000 * deed);
+    for action in 0..30 {
+        let (node, time) = (action / 2 % 5 + 1, 500_000 + 100_000 * action);
         history.run_until(time, 10_000);
-        let crash = Intervention::Crash(node);
-        let what = if deed % 2 == 0 {
+        let crash = Action::Crash(node);
+        let what = if action % 2 == 0 {
             crash
         } else {
-            Intervention::Restart(node)
+            Action::Restart(node)
         };
         history.act(what, time).unwrap();
     }
-    let word = history.recording().to_word();
-    assert!(word.len() < 400, "{} letters", word.len());
+    let token = history.recording().to_token();
+    assert!(token.len() < 400, "{} letters", token.len());
 }
 
 #[test]
-fn what_mail_programs_do_to_a_link_does_no_harm() {
-    let (recording, word) = (played(), played().to_word());
-    let (start, end) = word.split_at(40);
+fn links_tolerate_line_wrapping_and_punctuation() {
+    let (recording, token) = (played(), played().to_token());
+    let (start, end) = token.split_at(40);
     let link = format!("See <http://127.0.0.1:7878/?mode=playground#run={start}\r\n {end}>.");
-    assert_eq!(Recording::from_word(&link), Ok(recording));
+    assert_eq!(Recording::from_token(&link), Ok(recording));
 }
 
 #[test]
-fn every_damage_is_noticed() {
-    let word = played().to_word();
-    for at in 1..word.len() {
-        let other = if &word[at..=at] == "A" { "B" } else { "A" };
-        let changed = format!("{}{other}{}", &word[..at], &word[at + 1..]);
+fn corrupt_tokens_are_detected() {
+    let token = played().to_token();
+    for at in 1..token.len() {
+        let other = if &token[at..=at] == "A" { "B" } else { "A" };
+        let changed = format!("{}{other}{}", &token[..at], &token[at + 1..]);
         // The last base64 character has unused bits.
-        let read = Recording::from_word(&changed);
+        let read = Recording::from_token(&changed);
         assert!(read.is_err() || read == Ok(played()), "letter {at}");
-        assert!(Recording::from_word(&word[..at]).is_err(), "{at} letters");
+        assert!(Recording::from_token(&token[..at]).is_err(), "{at} letters");
     }
 }
 
 #[test]
-fn what_is_no_recording_is_explained() {
-    let word = played().to_word();
-    let newer = format!("3{}", &word[1..]);
+fn invalid_recordings_are_explained() {
+    let token = played().to_token();
+    let newer = format!("3{}", &token[1..]);
     let mut far = played();
     far.here.branch = 9;
     let mut long = played();
@@ -114,8 +114,8 @@ fn what_is_no_recording_is_explained() {
         (b"{\"name\": \"left-pad\"}", "missing field `setup`"),
         (b"{\"version\": 3}", "newer version"),
         (newer.as_bytes(), "newer version"),
-        (&word.as_bytes()[..50], "damaged"),
-        (far.to_word().as_bytes(), "a branch is missing"),
+        (&token.as_bytes()[..50], "damaged"),
+        (far.to_token().as_bytes(), "a branch is missing"),
         (long.to_file().as_bytes(), "too many events"),
         (&large, "it has 5 MiB, and 4 are accepted"),
     ] {
@@ -126,10 +126,10 @@ fn what_is_no_recording_is_explained() {
 
 /// The linear run follows the branches that lead to the current position.
 #[test]
-fn a_recording_is_a_run_for_tools() {
+fn a_recording_flattens_to_a_run() {
     let recording = played();
     let run = recording.run();
-    let done: Vec<String> = run.acts.iter().map(|act| act.what.to_string()).collect();
+    let done: Vec<String> = run.actions.iter().map(|act| act.what.to_string()).collect();
     assert_eq!(done, ["S3 crashes"]);
     let history = History::of_run(&run);
     assert_eq!(history.hash() as u32, recording.here.hash);
@@ -147,11 +147,8 @@ fn the_file_in_the_manual_is_read() {
     assert_eq!(recording.setup, Setup::playground(3, 7));
     let history = History::of(&recording);
     assert!(history.now() <= 900_000 && history.next_time() > Some(900_000));
-    let crashed = &history.recording().branches[0].deeds[0];
-    assert_eq!(
-        (crashed.at, &crashed.what),
-        (300_000, &Intervention::Crash(1))
-    );
+    let crashed = &history.recording().branches[0].actions[0];
+    assert_eq!((crashed.at, &crashed.what), (300_000, &Action::Crash(1)));
 }
 
 #[test]
@@ -159,7 +156,7 @@ fn a_file_of_the_first_version_is_still_read() {
     let file = r#"{"setup": {"nodes": 3, "seed": 7}, "until": 900000, "claim": null,
         "acts": [{"at": 300000, "what": {"Crash": 1}}]}"#;
     let recording = Recording::from_file(file.as_bytes()).unwrap();
-    assert_eq!(recording.branches[0].deeds[0].what, Intervention::Crash(1));
+    assert_eq!(recording.branches[0].actions[0].what, Action::Crash(1));
     assert_eq!(recording.here.at, 900_000);
 }
 
@@ -167,6 +164,6 @@ fn a_file_of_the_first_version_is_still_read() {
 #[test]
 fn a_link_of_the_first_version_is_still_read() {
     let link = "http://127.0.0.1:7878/?mode=playground#run=1AwcCe30B4KcSAAGg9zYA";
-    let recording = Recording::from_word(link).unwrap();
-    assert_eq!(recording.branches[0].deeds[0].what, Intervention::Crash(1));
+    let recording = Recording::from_token(link).unwrap();
+    assert_eq!(recording.branches[0].actions[0].what, Action::Crash(1));
 }

@@ -34,7 +34,7 @@ mod tests {
     use super::{decode, unfenced};
 
     #[test]
-    fn a_fence_is_no_part_of_the_text() {
+    fn markdown_fences_are_stripped() {
         for text in ["{}", " {}\r\n", "```json\n{}\n```\n", "```\r\n{}\r\n```"] {
             assert_eq!(unfenced(text), "{}");
         }

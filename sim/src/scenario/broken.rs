@@ -40,7 +40,7 @@ impl File {
         file.steps
             .truncate(self.steps.iter().position(is_last)? + 1);
         for step in &mut file.steps {
-            (step.say, step.deed) = (None, None);
+            (step.say, step.task) = (None, None);
             step.expect.clear();
         }
         file.steps.extend(broken.kept);
@@ -53,14 +53,14 @@ impl File {
 /// consequence, such as a lost write, rather than the early acknowledgement that causes it.
 #[cfg(feature = "sabotage")]
 pub fn break_rule(setup: &mut Setup, name: &str) -> Result<(), String> {
-    use crate::setup::{HostRule, Sabotage};
-    let hosts = [HostRule::Sessions, HostRule::SnapshotSessions];
-    let named = |rule: &HostRule| rule.name_and_effect().0 == name;
+    use crate::setup::{CoreMutant, HostMutant};
+    let hosts = [HostMutant::Sessions, HostMutant::SnapshotSessions];
+    let named = |rule: &HostMutant| rule.name_and_effect().0 == name;
     let nodes = (1..=setup.nodes.min(15)).fold(0, |nodes, node| nodes | 1 << node);
-    setup.careless = hosts.into_iter().find(named);
-    setup.sabotage = raftwerk_core::Rule::named(name).map(|rule| Sabotage { rule, nodes });
-    setup.only_harm = true;
-    if setup.careless.is_none() && setup.sabotage.is_none() {
+    setup.host_mutant = hosts.into_iter().find(named);
+    setup.core_mutant = raftwerk_core::Rule::named(name).map(|rule| CoreMutant { rule, nodes });
+    setup.only_safety = true;
+    if setup.host_mutant.is_none() && setup.core_mutant.is_none() {
         return Err(format!("there is no rule {name:?}"));
     }
     Ok(())

@@ -5,7 +5,7 @@
 
 use super::{Expression, Facts, File, Line, Step, Trace};
 use crate::history::{History, repeat};
-use crate::{Intervention, World};
+use crate::{Action, World};
 use raftwerk_wire::text::in_english;
 use serde::Deserialize;
 
@@ -68,7 +68,7 @@ pub struct Condition {
 impl Challenge {
     /// Whether the reader may take this action.
     #[must_use]
-    pub fn allows(&self, action: &Intervention) -> bool {
+    pub fn allows(&self, action: &Action) -> bool {
         let line = Line(action).to_string();
         let command = line.split(' ').next().unwrap_or_default();
         ALLOWED.contains(&command) && !self.forbid.iter().any(|other| other == command)

@@ -1,7 +1,7 @@
 //! The text syntax of actions, used in a scenario's `do` list.
 //!
-//! Every [`Intervention`] round-trips through its text. Message IDs are hard to predict, so an
-//! [`Order`] can also select messages by kind and link. Times are in microseconds.
+//! Every [`Action`] round-trips through its text. Message IDs are hard to predict, so an
+//! [`Command`] can also select messages by kind and link. Times are in microseconds.
 //!
 //! | command | effect |
 //! |---|---|
@@ -35,7 +35,7 @@
 mod op;
 mod show;
 
-use crate::intervention::{Intervention, Op};
+use crate::action::{Action, Op};
 use raftwerk_wire::view::{LinkQuality, Timeouts};
 pub use show::Line;
 use std::fmt;
@@ -68,9 +68,9 @@ pub enum Verb {
 
 /// A parsed command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Order {
+pub enum Command {
     /// A single action.
-    Act(Intervention),
+    Act(Action),
     /// Applies to every matching message in flight, oldest first.
     Each(Verb, Pattern),
     /// Applies to the oldest matching message in flight.
@@ -80,7 +80,7 @@ pub enum Order {
     /// Cancels all `always` commands.
     Never,
     /// An action that must be rejected and have no effect.
-    Refused(Intervention),
+    Rejected(Action),
 }
 
 /// One example of each command, for error messages and documentation.
@@ -168,13 +168,13 @@ impl Verb {
 
     /// The action for the message with this ID.
     #[must_use]
-    pub fn on(self, id: u64) -> Intervention {
+    pub fn on(self, id: u64) -> Action {
         match self {
-            Verb::Drop => Intervention::Drop(id),
-            Verb::Deliver => Intervention::Deliver(id),
-            Verb::Double => Intervention::Duplicate(id),
-            Verb::Hold => Intervention::Hold(id),
-            Verb::Release => Intervention::Release(id),
+            Verb::Drop => Action::Drop(id),
+            Verb::Deliver => Action::Deliver(id),
+            Verb::Double => Action::Duplicate(id),
+            Verb::Hold => Action::Hold(id),
+            Verb::Release => Action::Release(id),
         }
     }
 }
@@ -230,30 +230,30 @@ fn numbers<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Vec<u64>, Str
     words.into_iter().map(number).collect()
 }
 
-impl Order {
+impl Command {
     /// Parses a command.
     ///
     /// # Errors
     /// Describes the problem and the expected syntax.
-    pub fn parse(line: &str) -> Result<Order, String> {
+    pub fn parse(line: &str) -> Result<Command, String> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let fail = |why: String| format!("{line:?}: {why}");
         match words.as_slice() {
-            ["always", "nothing"] => Ok(Order::Never),
+            ["always", "nothing"] => Ok(Command::Never),
             ["refused", ..] => {
                 let (_, what) = line.trim().split_at("refused".len());
-                Intervention::parse(what).map(Order::Refused)
+                Action::parse(what).map(Command::Rejected)
             }
             ["always", verb, kind, link] => pattern(verb, kind, link)
-                .map(|(verb, pattern)| Order::Always(verb, pattern))
+                .map(|(verb, pattern)| Command::Always(verb, pattern))
                 .map_err(fail),
             ["next", verb, kind, link] => pattern(verb, kind, link)
-                .map(|(verb, pattern)| Order::Next(verb, pattern))
+                .map(|(verb, pattern)| Command::Next(verb, pattern))
                 .map_err(fail),
             [verb, kind, link] if Verb::parse(verb).is_some() => pattern(verb, kind, link)
-                .map(|(verb, pattern)| Order::Each(verb, pattern))
+                .map(|(verb, pattern)| Command::Each(verb, pattern))
                 .map_err(fail),
-            _ => Intervention::parse(line).map(Order::Act),
+            _ => Action::parse(line).map(Command::Act),
         }
     }
 }
@@ -265,29 +265,29 @@ fn pattern(verb: &str, kind: &str, link: &str) -> Result<(Verb, Pattern), String
     Ok((verb, Pattern::parse(kind, link)?))
 }
 
-impl Intervention {
+impl Action {
     /// Parses an action; see [`COMMANDS`].
     ///
     /// # Errors
     /// Describes the problem and the expected syntax.
-    pub fn parse(line: &str) -> Result<Intervention, String> {
+    pub fn parse(line: &str) -> Result<Action, String> {
         let (verb, rest) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
         let rest = rest.trim();
         let parsed = match verb {
-            "cut" => link(rest).map(|(from, to)| Intervention::Cut { from, to }),
-            "restore" => link(rest).map(|(from, to)| Intervention::Restore { from, to }),
-            "clog" => link(rest).map(|(from, to)| Intervention::Clog { from, to }),
-            "unclog" => link(rest).map(|(from, to)| Intervention::Unclog { from, to }),
+            "cut" => link(rest).map(|(from, to)| Action::Cut { from, to }),
+            "restore" => link(rest).map(|(from, to)| Action::Restore { from, to }),
+            "clog" => link(rest).map(|(from, to)| Action::Clog { from, to }),
+            "unclog" => link(rest).map(|(from, to)| Action::Unclog { from, to }),
             "partition" => rest
                 .split('|')
                 .map(|group| numbers(group.split_whitespace()))
                 .collect::<Result<_, _>>()
-                .map(Intervention::Partition),
-            "cut-off" => numbers(rest.split_whitespace()).map(Intervention::CutOff),
-            "rejoin" => numbers(rest.split_whitespace()).map(Intervention::Rejoin),
-            "calm" if rest.is_empty() => Ok(Intervention::Calm),
-            "calm-but-gone" if rest.is_empty() => Ok(Intervention::CalmButGone),
-            "heal" if rest.is_empty() => Ok(Intervention::Heal),
+                .map(Action::Partition),
+            "cut-off" => numbers(rest.split_whitespace()).map(Action::CutOff),
+            "rejoin" => numbers(rest.split_whitespace()).map(Action::Rejoin),
+            "calm" if rest.is_empty() => Ok(Action::StopFaults),
+            "calm-but-gone" if rest.is_empty() => Ok(Action::StopTransientFaults),
+            "heal" if rest.is_empty() => Ok(Action::Heal),
             "link" => quality(rest),
             "timeouts" => timeouts(rest),
             "transfer" => transfer(rest),
@@ -295,19 +295,17 @@ impl Intervention {
             "ask" => ask(rest),
             "clock-rate" => pair(rest).map(|(node, rate)| {
                 let rate = u32::try_from(rate).unwrap_or(u32::MAX);
-                Intervention::RunClock { node, rate }
+                Action::RunClock { node, rate }
             }),
-            "fill-disk" => pair(rest).map(|(node, left)| Intervention::FillDisk { node, left }),
-            "rot" => pair(rest).map(|(node, before)| Intervention::Rot { node, before }),
-            "misdirect" => {
-                pair(rest).map(|(node, before)| Intervention::Misdirect { node, before })
-            }
+            "fill-disk" => pair(rest).map(|(node, left)| Action::FillDisk { node, left }),
+            "rot" => pair(rest).map(|(node, before)| Action::Rot { node, before }),
+            "misdirect" => pair(rest).map(|(node, before)| Action::Misdirect { node, before }),
             "propose" => {
                 let (node, entry) = rest.split_once(' ').unwrap_or((rest, ""));
                 let entry = entry.to_string();
-                number(node).map(|node| Intervention::Propose { node, entry })
+                number(node).map(|node| Action::Propose { node, entry })
             }
-            "clock-ahead" => pair(rest).map(|(node, by)| Intervention::JumpClock { node, by }),
+            "clock-ahead" => pair(rest).map(|(node, by)| Action::JumpClock { node, by }),
             verb if Verb::parse(verb).is_some() => message(rest).map(|id| {
                 let verb = Verb::parse(verb).unwrap_or(Verb::Deliver);
                 verb.on(id)
@@ -318,28 +316,28 @@ impl Intervention {
     }
 }
 
-fn one_node(verb: &str, rest: &str) -> Result<Intervention, String> {
+fn one_node(verb: &str, rest: &str) -> Result<Action, String> {
     let make = match verb {
-        "crash" => Intervention::Crash,
-        "restart" => Intervention::Restart,
-        "freeze" => Intervention::Freeze,
-        "thaw" => Intervention::Thaw,
-        "time-out" => Intervention::TimeOut,
-        "beat" => Intervention::Beat,
-        "write" => Intervention::CompleteWrite,
-        "stall" => Intervention::StallDisk,
-        "resume" => Intervention::ResumeDisk,
-        "fail-disk" => Intervention::FailDisk,
-        "mend-disk" => Intervention::MendDisk,
-        "free-disk" => Intervention::FreeDisk,
-        "wipe" => Intervention::Wipe,
-        "join" => Intervention::Join,
-        "confirm" => Intervention::Confirm,
-        "lose-write" => Intervention::LoseWrite,
-        "rot-vote" => Intervention::RotVote,
-        "rot-snapshot" => Intervention::RotSnapshot,
-        "isolate" => Intervention::Isolate,
-        "reconnect" => Intervention::Reconnect,
+        "crash" => Action::Crash,
+        "restart" => Action::Restart,
+        "freeze" => Action::Freeze,
+        "thaw" => Action::Thaw,
+        "time-out" => Action::TimeOut,
+        "beat" => Action::Heartbeat,
+        "write" => Action::CompleteWrite,
+        "stall" => Action::StallDisk,
+        "resume" => Action::ResumeDisk,
+        "fail-disk" => Action::FailDisk,
+        "mend-disk" => Action::RepairDisk,
+        "free-disk" => Action::FreeDisk,
+        "wipe" => Action::Wipe,
+        "join" => Action::Join,
+        "confirm" => Action::Confirm,
+        "lose-write" => Action::LoseWrite,
+        "rot-vote" => Action::RotVote,
+        "rot-snapshot" => Action::RotSnapshot,
+        "isolate" => Action::Isolate,
+        "reconnect" => Action::Reconnect,
         _ => {
             return Err(format!(
                 "unknown command; the commands are: {}",
@@ -369,7 +367,7 @@ fn message(text: &str) -> Result<u64, String> {
     number(digits)
 }
 
-fn quality(text: &str) -> Result<Intervention, String> {
+fn quality(text: &str) -> Result<Action, String> {
     let wrong = "write link 1-2 100000 120000 50000 0: shortest and longest time, lost and doubled of a \
                  million; or link all";
     let mut words = text.split_whitespace();
@@ -391,13 +389,13 @@ fn quality(text: &str) -> Result<Intervention, String> {
         }),
         _ => return Err(wrong.to_string()),
     };
-    Ok(Intervention::Link { ends, quality })
+    Ok(Action::Link { ends, quality })
 }
 
-fn timeouts(text: &str) -> Result<Intervention, String> {
+fn timeouts(text: &str) -> Result<Action, String> {
     match numbers(text.split_whitespace())?.as_slice() {
-        [] => Ok(Intervention::Timeouts(None)),
-        [min, max, heartbeat] => Ok(Intervention::Timeouts(Some(Timeouts {
+        [] => Ok(Action::Timeouts(None)),
+        [min, max, heartbeat] => Ok(Action::Timeouts(Some(Timeouts {
             election_min: *min,
             election_max: *max,
             heartbeat: *heartbeat,
@@ -406,32 +404,32 @@ fn timeouts(text: &str) -> Result<Intervention, String> {
     }
 }
 
-fn transfer(text: &str) -> Result<Intervention, String> {
+fn transfer(text: &str) -> Result<Action, String> {
     let (node, to) = match text.split_once(" to ") {
         Some((node, to)) => (node, Some(number(to.trim())?)),
         None => (text, None),
     };
     let node = number(node.trim())?;
-    Ok(Intervention::Transfer { node, to })
+    Ok(Action::Transfer { node, to })
 }
 
-fn members(text: &str) -> Result<Intervention, String> {
+fn members(text: &str) -> Result<Action, String> {
     let (node, lists) = text
         .split_once(':')
         .ok_or("write members 1: 1 2 3, or members 1: 1 2 learners 3")?;
     let (voters, learners) = lists.split_once("learners").unwrap_or((lists, ""));
-    Ok(Intervention::Reconfigure {
+    Ok(Action::Reconfigure {
         node: number(node.trim())?,
         voters: numbers(voters.split_whitespace())?,
         learners: numbers(learners.split_whitespace())?,
     })
 }
 
-fn ask(text: &str) -> Result<Intervention, String> {
+fn ask(text: &str) -> Result<Action, String> {
     let wrong = "write ask 1 at 2: put x=1";
     let (who, what) = text.split_once(':').ok_or(wrong)?;
     let (client, node) = who.split_once(" at ").ok_or(wrong)?;
-    Ok(Intervention::Ask {
+    Ok(Action::Ask {
         client: number(client.trim())?,
         node: number(node.trim())?,
         op: Op::parse(what)?,

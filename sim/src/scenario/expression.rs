@@ -35,7 +35,7 @@ pub enum Expression {
     /// Logical negation.
     Not(Box<Expression>),
     /// Compares two values.
-    Compare(Box<Expression>, Sign, Box<Expression>),
+    Compare(Box<Expression>, Comparison, Box<Expression>),
     /// A literal.
     Value(Value),
     /// A field path such as `S1.peer(2).next`.
@@ -46,7 +46,7 @@ pub enum Expression {
 
 /// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sign {
+pub enum Comparison {
     /// `=`
     Equal,
     /// `!=`
@@ -137,7 +137,7 @@ impl Expression {
                 Value::Truth(compare(&one.value(facts)?, *sign, &other.value(facts)?)?)
             }
             Expression::Value(value) => value.clone(),
-            Expression::Path(parts) => look(parts, facts)?,
+            Expression::Path(parts) => resolve(parts, facts)?,
             Expression::Nodes(_, each) => {
                 let mut found = 0;
                 for card in &facts.view.nodes {
@@ -203,22 +203,22 @@ impl fmt::Display for Part {
     }
 }
 
-fn compare(one: &Value, sign: Sign, other: &Value) -> Result<bool, String> {
+fn compare(one: &Value, sign: Comparison, other: &Value) -> Result<bool, String> {
     match (one, other) {
         (Value::Number(one), Value::Number(other)) => Ok(match sign {
-            Sign::Equal => one == other,
-            Sign::Unequal => one != other,
-            Sign::Less => one < other,
-            Sign::AtMost => one <= other,
-            Sign::More => one > other,
-            Sign::AtLeast => one >= other,
+            Comparison::Equal => one == other,
+            Comparison::Unequal => one != other,
+            Comparison::Less => one < other,
+            Comparison::AtMost => one <= other,
+            Comparison::More => one > other,
+            Comparison::AtLeast => one >= other,
         }),
         (one, other) => {
             let same_kind = std::mem::discriminant(one) == std::mem::discriminant(other);
             let comparable = same_kind || *one == Value::None || *other == Value::None;
             match sign {
-                Sign::Equal if comparable => Ok(one == other),
-                Sign::Unequal if comparable => Ok(one != other),
+                Comparison::Equal if comparable => Ok(one == other),
+                Comparison::Unequal if comparable => Ok(one != other),
                 // A missing value is unordered.
                 _ if comparable && !same_kind => Ok(false),
                 _ => Err(format!("{one} cannot be compared with {other} like this")),
@@ -251,7 +251,7 @@ fn numbered(name: &str, letter: char) -> Option<u64> {
     name.strip_prefix(letter)?.parse().ok()
 }
 
-fn look(parts: &[Part], facts: Facts) -> Result<Value, String> {
+fn resolve(parts: &[Part], facts: Facts) -> Result<Value, String> {
     let [first, rest @ ..] = parts else {
         return Ok(Value::None);
     };

@@ -4,18 +4,18 @@
 //! Each error names the file, the step and the fix.
 
 use super::broken::{Broken, break_rule};
+use super::captions::live;
 use super::challenge::{ALLOWED, Challenge};
-use super::command::Order;
+use super::command::Command;
 use super::expression::Expression;
 use super::show::Show;
-use super::words::live;
 use crate::setup::Setup;
 use raftwerk_core::Span;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
 /// Texts by key.
-type Words = BTreeMap<String, String>;
+type Captions = BTreeMap<String, String>;
 
 /// A lesson category, in display order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -98,7 +98,7 @@ pub struct File {
     pub names: Vec<String>,
     /// Texts by language and key ([`super::Quote`]). English and a `title` are required; every
     /// other language has the same keys and values.
-    pub words: BTreeMap<String, Words>,
+    pub words: BTreeMap<String, Captions>,
     /// The steps, in order.
     pub steps: Vec<Step>,
     /// Set if every node runs the mutant that the ID names. The `harm` text describes the
@@ -132,7 +132,8 @@ pub struct Times {
     /// Heartbeat interval.
     pub heartbeat: u64,
     /// The timeout after which a client retries on another node.
-    pub patience: u64,
+    #[serde(rename = "patience")]
+    pub attempt_timeout: u64,
     /// A client's overall timeout.
     pub give_up: u64,
     /// Maximum clock drift in ppm. Defaults to the playground's.
@@ -146,7 +147,7 @@ impl Default for Times {
             sync: (1, 3),
             election: (150, 300),
             heartbeat: 50,
-            patience: 600,
+            attempt_timeout: 600,
             give_up: 5_000,
             drift_ppm: None,
         }
@@ -165,11 +166,12 @@ pub struct Step {
     pub within: Option<u64>,
     /// The commands to run when the step starts; see `scenario::command`.
     #[serde(rename = "do")]
-    pub orders: Vec<String>,
+    pub commands: Vec<String>,
     /// Text key of the caption shown after the commands.
     pub say: Option<String>,
     /// Text key of a prompt that asks the reader to perform the step's only command.
-    pub deed: Option<String>,
+    #[serde(rename = "deed")]
+    pub task: Option<String>,
     /// A question to the reader, shown after the text.
     pub ask: Option<Ask>,
     /// Conditions that must hold after the commands. Required with a caption, to verify its claims.
@@ -346,8 +348,8 @@ impl File {
         setup.timing.election_max = Span(ms(times.election.1));
         setup.timing.heartbeat = Span(ms(times.heartbeat));
         setup.timing.transfer_limit = Span(ms(times.election.1));
-        setup.patience.attempt = ms(times.patience);
-        setup.patience.operation = ms(times.give_up);
+        setup.client_timeouts.attempt = ms(times.attempt_timeout);
+        setup.client_timeouts.operation = ms(times.give_up);
         setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
         if self.broken.is_some() {
             wrong.extend(break_rule(&mut setup, &self.id).err());
@@ -391,7 +393,7 @@ impl File {
 }
 
 /// Reports a translation's missing keys, extra keys and mismatched placeholders.
-fn differences(name: &str, language: &str, english: &Words, words: &Words) -> Vec<String> {
+fn differences(name: &str, language: &str, english: &Captions, words: &Captions) -> Vec<String> {
     let sorted = |text: &str| {
         let mut live: Vec<String> = live(text)
             .into_iter()
@@ -415,7 +417,7 @@ fn differences(name: &str, language: &str, english: &Words, words: &Words) -> Ve
 
 struct Check<'a, 'w> {
     name: &'a str,
-    words: &'a Words,
+    words: &'a Captions,
     used: Vec<&'a str>,
     wrong: &'w mut Vec<String>,
 }
@@ -423,7 +425,7 @@ struct Check<'a, 'w> {
 impl<'a> Check<'a, '_> {
     fn challenge(&mut self, challenge: &'a Challenge, setup: &[Step]) {
         let place = "challenge";
-        let pauses = |step: &Step| step.say.is_some() || step.deed.is_some() || step.ask.is_some();
+        let pauses = |step: &Step| step.say.is_some() || step.task.is_some() || step.ask.is_some();
         if challenge.goals.is_empty() || setup.iter().position(pauses) != setup.len().checked_sub(1)
         {
             self.note(
@@ -475,22 +477,22 @@ impl<'a> Check<'a, '_> {
                 .as_deref()
                 .map_or(Ok(()), |when| When::parse(when).map(drop)),
         );
-        for order in &step.orders {
-            self.note(place, Order::parse(order).map(drop));
+        for order in &step.commands {
+            self.note(place, Command::parse(order).map(drop));
         }
         for expect in &step.expect {
             self.note(place, Expression::parse(expect).map(drop));
         }
-        for say in step.say.iter().chain(&step.deed) {
+        for say in step.say.iter().chain(&step.task) {
             self.say(place, say);
         }
         if step.say.is_some() && step.expect.is_empty() {
             let why = "a text needs an `expect`: what must be true while it is read";
             self.note(place, Err(why.to_string()));
         }
-        if step.deed.is_some() {
-            let one = match step.orders.as_slice() {
-                [order] => matches!(Order::parse(order), Ok(Order::Act(_))),
+        if step.task.is_some() {
+            let one = match step.commands.as_slice() {
+                [order] => matches!(Command::parse(order), Ok(Command::Act(_))),
                 _ => false,
             };
             let why = "a deed of the reader is one command that is not about a kind of messages";

@@ -8,7 +8,7 @@
 
 mod view;
 
-pub use view::{Deed, LessonView, Question};
+pub use view::{LessonView, Question, Task};
 
 mod progress;
 
@@ -16,8 +16,8 @@ use super::challenge::Attempt;
 use super::file::File;
 use super::player::{Directive, Note, Player};
 use super::tempo::Tempo;
+use crate::action::Action;
 use crate::history::History;
-use crate::intervention::Intervention;
 use crate::world::World;
 use std::sync::Arc;
 
@@ -36,9 +36,9 @@ pub enum Pace {
 
 /// The status of a lesson.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum LessonStatus {
     /// In progress.
-    Going,
+    Running,
     /// Finished.
     Over,
     /// Failed, with the reason.
@@ -81,7 +81,7 @@ pub struct Lesson {
     ways: Vec<Way>,
     /// The alternative branches that were taken: branch and name.
     taken: Vec<(usize, String)>,
-    standing: Standing,
+    status: LessonStatus,
     /// Set once the reader has taken over a challenge.
     attempt: Option<Attempt>,
 }
@@ -105,7 +105,7 @@ impl Lesson {
             remarks: Vec::new(),
             ways: Vec::new(),
             taken: Vec::new(),
-            standing: Standing::Going,
+            status: LessonStatus::Running,
             attempt: None,
         };
         while lesson.advance(&mut history, u64::MAX) == Pace::Played {}
@@ -115,7 +115,7 @@ impl Lesson {
             .as_ref()
             .is_some_and(|it| !it.goals.is_empty())
         {
-            if let Standing::Stuck(why) = lesson.standing {
+            if let LessonStatus::Stuck(why) = lesson.status {
                 return Err(why);
             }
             lesson.attempt = Some(Attempt::new(&history));
@@ -131,7 +131,7 @@ impl Lesson {
 
     /// Whether the reader may take this action. Only challenges forbid any.
     #[must_use]
-    pub fn allows(&self, action: &Intervention) -> bool {
+    pub fn allows(&self, action: &Action) -> bool {
         let challenge = self.file.challenge.as_ref().filter(|_| self.is_challenge());
         challenge.is_none_or(|challenge| challenge.allows(action))
     }
@@ -168,8 +168,8 @@ impl Lesson {
                 Pace::Played
             };
         }
-        match self.standing {
-            Standing::Going => self.at_the_end(history, until),
+        match self.status {
+            LessonStatus::Running => self.at_the_end(history, until),
             _ => Pace::Free,
         }
     }
@@ -196,7 +196,7 @@ impl Lesson {
                 }
                 Directive::Act(at, what) => match history.act(what, at) {
                     Ok(()) => return Pace::Played,
-                    Err(why) => self.standing = Standing::Stuck(why),
+                    Err(why) => self.status = LessonStatus::Stuck(why),
                 },
                 Directive::Step if history.next_time().is_none_or(|next| next > until) => {
                     self.directive = Some(Directive::Step);
@@ -204,13 +204,13 @@ impl Lesson {
                 }
                 Directive::Step if history.forward() => return Pace::Played,
                 Directive::Step => {
-                    self.standing = Standing::Stuck("there are no more events".to_string());
+                    self.status = LessonStatus::Stuck("there are no more events".to_string());
                 }
                 // `prepare` has already offered the fork.
                 Directive::Fork(_) => {}
-                Directive::End => self.standing = Standing::Over,
+                Directive::End => self.status = LessonStatus::Over,
             }
-            if self.standing != Standing::Going {
+            if self.status != LessonStatus::Running {
                 return Pace::Free;
             }
         }
@@ -231,7 +231,7 @@ impl Lesson {
                 }),
                 Ok(directive) => self.directive = Some(directive),
                 Err(why) => {
-                    self.standing = Standing::Stuck(why);
+                    self.status = LessonStatus::Stuck(why);
                     return Some(Pace::Free);
                 }
             }
@@ -240,7 +240,7 @@ impl Lesson {
             return None;
         }
         if self.directive == Some(Directive::End) {
-            self.standing = Standing::Over;
+            self.status = LessonStatus::Over;
         }
         self.ahead = false;
         Some(Pace::Stop)
@@ -251,7 +251,7 @@ impl Lesson {
         self.player.take_lines();
         let notes = self.player.take_notes();
         let anything = !notes.is_empty();
-        self.asks = matches!(notes.last(), Some(Note::Deed(_)));
+        self.asks = matches!(notes.last(), Some(Note::Task(_)));
         let position = history.position();
         self.remarks.extend(notes.into_iter().map(|note| Remark {
             position,
@@ -301,7 +301,7 @@ impl Lesson {
 
     /// Handles a reader's action. If it is the requested one, continues the lesson and returns
     /// true.
-    pub fn accepts(&mut self, history: &History, what: &Intervention) -> bool {
+    pub fn accepts(&mut self, history: &History, what: &Action) -> bool {
         let Some(Directive::Act(at, wanted)) = &self.directive else {
             return false;
         };
@@ -320,7 +320,7 @@ impl Lesson {
     }
 
     /// Performs the requested action, if any, on the reader's behalf.
-    pub fn do_deed(&mut self) {
+    pub fn perform_task(&mut self) {
         self.asks = false;
     }
 
@@ -374,7 +374,7 @@ impl Lesson {
             .retain(|remark| remark.position <= way.position);
         self.ways
             .retain(|other| other.position <= way.position && other.name != name);
-        self.standing = Standing::Going;
+        self.status = LessonStatus::Running;
         Ok(())
     }
 }

@@ -6,25 +6,25 @@
 //!
 //! A step's caption and expectations apply to the state right after its commands.
 
-use super::command::{Order, Pattern, Verb};
+use super::captions::Quote;
+use super::command::{Command, Pattern, Verb};
 use super::expression::{Expression, Facts};
 use super::file::{Ask, File, Fork, Step, When};
 use super::trace::Trace;
-use super::words::Quote;
-use crate::intervention::Intervention;
+use crate::action::Action;
 use crate::world::World;
 use raftwerk_wire::view::ClusterView;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The default timeout for a step to start, in microseconds.
-const PATIENCE: u64 = 10_000_000;
+const STEP_TIMEOUT: u64 = 10_000_000;
 
 /// What the caller must do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Directive {
     /// Perform this action at this time.
-    Act(u64, Intervention),
+    Act(u64, Action),
     /// Run the next event.
     Step,
     /// Play this branch on a copy of the world.
@@ -43,7 +43,7 @@ pub enum Note {
     /// The right choice of the last question.
     Right(usize),
     /// A prompt to perform the action in the next directive.
-    Deed(Quote),
+    Task(Quote),
 }
 
 /// A running scenario.
@@ -58,7 +58,7 @@ pub struct Player {
     /// When the previous step ended, and the length of the trace before its commands.
     since: u64,
     trace_start: usize,
-    orders: VecDeque<Order>,
+    commands: VecDeque<Command>,
     /// Messages that the current command has yet to process.
     targets: VecDeque<(Verb, u64)>,
     rules: Vec<(Verb, Pattern)>,
@@ -86,7 +86,7 @@ impl Player {
             begun: false,
             since: 0,
             trace_start: 0,
-            orders: VecDeque::new(),
+            commands: VecDeque::new(),
             targets: VecDeque::new(),
             rules: Vec::new(),
             ruled: 0,
@@ -164,8 +164,8 @@ impl Player {
             if let Some((verb, id)) = self.targets.pop_front() {
                 return Ok(Directive::Act(world.now(), verb.on(id)));
             }
-            if let Some(order) = self.orders.pop_front() {
-                if let Some(what) = self.carry_out(order, world)? {
+            if let Some(command) = self.commands.pop_front() {
+                if let Some(what) = self.carry_out(command, world)? {
                     return Ok(Directive::Act(self.time(world), what));
                 }
                 continue;
@@ -188,7 +188,7 @@ impl Player {
     }
 
     /// The next action that the `always` commands require for new messages.
-    fn rule(&mut self, world: &World) -> Option<Intervention> {
+    fn rule(&mut self, world: &World) -> Option<Action> {
         if self.rules.is_empty() {
             return None;
         }
@@ -235,7 +235,7 @@ impl Player {
             When::Holds(expression) => self.holds(expression, world)?,
             _ => true,
         };
-        let limit = step.within.map_or(PATIENCE, |ms| ms * 1_000);
+        let limit = step.within.map_or(STEP_TIMEOUT, |ms| ms * 1_000);
         let over = world
             .next_time()
             .is_none_or(|next| next > self.since + limit);
@@ -251,17 +251,17 @@ impl Player {
         self.begun = true;
         // The next step may wait for an immediate effect of this step's commands.
         self.trace_start = self.trace.len();
-        if let Some(key) = &step.deed {
-            let deed = self.quote(key, world)?;
-            self.notes.push(Note::Deed(deed));
+        if let Some(key) = &step.task {
+            let task = self.quote(key, world)?;
+            self.notes.push(Note::Task(task));
         }
-        for order in &step.orders {
-            self.orders.push_back(Order::parse(order)?);
+        for command in &step.commands {
+            self.commands.push_back(Command::parse(command)?);
         }
         Ok(())
     }
 
-    fn carry_out(&mut self, order: Order, world: &World) -> Result<Option<Intervention>, String> {
+    fn carry_out(&mut self, command: Command, world: &World) -> Result<Option<Action>, String> {
         let meant = |verb: Verb, pattern: &Pattern| -> Vec<u64> {
             // A held message is not held again; only a held one can be released.
             let may = |held: bool| match verb {
@@ -273,12 +273,12 @@ impl Player {
             let fit = flights.filter(|one| pattern.fits(one.kind, one.from, one.to));
             fit.map(|one| one.id).collect()
         };
-        match order {
-            Order::Act(what) => {
+        match command {
+            Command::Act(what) => {
                 self.lines.push(format!("> {what}"));
                 return Ok(Some(what));
             }
-            Order::Each(verb, pattern) | Order::Next(verb, pattern)
+            Command::Each(verb, pattern) | Command::Next(verb, pattern)
                 if meant(verb, &pattern).is_empty() =>
             {
                 return Err(format!(
@@ -286,19 +286,19 @@ impl Player {
                     verb.name()
                 ));
             }
-            Order::Each(verb, pattern) => {
+            Command::Each(verb, pattern) => {
                 let ids = meant(verb, &pattern);
                 self.lines
                     .push(format!("> {} {pattern}: {}", verb.name(), ids.len()));
                 self.targets.extend(ids.into_iter().map(|id| (verb, id)));
             }
-            Order::Next(verb, pattern) => {
+            Command::Next(verb, pattern) => {
                 let first = meant(verb, &pattern).into_iter().next();
                 self.lines
                     .push(format!("> {} the next {pattern}", verb.name()));
                 self.targets.extend(first.map(|id| (verb, id)));
             }
-            Order::Always(verb, pattern) => {
+            Command::Always(verb, pattern) => {
                 if self.rules.is_empty() {
                     self.ruled = world.peer_flights().last().map_or(0, |flight| flight.id);
                 }
@@ -306,11 +306,11 @@ impl Player {
                     .push(format!("> from now on, {} {pattern}", verb.name()));
                 self.rules.push((verb, pattern));
             }
-            Order::Refused(what) => match world.clone().act(&what) {
+            Command::Rejected(what) => match world.clone().act(&what) {
                 Err(why) => self.lines.push(format!("> {what}; refused: {why}")),
                 Ok(()) => return Err(format!("{what}: this should have been refused")),
             },
-            Order::Never => {
+            Command::Never => {
                 self.lines.push("> standing orders end".to_string());
                 self.rules.clear();
             }

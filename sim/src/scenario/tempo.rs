@@ -6,7 +6,7 @@
 
 /// The longest interval at normal speed, in simulated microseconds. This is eight seconds at the
 /// default speed of 1:40.
-const LONGEST: u64 = 200_000;
+const MAX_INTERVAL: u64 = 200_000;
 /// The speedup between notable events.
 const QUIET: u64 = 20;
 /// Microseconds at normal speed before a notable event, to show the messages that cause it.
@@ -45,7 +45,7 @@ impl Tempo {
         }
         let shown: u64 = self.pieces[first..].iter().map(Piece::shown).sum();
         for piece in &mut self.pieces[first..] {
-            piece.rate = piece.rate * shown.max(LONGEST) / LONGEST;
+            piece.rate = piece.rate * shown.max(MAX_INTERVAL) / MAX_INTERVAL;
         }
     }
 
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quiet_time_runs_faster_and_what_matters_normally() {
+    fn playback_is_faster_between_notable_events() {
         let mut tempo = Tempo::default();
         tempo.add(1_000, &[201_000]);
         assert_eq!(tempo.reach(1_000, 1_000), Some(21_000));
@@ -107,11 +107,11 @@ mod tests {
     }
 
     #[test]
-    fn a_long_stretch_takes_no_longer_than_the_longest() {
+    fn playback_time_per_interval_is_capped() {
         let moments: Vec<u64> = (1..=300).map(|at| at * 100_000).collect();
         let mut tempo = Tempo::default();
         tempo.add(0, &moments);
-        let end = tempo.reach(0, LONGEST + 1_000);
+        let end = tempo.reach(0, MAX_INTERVAL + 1_000);
         assert!(end >= Some(30_000_000), "{end:?}");
     }
 }

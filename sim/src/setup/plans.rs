@@ -14,7 +14,8 @@ pub struct FaultPlan {
     /// Longest time until a fault is undone, microseconds.
     pub lasts_max: u64,
     /// Most nodes crashed or frozen at once; also, most disks that hang at once.
-    pub most_down: u64,
+    #[serde(rename = "most_down")]
+    pub max_down: u64,
     /// The rate of single-node faults that target the leader.
     pub aim_per_million: u32,
     /// Weight of crashes; unsynced writes are lost, or most of them (see [`DiskModel`]).
@@ -74,8 +75,8 @@ pub struct FaultPlan {
     #[serde(default)]
     pub clogs: Clogs,
     /// Disk corruption.
-    #[serde(default)]
-    pub rots: Rots,
+    #[serde(default, rename = "rots")]
+    pub corruption: CorruptionPlan,
     /// The node whose disk is wiped; its machine returns as a newcomer, see
     /// [`Setup::newcomers`](super::Setup::newcomers); 0: none.
     #[serde(default)]
@@ -131,7 +132,7 @@ impl Bursts {
 
 /// Disk corruption. Weights are relative to each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rots {
+pub struct CorruptionPlan {
     /// Shortest time between two corruptions, microseconds.
     pub pause_min: u64,
     /// Longest time between two corruptions, microseconds; 0: there are none.
@@ -151,7 +152,7 @@ pub struct Rots {
     pub snapshot: u32,
 }
 
-impl Rots {
+impl CorruptionPlan {
     /// Whether corruption is enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {

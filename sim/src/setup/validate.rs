@@ -13,9 +13,9 @@ const MAX_CHUNK: u64 = 16 << 20;
 const MAX_TIME: u64 = 3_600_000_000;
 
 /// The errors, one sentence each.
-struct Wrong(Vec<String>);
+struct Errors(Vec<String>);
 
-impl Wrong {
+impl Errors {
     fn need(&mut self, holds: bool, why: &str) {
         if !holds {
             self.0.push(why.to_string());
@@ -29,7 +29,7 @@ impl Setup {
     /// # Errors
     /// The errors, if there are any.
     pub fn validate(&self) -> Result<(), Vec<String>> {
-        let mut wrong = Wrong(self.config(1, 0).validate().err().unwrap_or_default());
+        let mut wrong = Errors(self.config(1, 0).validate().err().unwrap_or_default());
         self.check_nodes(&mut wrong);
         for (name, min, max) in self.hosts_times().into_iter().chain(self.faults_times()) {
             wrong.need(
@@ -47,7 +47,7 @@ impl Setup {
         }
     }
 
-    fn check_nodes(&self, wrong: &mut Wrong) {
+    fn check_nodes(&self, wrong: &mut Errors) {
         let faults = &self.faults;
         wrong.need(
             (1..=MAX_NODES).contains(&self.nodes),
@@ -71,7 +71,7 @@ impl Setup {
     /// Shortest and longest times of nodes, network and clients.
     fn hosts_times(&self) -> [(&'static str, u64, u64); 9] {
         let (network, disk, host) = (&self.network, &self.disk, &self.host);
-        let (snapshots, patience) = (&self.snapshots, &self.patience);
+        let (snapshots, client_timeouts) = (&self.snapshots, &self.client_timeouts);
         let workload = &self.workload;
         [
             ("network delay", network.delay_min, network.delay_max),
@@ -82,15 +82,23 @@ impl Setup {
             ("taking a snapshot", snapshots.take_min, snapshots.take_max),
             ("sending a chunk again", 1, snapshots.resend),
             ("client pause", workload.pause_min, workload.pause_max),
-            ("client timeout", patience.attempt, patience.operation),
+            (
+                "client timeout",
+                client_timeouts.attempt,
+                client_timeouts.operation,
+            ),
         ]
     }
 
     /// Shortest and longest times of faults and the pauses between them.
     fn faults_times(&self) -> [(&'static str, u64, u64); 14] {
         let faults = &self.faults;
-        let (churn, clocks, rots, bursts) =
-            (&faults.churn, &faults.clocks, &faults.rots, &faults.bursts);
+        let (churn, clocks, corruption, bursts) = (
+            &faults.churn,
+            &faults.clocks,
+            &faults.corruption,
+            &faults.bursts,
+        );
         [
             ("fault pause", faults.pause_min, faults.pause_max),
             ("fault length", faults.lasts_min, faults.lasts_max),
@@ -111,7 +119,11 @@ impl Setup {
                 clocks.pause_max,
             ),
             ("clock jump", 0, clocks.jump_max),
-            ("pause between disk damage", rots.pause_min, rots.pause_max),
+            (
+                "pause between disk damage",
+                corruption.pause_min,
+                corruption.pause_max,
+            ),
             (
                 "pause between fault bursts",
                 bursts.pause_min,
@@ -141,7 +153,7 @@ impl Setup {
         ]
     }
 
-    fn check_rates(&self, wrong: &mut Wrong) {
+    fn check_rates(&self, wrong: &mut Errors) {
         let (network, disk) = (&self.network, &self.disk);
         for (name, rate) in [
             ("loss", network.loss_per_million),
@@ -164,7 +176,7 @@ impl Setup {
         );
     }
 
-    fn check_limits(&self, wrong: &mut Wrong) {
+    fn check_limits(&self, wrong: &mut Errors) {
         wrong.need(
             (1..=MAX_BATCH).contains(&self.host.apply_entries),
             "a batch must have between 1 and 1,000,000 entries",
@@ -178,11 +190,11 @@ impl Setup {
             "disks can lie about at most 64 syncs",
         );
         wrong.need(
-            self.patience.attempt > 0,
+            self.client_timeouts.attempt > 0,
             "the time clients wait must be above zero",
         );
         wrong.need(
-            (1..=MAX_TIME).contains(&self.patience.backoff),
+            (1..=MAX_TIME).contains(&self.client_timeouts.backoff),
             "the client backoff must be above zero and at most one hour",
         );
         wrong.need(
@@ -197,9 +209,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_storm_and_every_playground_is_valid() {
+    fn random_and_playground_setups_are_valid() {
         for seed in 0..500 {
-            assert_eq!(Setup::storm(seed).validate(), Ok(()), "seed {seed}");
+            assert_eq!(Setup::random(seed).validate(), Ok(()), "seed {seed}");
         }
         for nodes in 0..12 {
             let plain = Setup::playground(nodes, 1);

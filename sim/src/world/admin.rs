@@ -25,7 +25,7 @@ impl World {
     }
 
     /// Sends a planned request to a leader. Returns false if there is nothing to change, or if the
-    /// new membership might not tolerate the current faults (`faults::atlas`).
+    /// new membership might not tolerate the current faults (`faults::tolerance`).
     pub(super) fn grant(&mut self, request: AdminRequest) -> bool {
         if let AdminAction::Transfer(to) = request.what {
             self.note_request(request, None);

@@ -4,7 +4,7 @@
 //! that number, from the replica that served it. All functions panic if there is no such node.
 
 use super::World;
-use crate::intervention::{self, Intervention};
+use crate::action::{self, Action};
 use crate::node::Caller;
 use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_kv::KeyValue;
@@ -18,7 +18,7 @@ use raftwerk_wire::view::NodeCondition;
 
 /// A node's output for a workload's call.
 #[derive(Clone, Debug)]
-pub enum CallNews {
+pub enum CallEvent {
     /// The call with this number has failed.
     Ended(u64, End<Box<Failure>>),
     /// The lock waiter with this number requests a step.
@@ -42,11 +42,11 @@ pub enum LockInput {
 const LOCK_NUMBER_BITS: u32 = 48;
 
 /// The group and the news for an `Output::Lock`.
-pub(crate) fn lock_news(number: u64, step: LockStep) -> (usize, CallNews) {
+pub(crate) fn lock_event(number: u64, step: LockStep) -> (usize, CallEvent) {
     let group = (number >> LOCK_NUMBER_BITS) as usize;
     (
         group,
-        CallNews::Lock(number % (1 << LOCK_NUMBER_BITS), step),
+        CallEvent::Lock(number % (1 << LOCK_NUMBER_BITS), step),
     )
 }
 
@@ -67,7 +67,7 @@ impl World {
         self.request(
             node,
             request,
-            Caller::Laboratory {
+            Caller::Workload {
                 group,
                 number,
                 until,
@@ -84,7 +84,7 @@ impl World {
             return false;
         }
         (call.group, call.replica) = (node.group, OwnReplica::Only(node.id));
-        let caller = Caller::Laboratory {
+        let caller = Caller::Workload {
             group: self.index,
             number,
             until: node.time(give_up),
@@ -112,8 +112,8 @@ impl World {
     }
 
     /// The news about calls and lock waiters since the last time.
-    pub fn take_call_news(&mut self) -> Vec<CallNews> {
-        std::mem::take(&mut self.call_news)
+    pub fn take_call_events(&mut self) -> Vec<CallEvent> {
+        std::mem::take(&mut self.call_events)
     }
 
     /// Gives a request to the replica of a node, and drains it.
@@ -128,7 +128,7 @@ impl World {
 
     /// Gives the replica of a node all that its process has for it.
     /// The journal gets the interventions that do the same, so the world replays without its cluster.
-    pub(crate) fn take_turn(&mut self, node: u64) {
+    pub(crate) fn drain_inputs(&mut self, node: u64) {
         let at = node as usize - 1;
         while let Some(process) = self.node(at).process
             && let Some(work) = process.next_work(self.nodes[at].group)
@@ -137,7 +137,7 @@ impl World {
             let what = self
                 .journal
                 .as_ref()
-                .and_then(|_| self.intervention_for(node, work));
+                .and_then(|_| self.action_for(node, work));
             let what = what.filter(|what| match work {
                 Work::Request(Request::Admin(_)) => self.setup.as_server || self.may(what).is_ok(),
                 _ => true,
@@ -154,17 +154,17 @@ impl World {
         }
     }
 
-    fn intervention_for(&self, node: u64, work: Work) -> Option<Intervention> {
+    fn action_for(&self, node: u64, work: Work) -> Option<Action> {
         let Work::Request(request) = work else {
-            return Some(Intervention::TimeOut(node));
+            return Some(Action::TimeOut(node));
         };
         Some(match request {
-            Request::Write(entry) => Intervention::Propose {
+            Request::Write(entry) => Action::Propose {
                 node,
-                entry: intervention::entry::word(entry, self.store(node)?),
+                entry: action::entry::token(entry, self.store(node)?),
             },
-            Request::Read { .. } => Intervention::Confirm(node),
-            Request::Admin(AdminRequest::Transfer(to)) => Intervention::Transfer { node, to: *to },
+            Request::Read { .. } => Action::Confirm(node),
+            Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             Request::Admin(AdminRequest::Change(change)) => {
                 let in_force = &self.raft(node)?.view().membership()?.members;
@@ -194,9 +194,9 @@ impl World {
 }
 
 /// Asks a leader for these members.
-pub(super) fn reconfigure(node: u64, members: &Members) -> Intervention {
+pub(super) fn reconfigure(node: u64, members: &Members) -> Action {
     let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.0).collect();
-    Intervention::Reconfigure {
+    Action::Reconfigure {
         node,
         voters: ids(&members.voters),
         learners: ids(&members.learners),

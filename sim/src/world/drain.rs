@@ -19,7 +19,7 @@ impl World {
     /// Starts a node from its disk.
     pub(super) fn boot(&mut self, at: usize) {
         if self.nodes[at].disk.damage.hard_state {
-            return self.refuse_start(at);
+            return self.fail_start(at);
         }
         if !self.prepare_start(at) {
             return;

@@ -16,7 +16,7 @@ use raftwerk_wire::view::NodeCondition;
 
 /// Internal events of a node.
 #[derive(Clone, Copy, Debug)]
-enum Own {
+enum LocalEvent {
     /// The pending fsync has completed.
     Sync,
     /// The state machine has applied its batch.
@@ -102,15 +102,15 @@ impl World {
     }
 
     /// The internal events of a node with their times, earliest first.
-    fn own(&self, at: usize) -> [(u64, Own); 6] {
+    fn own(&self, at: usize) -> [(u64, LocalEvent); 6] {
         let node = self.node(at);
         let mut own = [
-            (node.sync_due(), Own::Sync),
-            (node.apply_due(), Own::Apply),
-            (node.deadline(), Own::Timer),
-            (node.taken_due(), Own::Taken),
-            (node.synced_due(), Own::Staged),
-            (node.snapshots.resend_at(), Own::Resend),
+            (node.sync_due(), LocalEvent::Sync),
+            (node.apply_due(), LocalEvent::Apply),
+            (node.deadline(), LocalEvent::Timer),
+            (node.taken_due(), LocalEvent::Taken),
+            (node.synced_due(), LocalEvent::Staged),
+            (node.snapshots.resend_at(), LocalEvent::Resend),
         ];
         own.sort_by_key(|(due, _)| *due);
         own
@@ -150,18 +150,18 @@ impl World {
     }
 
     /// Feeds an internal event without draining. Returns the event that caused it.
-    fn take_own(&mut self, at: usize, own: Own) -> u64 {
+    fn take_own(&mut self, at: usize, own: LocalEvent) -> u64 {
         match own {
-            Own::Sync => self.sync_done(at),
-            Own::Apply => self.apply_done(at),
-            Own::Timer => {
+            LocalEvent::Sync => self.sync_done(at),
+            LocalEvent::Apply => self.apply_done(at),
+            LocalEvent::Timer => {
                 let cause = self.nodes[at].timer_cause;
                 self.give(at, cause, Input::Deadline);
                 cause
             }
-            Own::Taken => self.snapshot_taken(at),
-            Own::Staged => self.snapshot_synced(at),
-            Own::Resend => self.resend(at),
+            LocalEvent::Taken => self.snapshot_taken(at),
+            LocalEvent::Staged => self.snapshot_synced(at),
+            LocalEvent::Resend => self.resend(at),
         }
     }
 

@@ -2,9 +2,9 @@
 //! without its fault plan and workload.
 
 use super::World;
+use crate::action::Action;
 use crate::faults::{AdminAction, AdminRequest, Fault};
-use crate::intervention::Intervention;
-use crate::run::Act;
+use crate::run::TimedAction;
 use crate::setup::Setup;
 use raftwerk_core::Members;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen};
@@ -18,11 +18,11 @@ impl World {
         world
     }
 
-    pub(super) fn note(&mut self, what: Intervention) {
+    pub(super) fn note(&mut self, what: Action) {
         let at = self.now - self.born;
         self.journal.iter_mut().for_each(|journal| {
             let what = what.clone();
-            journal.push(Act { at, what });
+            journal.push(TimedAction { at, what });
         });
     }
 
@@ -30,33 +30,31 @@ impl World {
     pub(super) fn note_fault(&mut self, fault: Fault) {
         let what = match fault {
             Fault::Partition(0) => return,
-            Fault::Crash(node) | Fault::Restart(node) | Fault::Die(node) => {
-                Intervention::Crash(node)
-            }
-            Fault::Fill(node, left) => Intervention::FillDisk { node, left },
-            Fault::Freeze(node) => Intervention::Freeze(node),
-            Fault::Cut(from, to) => Intervention::Cut { from, to },
+            Fault::Crash(node) | Fault::Restart(node) | Fault::Die(node) => Action::Crash(node),
+            Fault::Fill(node, left) => Action::FillDisk { node, left },
+            Fault::Freeze(node) => Action::Freeze(node),
+            Fault::Cut(from, to) => Action::Cut { from, to },
             Fault::CutBoth(from, to) => {
-                self.note(Intervention::Cut { from, to });
+                self.note(Action::Cut { from, to });
                 let (from, to) = (to, from);
-                Intervention::Cut { from, to }
+                Action::Cut { from, to }
             }
-            Fault::Clog(from, to) => Intervention::Clog { from, to },
-            Fault::Isolate(node) => Intervention::Isolate(node),
-            Fault::Partition(set) => Intervention::CutOff(self.set(set)),
-            Fault::TimeOut(node) => Intervention::TimeOut(node),
-            Fault::Stall(node) => Intervention::StallDisk(node),
-            Fault::FailDisk(node) => Intervention::FailDisk(node),
-            Fault::Rate(node, rate) => Intervention::RunClock { node, rate },
-            Fault::Jump(node, by) => Intervention::JumpClock { node, by },
+            Fault::Clog(from, to) => Action::Clog { from, to },
+            Fault::Isolate(node) => Action::Isolate(node),
+            Fault::Partition(set) => Action::CutOff(self.set(set)),
+            Fault::TimeOut(node) => Action::TimeOut(node),
+            Fault::Stall(node) => Action::StallDisk(node),
+            Fault::FailDisk(node) => Action::FailDisk(node),
+            Fault::Rate(node, rate) => Action::RunClock { node, rate },
+            Fault::Jump(node, by) => Action::JumpClock { node, by },
             // Recorded in `grant`, because the action depends on the leader's membership.
             Fault::Admin(_) | Fault::Urge(_) | Fault::Exchange(_) => return,
-            Fault::Wipe(node) => Intervention::Wipe(node),
-            Fault::Rot(node, before) => Intervention::Rot { node, before },
-            Fault::Misdirect(node, before) => Intervention::Misdirect { node, before },
-            Fault::LoseWrite(node) => Intervention::LoseWrite(node),
-            Fault::RotVote(node) => Intervention::RotVote(node),
-            Fault::RotSnapshot(node) => Intervention::RotSnapshot(node),
+            Fault::Wipe(node) => Action::Wipe(node),
+            Fault::Rot(node, before) => Action::Rot { node, before },
+            Fault::Misdirect(node, before) => Action::Misdirect { node, before },
+            Fault::LoseWrite(node) => Action::LoseWrite(node),
+            Fault::RotVote(node) => Action::RotVote(node),
+            Fault::RotSnapshot(node) => Action::RotSnapshot(node),
         };
         self.note(what);
     }
@@ -69,30 +67,30 @@ impl World {
             }
             Fault::Fill(node, _) => {
                 if self.nodes[node as usize - 1].disk.room.is_some() {
-                    self.note(Intervention::FreeDisk(node));
+                    self.note(Action::FreeDisk(node));
                 }
                 return self.note_return(node);
             }
             Fault::FailDisk(node) => {
                 if self.nodes[node as usize - 1].failing {
-                    self.note(Intervention::MendDisk(node));
+                    self.note(Action::RepairDisk(node));
                 }
                 return self.note_return(node);
             }
             Fault::Partition(0) => return,
-            Fault::Cut(from, to) => Intervention::Restore { from, to },
+            Fault::Cut(from, to) => Action::Restore { from, to },
             Fault::CutBoth(from, to) => {
-                self.note(Intervention::Restore { from, to });
+                self.note(Action::Restore { from, to });
                 let (from, to) = (to, from);
-                Intervention::Restore { from, to }
+                Action::Restore { from, to }
             }
             Fault::Clog(from, to) if self.network.is_clogged(from, to) => {
-                Intervention::Unclog { from, to }
+                Action::Unclog { from, to }
             }
             Fault::Clog(..) => return,
-            Fault::Isolate(node) => Intervention::Reconnect(node),
-            Fault::Partition(set) => Intervention::Rejoin(self.set(set)),
-            Fault::Stall(node) => Intervention::ResumeDisk(node),
+            Fault::Isolate(node) => Action::Reconnect(node),
+            Fault::Partition(set) => Action::Rejoin(self.set(set)),
+            Fault::Stall(node) => Action::ResumeDisk(node),
             Fault::TimeOut(_) | Fault::Admin(_) | Fault::Urge(_) | Fault::Die(_) => return,
             Fault::Wipe(_) | Fault::Exchange(_) | Fault::Rot(..) => return,
             Fault::Misdirect(..) | Fault::LoseWrite(_) => return,
@@ -107,8 +105,8 @@ impl World {
             return;
         }
         match self.nodes[node as usize - 1].condition {
-            Crashed => self.note(Intervention::Restart(node)),
-            Frozen => self.note(Intervention::Thaw(node)),
+            Crashed => self.note(Action::Restart(node)),
+            Frozen => self.note(Action::Thaw(node)),
             _ => {}
         }
     }
@@ -116,7 +114,7 @@ impl World {
     /// Records an admin request. For a membership change, `target` is the new membership.
     pub(super) fn note_request(&mut self, request: AdminRequest, target: Option<&Members>) {
         let what = match (request.what, target) {
-            (AdminAction::Transfer(to), _) => Intervention::Transfer {
+            (AdminAction::Transfer(to), _) => Action::Transfer {
                 node: request.at,
                 to,
             },

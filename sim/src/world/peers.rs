@@ -5,7 +5,7 @@
 
 use super::World;
 use crate::NodeEvent;
-use crate::machine::{LATELY, Packet, RequestId, Served};
+use crate::machine::{PEER_TIMEOUT, Packet, RequestId, Served};
 use crate::network::{Content, Flight, Place};
 use crate::node::{Caller, MAX_INBOX};
 use raftwerk_kv::Store;
@@ -22,7 +22,7 @@ const BROKEN_PER_MILLION: u32 = 40_000;
 const LATEST: u64 = 3_000_000;
 const RETRANSMIT_EVERY: u64 = 50_000;
 const RETRANSMIT_FOR: u64 = 10_000_000;
-const HEARTBEAT: u64 = LATELY / 3;
+const HEARTBEAT: u64 = PEER_TIMEOUT / 3;
 
 impl World {
     /// Sends reports to all peers. Without reports, sends a heartbeat if one is due.
@@ -79,7 +79,7 @@ impl World {
             Caller::Forwarded(id) => {
                 self.send_in_order(machine, id.sender, Packet::Response(id, Ok(served.into())))
             }
-            Caller::Laboratory { group, number, .. } => {
+            Caller::Workload { group, number, .. } => {
                 let events = &mut self.group.all[group].checks.node_events;
                 events.add(served.replica, &served.store, || {
                     NodeEvent::Replied(number, served.reply)
@@ -167,7 +167,7 @@ impl World {
         let machine = &mut self.machines[to as usize - 1];
         match packet {
             Packet::Reports(reports) => {
-                machine.peers.entry(from).or_default().reachable_until = self.now + LATELY;
+                machine.peers.entry(from).or_default().reachable_until = self.now + PEER_TIMEOUT;
                 machine
                     .process_mut()?
                     .handle(now, Input::Reports(from, reports));

@@ -1,7 +1,7 @@
 //! Hooks for what lies beneath a process, such as real files or the bootstrap protocol.
 
 use super::World;
-use crate::Intervention;
+use crate::Action;
 use crate::machine::Packet;
 use crate::network::{Content, Flight, Place};
 use crate::node::Caller;
@@ -141,7 +141,7 @@ impl World {
     pub(crate) fn install(&mut self, platform: Box<dyn Platform>) {
         let mut platforms = std::mem::take(&mut self.platforms);
         for machine in 1..=self.machines.len() as u64 {
-            let _ = self.act(&Intervention::Crash(machine));
+            let _ = self.act(&Action::Crash(machine));
         }
         platforms.0.push(platform);
         self.platforms = platforms;
@@ -186,7 +186,7 @@ impl World {
         let survives = self.hook(call);
         if !survives
             && self
-                .in_group(0, |world| world.act(&Intervention::Crash(machine)))
+                .in_group(0, |world| world.act(&Action::Crash(machine)))
                 .is_err()
         {
             self.before_crash(machine);

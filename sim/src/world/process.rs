@@ -1,8 +1,8 @@
 //! Drives each machine's `Node` as the server's event loop does: start, advance, outputs, exit.
 
-use super::calls::lock_news;
-use super::{CallNews, Notice, World};
-use crate::Intervention;
+use super::calls::lock_event;
+use super::{CallEvent, Notice, World};
+use crate::Action;
 use crate::machine::{Peer, Served, node_options};
 use crate::node::{Caller, Node, Process, Stage};
 use raftwerk_kv::Store;
@@ -11,12 +11,12 @@ use raftwerk_node::{Reply, Request};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-struct Surroundings<'a> {
+struct SimEnvironment<'a> {
     now: u64,
     peers: &'a BTreeMap<u64, Peer>,
 }
 
-impl Environment for Surroundings<'_> {
+impl Environment for SimEnvironment<'_> {
     fn is_reachable(&self, node: u64) -> bool {
         self.peers
             .get(&node)
@@ -111,7 +111,7 @@ impl World {
             return;
         }
         self.before_crash(id);
-        self.spread(id, Intervention::Crash);
+        self.spread(id, Action::Crash);
         for host in self.group.all[1..].iter_mut().flat_map(|it| &mut it.nodes) {
             if host.machine == id && host.stage == Stage::Started {
                 host.stage = Stage::Created;
@@ -143,11 +143,11 @@ impl World {
         let Some(process) = machine.process.as_mut().map(Rc::make_mut) else {
             return;
         };
-        let surroundings = Surroundings {
+        let environment = SimEnvironment {
             now: self.now,
             peers: &machine.peers,
         };
-        process.advance(now, &surroundings);
+        process.advance(now, &environment);
         let has_read = std::mem::take(&mut machine.has_read);
         // An output may end the process.
         while let Some(output) = self.process(id).and_then(Process::poll) {
@@ -164,12 +164,12 @@ impl World {
             Output::Forward(attempt) => self.forward(machine, attempt),
             Output::Reports(reports) => self.send_reports(machine, &reports),
             Output::Ended(Caller::Forwarded(request), end) => self.reject(machine, request, end),
-            Output::Ended(Caller::Laboratory { group, number, .. }, end) => self.group.all[group]
-                .call_news
-                .push(CallNews::Ended(number, end)),
+            Output::Ended(Caller::Workload { group, number, .. }, end) => self.group.all[group]
+                .call_events
+                .push(CallEvent::Ended(number, end)),
             Output::Lock(number, step) => {
-                let (group, news) = lock_news(number, *step);
-                self.group.all[group].call_news.push(news);
+                let (group, event) = lock_event(number, *step);
+                self.group.all[group].call_events.push(event);
             }
             Output::RangesChanged(caller, outcome) => {
                 self.notify(Notice::RangesChanged(machine, caller, outcome))
@@ -216,6 +216,6 @@ impl World {
             self.sharding.violation =
                 Some(format!("node {machine} steers group {group} by an old map"));
         }
-        self.in_replica(group, replica, |world| world.take_turn(replica));
+        self.in_replica(group, replica, |world| world.drain_inputs(replica));
     }
 }

@@ -13,7 +13,7 @@ use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts, ms};
 use std::sync::Arc;
 
 /// Maximum message delay and timeout in microseconds: one minute.
-const LONGEST: u64 = 60_000_000;
+const MAX_DURATION: u64 = 60_000_000;
 
 impl World {
     /// The current settings.
@@ -48,7 +48,7 @@ impl World {
         let Some(quality) = quality else {
             return Ok(());
         };
-        if quality.delay_min > quality.delay_max || quality.delay_max > LONGEST {
+        if quality.delay_min > quality.delay_max || quality.delay_max > MAX_DURATION {
             return Err(t!("error.delay").to_string());
         }
         if quality.loss_per_million.max(quality.duplicate_per_million) > MILLION {
@@ -69,20 +69,20 @@ impl World {
 
     pub(super) fn may_wait(&self, timeouts: Option<&Timeouts>) -> Result<(), String> {
         let timing = self.timing_with(timeouts);
-        let (least, most, beat) = (
+        let (least, most, heartbeat) = (
             timing.election_min.0,
             timing.election_max.0,
             timing.heartbeat.0,
         );
         let wrong = if timing == self.setup.timing {
             t!("error.nodes_have_these_timeouts").to_string()
-        } else if beat == 0 || most.max(beat) > LONGEST {
+        } else if heartbeat == 0 || most.max(heartbeat) > MAX_DURATION {
             t!("error.choose_times_above_zero").to_string()
-        } else if least < 2 * beat {
+        } else if least < 2 * heartbeat {
             t!(
                 "error.short_timeout",
-                heartbeat = ms(beat),
-                least = ms(2 * beat)
+                heartbeat = ms(heartbeat),
+                least = ms(2 * heartbeat)
             )
         } else if most <= least {
             t!("error.timeout_range", least = ms(least))

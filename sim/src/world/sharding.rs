@@ -5,7 +5,7 @@
 
 use super::World;
 use super::maps::Maps;
-use crate::Intervention;
+use crate::Action;
 use crate::network::Place;
 use crate::node::{Caller, Node, Presence, Stage};
 use raftwerk_core::{Durable, HardState};
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Repeats an intervention at a node of `main` for the range replicas on its machine.
-    pub(super) fn spread(&mut self, machine: u64, what: impl Fn(u64) -> Intervention) {
+    pub(super) fn spread(&mut self, machine: u64, what: impl Fn(u64) -> Action) {
         if self.index != 0 {
             return;
         }
@@ -149,13 +149,13 @@ impl World {
         if id > self.setup.nodes {
             let setup = Arc::make_mut(&mut self.setup);
             (setup.nodes, setup.newcomers) = (id, setup.newcomers + 1);
-            self.note(Intervention::Join(id));
+            self.note(Action::Join(id));
             // In a replay, the new node would inherit the leader's cuts.
             if !std::mem::take(&mut self.recorded_cuts).is_empty() {
-                self.note(Intervention::Heal);
+                self.note(Action::Heal);
             }
         }
-        self.note(Intervention::Crash(id));
+        self.note(Action::Crash(id));
         let mut host = Node::new(&self.setup, id);
         host.skip_first_start(&self.setup.disk);
         (host.group, host.presence) = (range.group, Presence::Here);
@@ -201,8 +201,8 @@ impl World {
                 world.mark_destroyed(id);
             }
             let _ = world.act(&match stage {
-                Stage::Started => Intervention::Restart(id),
-                _ => Intervention::Crash(id),
+                Stage::Started => Action::Restart(id),
+                _ => Action::Crash(id),
             });
         });
         self.tell(machine, Input::ReplicaStepDone);
@@ -236,7 +236,7 @@ impl World {
             self.in_group(index, |world| {
                 let cuts = world.cuts();
                 if cuts != world.recorded_cuts {
-                    for what in as_interventions(&cuts, world.setup.nodes) {
+                    for what in as_actions(&cuts, world.setup.nodes) {
                         world.note(what);
                     }
                     world.recorded_cuts = cuts;
@@ -246,20 +246,18 @@ impl World {
     }
 }
 
-fn as_interventions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Intervention> {
+fn as_actions(cuts: &[(u64, u64)], nodes: u64) -> Vec<Action> {
     let (far, near): (Vec<u64>, Vec<u64>) = (1..=nodes).partition(|id| cuts.contains(&(1, *id)));
     let crosses = |(from, to): &(u64, u64)| far.contains(from) != far.contains(to);
     if !far.is_empty() && cuts.len() == 2 * far.len() * near.len() && cuts.iter().all(crosses) {
-        return vec![Intervention::Partition(vec![std::cmp::min_by_key(
+        return vec![Action::Partition(vec![std::cmp::min_by_key(
             far,
             near,
             Vec::len,
         )])];
     }
-    let each = cuts
-        .iter()
-        .map(|&(from, to)| Intervention::Cut { from, to });
-    [Intervention::Heal].into_iter().chain(each).collect()
+    let each = cuts.iter().map(|&(from, to)| Action::Cut { from, to });
+    [Action::Heal].into_iter().chain(each).collect()
 }
 
 fn first_log(range: &KeyRange, id: u64) -> Durable {

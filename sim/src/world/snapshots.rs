@@ -13,7 +13,7 @@ impl World {
         let (now, model) = (self.now, self.setup.snapshots);
         match self.node_mut(at).open_stream(now, to, lane, meta, &model) {
             StreamStart::Chunk(chunk) => self.post(at, to.0, Content::Chunk(Box::new(chunk))),
-            StreamStart::Rotten => {}
+            StreamStart::Corrupt => {}
             StreamStart::Missing => {
                 let (node, last) = (self.nodes[at].id, meta.last);
                 let detail = format!("S{node} is to send a snapshot up to {last} it does not have");

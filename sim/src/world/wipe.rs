@@ -21,26 +21,26 @@ impl World {
     }
 
     /// Corrupts the node's currentTerm and votedFor.
-    pub(super) fn rot_vote(&mut self, node: u64) {
+    pub(super) fn corrupt_vote(&mut self, node: u64) {
         self.nodes[node as usize - 1].disk.damage.hard_state = true;
     }
 
     /// Corrupts a byte of the node's snapshot.
-    pub(super) fn rot_snapshot(&mut self, node: u64) {
-        self.nodes[node as usize - 1].rot_snapshot();
+    pub(super) fn corrupt_snapshot(&mut self, node: u64) {
+        self.nodes[node as usize - 1].corrupt_snapshot();
     }
 
     /// Handles a node whose hard state is unreadable at startup (`WalError::Suspect` in the
     /// server). Its past votes are unknown, so it must never use its ID again: with a guessed or
     /// empty hard state it could vote twice. The disk is wiped, and the machine starts as a new
     /// node.
-    pub(super) fn refuse_start(&mut self, at: usize) {
-        self.nodes[at].struck.once(Class::Refused);
+    pub(super) fn fail_start(&mut self, at: usize) {
+        self.nodes[at].injected.once(Class::Refused);
         self.wipe(at as u64 + 1);
     }
 
     /// Injects a fault into the node's next log append.
-    pub(super) fn spoil(&mut self, node: u64, how: NextWrite) {
+    pub(super) fn corrupt_next_write(&mut self, node: u64, how: NextWrite) {
         self.nodes[node as usize - 1].disk.damage.next = Some(how);
     }
 
@@ -48,9 +48,9 @@ impl World {
         let at = node as usize - 1;
         self.crash(node);
         #[cfg(feature = "sabotage")]
-        if self.nodes[at].careless == Some(crate::setup::HostRule::NewId) {
+        if self.nodes[at].host_mutant == Some(crate::setup::HostMutant::NewId) {
             // Bootstrap again under the same ID.
-            let first = Durable::bootstrap(&self.setup.first_members());
+            let first = Durable::bootstrap(&self.setup.initial_members());
             self.nodes[at].wipe(first);
             return self.boot(at);
         }

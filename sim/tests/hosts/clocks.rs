@@ -1,7 +1,7 @@
 //! Clock jumps and drift. Views and traces must still use simulation time (pitfall L10).
 
 use super::{act, node, run};
-use raftwerk_sim::{Intervention, Setup, World};
+use raftwerk_sim::{Action, Setup, World};
 use raftwerk_wire::view::TimerView;
 
 /// Three nodes with a leader, and a follower.
@@ -15,10 +15,10 @@ fn settled() -> (World, u64) {
 #[test]
 fn a_clock_that_jumps_ahead_makes_a_node_campaign_at_once_and_only_once() {
     let (mut world, follower) = settled();
-    act(&mut world, Intervention::Isolate(follower));
+    act(&mut world, Action::Isolate(follower));
     let (before, by) = (world.now(), 100_000_000);
     let node = follower;
-    act(&mut world, Intervention::JumpClock { node, by });
+    act(&mut world, Action::JumpClock { node, by });
     assert_eq!(world.next_time(), Some(before), "what was due is due now");
     let mut fired = 0;
     while world.next_time() == Some(before) {
@@ -48,16 +48,16 @@ fn a_slow_clock_makes_a_node_wait() {
     let (mut world, follower) = settled();
     let waits = |timer: TimerView| timer.due - timer.set;
     let (node, rate) = (follower, 500_000);
-    act(&mut world, Intervention::RunClock { node, rate });
-    act(&mut world, Intervention::Isolate(follower));
-    act(&mut world, Intervention::TimeOut(follower));
+    act(&mut world, Action::RunClock { node, rate });
+    act(&mut world, Action::Isolate(follower));
+    act(&mut world, Action::TimeOut(follower));
     let timer = self::node(&world, follower)
         .election
         .expect("it waits again");
     let timing = world.setup().timing;
     let slow = 2 * timing.election_min.0..2 * timing.election_max.0;
     assert!(slow.contains(&waits(timer)), "{timer:?}");
-    act(&mut world, Intervention::Calm);
+    act(&mut world, Action::StopFaults);
     let timer = self::node(&world, follower)
         .election
         .expect("it still waits");
@@ -69,14 +69,12 @@ fn a_slow_clock_makes_a_node_wait() {
 }
 
 #[test]
-fn a_clock_that_stands_still_or_flies_is_refused() {
+fn extreme_clock_rates_are_rejected() {
     let (mut world, node) = settled();
     for rate in [0, 20_000_000] {
-        let message = world
-            .act(&Intervention::RunClock { node, rate })
-            .unwrap_err();
+        let message = world.act(&Action::RunClock { node, rate }).unwrap_err();
         assert!(message.contains("parts of a million"), "{message}");
     }
     let by = u64::MAX;
-    assert!(world.act(&Intervention::JumpClock { node, by }).is_err());
+    assert!(world.act(&Action::JumpClock { node, by }).is_err());
 }

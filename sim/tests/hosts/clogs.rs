@@ -2,10 +2,10 @@
 //! once.
 
 use super::{act, node, run};
-use raftwerk_sim::{Clogs, Intervention, Op, Setup, World, heal};
+use raftwerk_sim::{Action, Clogs, Op, Setup, World, heal};
 
-fn struck(world: &World, name: &str) -> u64 {
-    let found = world.struck().each().find(|(class, _)| *class == name);
+fn injected(world: &World, name: &str) -> u64 {
+    let found = world.injected().each().find(|(class, _)| *class == name);
     found.expect("there is such a class").1
 }
 
@@ -20,19 +20,19 @@ fn settled() -> (World, u64, u64) {
 }
 
 #[test]
-fn a_clogged_link_holds_back_all_it_has_and_lets_go_of_it_at_once() {
+fn a_clogged_link_holds_messages_and_releases_them_together() {
     let (mut world, leader, other) = settled();
     let (from, to) = (leader, other);
-    act(&mut world, Intervention::Clog { from, to });
+    act(&mut world, Action::Clog { from, to });
     let before = node(&world, other).log.last;
     for value in ["1", "2", "3"] {
         let (key, value) = ("x".to_string(), value.to_string());
         let op = Op::Put { key, value };
         let (client, node) = (1, leader);
-        act(&mut world, Intervention::Ask { client, node, op });
+        act(&mut world, Action::Ask { client, node, op });
         run(&mut world, 300_000);
     }
-    assert_eq!(world.answered_by(1), Some(leader), "two of three hear");
+    assert_eq!(world.responder(1), Some(leader), "two of three hear");
     assert_eq!(node(&world, other).log.last, before, "nothing came through");
     let held = |world: &World| -> Vec<u64> {
         let flights = world.view(0).flights;
@@ -46,14 +46,14 @@ fn a_clogged_link_holds_back_all_it_has_and_lets_go_of_it_at_once() {
     };
     let waiting = held(&world);
     assert!(waiting.len() >= 3, "{waiting:?}");
-    assert_eq!(waiting.len() as u64, struck(&world, HELD), "none is lost");
+    assert_eq!(waiting.len() as u64, injected(&world, HELD), "none is lost");
     assert_eq!(shown(&world), [(from, to, waiting.len())]);
-    act(&mut world, Intervention::Drop(waiting[1]));
+    act(&mut world, Action::Drop(waiting[1]));
     assert_eq!(shown(&world), [(from, to, waiting.len() - 1)]);
     let waiting = held(&world);
-    let message = world.act(&Intervention::Release(waiting[0])).unwrap_err();
+    let message = world.act(&Action::Release(waiting[0])).unwrap_err();
     assert!(message.contains("is clogged"), "{message}");
-    act(&mut world, Intervention::Unclog { from, to });
+    act(&mut world, Action::Unclog { from, to });
     assert_eq!(held(&world), Vec::<u64>::new());
     assert_eq!(shown(&world), []);
     let (now, events) = (world.now(), world.events());
@@ -70,28 +70,28 @@ fn a_clogged_link_holds_back_all_it_has_and_lets_go_of_it_at_once() {
 /// Meanwhile the follower elects another leader; then it receives the messages of a term that is
 /// over.
 #[test]
-fn the_word_of_a_leader_that_was_changes_nothing() {
+fn a_delayed_message_from_a_deposed_leader_has_no_effect() {
     let (mut world, leader, _) = settled();
     let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
     for to in &others {
         let (from, to) = (leader, *to);
-        act(&mut world, Intervention::Clog { from, to });
+        act(&mut world, Action::Clog { from, to });
     }
     run(&mut world, 5_000_000);
     let newer = world.newest_leader().expect("the two others elect one");
     assert_ne!(newer, leader);
-    assert!(struck(&world, HELD) > 5);
-    let term = world.glance(newer).expect("it is there").1;
-    act(&mut world, Intervention::Heal);
+    assert!(injected(&world, HELD) > 5);
+    let term = world.node_status(newer).expect("it is there").1;
+    act(&mut world, Action::Heal);
     run(&mut world, 2_000_000);
     assert_eq!(world.newest_leader(), Some(newer));
-    assert_eq!(world.glance(newer).expect("it is there").1, term);
+    assert_eq!(world.node_status(newer).expect("it is there").1, term);
     heal(&mut world);
     assert_eq!(world.violation(), None);
 }
 
 #[test]
-fn storms_of_clogged_links_are_survived_and_healing_ends_them() {
+fn random_clogs_are_tolerated_and_healed() {
     for seed in 0..5 {
         let mut setup = Setup::playground(5, seed);
         setup.faults.clogs = Clogs {
@@ -104,8 +104,8 @@ fn storms_of_clogged_links_are_survived_and_healing_ends_them() {
         (setup.workload.keys, setup.workload.put) = (3, 1);
         let mut world = World::traced(&setup);
         run(&mut world, 20_000_000);
-        assert!(struck(&world, "clogged link") > 100);
-        assert!(struck(&world, HELD) > 100);
+        assert!(injected(&world, "clogged link") > 100);
+        assert!(injected(&world, HELD) > 100);
         heal(&mut world);
         assert_eq!(world.violation(), None);
         let held = world.view(0).flights.iter().any(|one| one.due.is_none());

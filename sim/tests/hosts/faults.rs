@@ -2,18 +2,18 @@
 //! restart and leadership transfer bursts.
 
 use super::{act, node, run};
-use crate::storm;
-use raftwerk_sim::{Bursts, FaultCounts, Intervention, Op, SPACE_RESERVE, Setup, World, heal};
+use crate::random_run;
+use raftwerk_sim::{Action, Bursts, FaultCounts, Op, SPACE_RESERVE, Setup, World, heal};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
 
 fn condition(world: &World, id: u64) -> NodeCondition {
-    world.glance(id).expect("the node is there").2
+    world.node_status(id).expect("the node is there").2
 }
 
 fn ask(world: &mut World, node: u64, op: Op) {
     let client = 1;
-    act(world, Intervention::Ask { client, node, op });
+    act(world, Action::Ask { client, node, op });
 }
 
 fn put(value: &str) -> Op {
@@ -30,17 +30,17 @@ fn settled() -> (World, u64) {
     (world, leader)
 }
 
-fn struck(world: &World, name: &str) -> u64 {
-    let found = world.struck().each().find(|(class, _)| *class == name);
+fn injected(world: &World, name: &str) -> u64 {
+    let found = world.injected().each().find(|(class, _)| *class == name);
     found.expect("there is such a class").1
 }
 
 /// A class that never has an effect proves nothing.
 #[test]
-fn x6_every_class_of_faults_strikes_in_storms() {
+fn x6_random_runs_inject_every_fault_class() {
     let mut all = FaultCounts::default();
     for seed in 0..400 {
-        all.add(&storm(seed, 6_000).struck());
+        all.add(&random_run(seed, 6_000).injected());
     }
     for (class, count) in all.each() {
         assert!(count > 0, "{class} never struck");
@@ -48,24 +48,24 @@ fn x6_every_class_of_faults_strikes_in_storms() {
 }
 
 #[test]
-fn d7_a_leader_low_on_space_refuses_writes_and_serves_reads() {
+fn d7_a_leader_low_on_space_rejects_writes_and_serves_reads() {
     let (mut world, leader) = settled();
     let left = SPACE_RESERVE - 1;
-    act(&mut world, Intervention::FillDisk { node: leader, left });
+    act(&mut world, Action::FillDisk { node: leader, left });
     ask(&mut world, leader, put("2"));
     run(&mut world, 2_000_000);
     assert!(!world.is_idle(1), "refused, and asked again and again");
     run(&mut world, 5_000_000);
-    assert!(world.last_was_unanswered(1));
+    assert!(world.last_had_no_response(1));
     let (key, mode) = ("x".to_string(), ReadMode::Leader);
     ask(&mut world, leader, Op::Get { key, mode });
     run(&mut world, 1_000_000);
-    assert_eq!(world.answered_by(1), Some(leader));
+    assert_eq!(world.responder(1), Some(leader));
     assert_eq!(world.newest_leader(), Some(leader), "it leads on");
-    act(&mut world, Intervention::FreeDisk(leader));
+    act(&mut world, Action::FreeDisk(leader));
     ask(&mut world, leader, put("3"));
     run(&mut world, 1_000_000);
-    assert_eq!(world.answered_by(1), Some(leader));
+    assert_eq!(world.responder(1), Some(leader));
 }
 
 /// The reserve is for writes that a follower cannot reject. When it is used up too, a write fails
@@ -77,7 +77,7 @@ fn d7_a_follower_without_space_stops_and_loses_nothing() {
     let before = node(&world, follower).disk.durable;
     act(
         &mut world,
-        Intervention::FillDisk {
+        Action::FillDisk {
             node: follower,
             left: 100,
         },
@@ -85,15 +85,11 @@ fn d7_a_follower_without_space_stops_and_loses_nothing() {
     for value in ["2", "3", "4"] {
         ask(&mut world, leader, put(value));
         run(&mut world, 1_000_000);
-        assert_eq!(
-            world.answered_by(1),
-            Some(leader),
-            "two of three have space"
-        );
+        assert_eq!(world.responder(1), Some(leader), "two of three have space");
     }
     assert_eq!(condition(&world, follower), NodeCondition::Crashed);
-    assert_eq!(struck(&world, "write without space"), 1);
-    act(&mut world, Intervention::Restart(follower));
+    assert_eq!(injected(&world, "write without space"), 1);
+    act(&mut world, Action::Restart(follower));
     run(&mut world, 1_000_000);
     assert_eq!(
         condition(&world, follower),
@@ -116,7 +112,7 @@ fn d7_a_log_that_is_compacted_needs_no_more_space() {
     let follower = leader % 3 + 1;
     act(
         &mut world,
-        Intervention::FillDisk {
+        Action::FillDisk {
             node: follower,
             left: 1_000,
         },
@@ -130,7 +126,7 @@ fn d7_a_log_that_is_compacted_needs_no_more_space() {
 }
 
 #[test]
-fn storms_of_restarts_and_of_transfers_come_and_are_survived() {
+fn restart_and_transfer_bursts_occur_and_are_tolerated() {
     for (restart, transfer, name) in [
         (1, 0, "restart in a storm of them"),
         (0, 1, "transfer in a storm of them"),
@@ -147,7 +143,7 @@ fn storms_of_restarts_and_of_transfers_come_and_are_survived() {
         };
         let mut world = World::traced(&setup);
         run(&mut world, 20_000_000);
-        assert!(struck(&world, name) > 100, "{name}");
+        assert!(injected(&world, name) > 100, "{name}");
         heal(&mut world);
         assert_eq!(world.violation(), None, "{name}");
     }

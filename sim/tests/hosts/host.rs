@@ -4,7 +4,7 @@
 
 use super::{act, node, run};
 use raftwerk_core::trace::{Kind, Role, TransferReason};
-use raftwerk_sim::{FaultPlan, Intervention, Op, Setup, World, heal};
+use raftwerk_sim::{Action, FaultPlan, Op, Setup, World, heal};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
 
@@ -16,7 +16,7 @@ fn settled(setup: &Setup) -> (World, u64) {
 }
 
 fn ask(world: &mut World, client: u64, node: u64, op: Op) {
-    let what = Intervention::Ask { client, node, op };
+    let what = Action::Ask { client, node, op };
     world.act(&what).expect("the client is idle");
 }
 
@@ -56,7 +56,7 @@ fn a_busy_host_takes_up_everything_before_one_drain() {
 }
 
 #[test]
-fn a_slow_state_machine_keeps_answers_and_reads_waiting() {
+fn a_slow_state_machine_delays_responses_and_reads() {
     let mut setup = Setup::playground(3, 1);
     (setup.host.apply_min, setup.host.apply_max) = (200_000, 200_000);
     let (mut world, leader) = settled(&setup);
@@ -99,29 +99,29 @@ fn a_slow_state_machine_keeps_answers_and_reads_waiting() {
 #[test]
 fn d8_a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_goes_on() {
     let (mut world, leader) = settled(&Setup::playground(3, 1));
-    act(&mut world, Intervention::StallDisk(leader));
-    let message = world.act(&Intervention::StallDisk(leader)).unwrap_err();
+    act(&mut world, Action::StallDisk(leader));
+    let message = world.act(&Action::StallDisk(leader)).unwrap_err();
     assert_eq!(message, format!("The disk of S{leader} hangs already."));
     run(&mut world, 3_000_000);
     assert_eq!(node(&world, leader).role, Role::Leader, "nothing to write");
     ask(&mut world, 1, leader, put("x", "1"));
-    let mut handed_over = false;
+    let mut transferred = false;
     let until = world.now() + 3_000_000;
     while world.now() < until {
         assert!(world.step());
-        handed_over |= world.fresh_events().iter().any(|event| {
+        transferred |= world.fresh_events().iter().any(|event| {
             let why = TransferReason::DiskStalled;
             let kind = &event.event.kind;
             matches!(kind, Kind::TransferStarted { why: reason, .. } if *reason == why)
                 && event.event.node.0 == leader
         });
     }
-    assert!(handed_over);
+    assert!(transferred);
     assert_ne!(world.newest_leader(), Some(leader));
     let hung = node(&world, leader);
     assert!(hung.disk.writing > 0 && hung.disk.durable < world.committed());
-    act(&mut world, Intervention::ResumeDisk(leader));
-    assert!(world.act(&Intervention::ResumeDisk(leader)).is_err());
+    act(&mut world, Action::ResumeDisk(leader));
+    assert!(world.act(&Action::ResumeDisk(leader)).is_err());
     run(&mut world, 1_000_000);
     let well = node(&world, leader);
     assert_eq!(
@@ -135,12 +135,12 @@ fn d8_a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_goes_on() {
 fn robbed_of_a_write() -> (World, u64, u64) {
     let (mut world, leader) = settled(&Setup::playground(3, 1));
     let follower = leader % 3 + 1;
-    act(&mut world, Intervention::StallDisk(follower));
+    act(&mut world, Action::StallDisk(follower));
     ask(&mut world, 1, leader, put("x", "1"));
     run(&mut world, 500_000);
     assert!(node(&world, follower).disk.writing > 0);
-    act(&mut world, Intervention::Crash(follower));
-    act(&mut world, Intervention::Restart(follower));
+    act(&mut world, Action::Crash(follower));
+    act(&mut world, Action::Restart(follower));
     (world, leader, follower)
 }
 
@@ -152,7 +152,7 @@ fn a_disk_hangs_on_through_a_restart() {
     run(&mut world, 500_000);
     let view = node(&world, follower);
     assert!(view.disk.writing > 0 && view.disk.durable < world.committed());
-    act(&mut world, Intervention::ResumeDisk(follower));
+    act(&mut world, Action::ResumeDisk(follower));
     run(&mut world, 500_000);
     assert_eq!(node(&world, follower).disk.durable, world.committed());
 }
@@ -161,9 +161,9 @@ fn a_disk_hangs_on_through_a_restart() {
 /// written. The leader considered them received and learns from every heartbeat that they are
 /// missing.
 #[test]
-fn what_a_crash_took_from_a_follower_is_sent_again() {
+fn entries_lost_in_a_follower_crash_are_resent() {
     let (mut world, _, follower) = robbed_of_a_write();
-    act(&mut world, Intervention::ResumeDisk(follower));
+    act(&mut world, Action::ResumeDisk(follower));
     run(&mut world, 5_000_000);
     let view = node(&world, follower);
     assert_eq!(
@@ -174,8 +174,8 @@ fn what_a_crash_took_from_a_follower_is_sent_again() {
 
 /// Up to the first stall, a world with stalls is identical to the world without them.
 #[test]
-fn a_class_of_faults_more_shifts_no_other_draw() {
-    let mut with = Setup::storm(3);
+fn adding_a_fault_class_does_not_shift_other_random_streams() {
+    let mut with = Setup::random(3);
     (with.faults.stall_pause_min, with.faults.stall_pause_max) = (5_000_000, 6_000_000);
     (with.faults.stall_min, with.faults.stall_max) = (1_000_000, 1_000_000);
     let mut without = with.clone();
@@ -200,9 +200,9 @@ fn a_class_of_faults_more_shifts_no_other_draw() {
 
 /// Every model is drawn sometimes, and most worlds do without each.
 #[test]
-fn storms_draw_busy_hosts_slow_state_machines_and_rough_disks() {
-    let storms: Vec<Setup> = (0..200).map(Setup::storm).collect();
-    let share = |is: fn(&Setup) -> bool| storms.iter().filter(|setup| is(setup)).count();
+fn random_setups_include_busy_hosts_slow_state_machines_and_faulty_disks() {
+    let setups: Vec<Setup> = (0..200).map(Setup::random).collect();
+    let share = |is: fn(&Setup) -> bool| setups.iter().filter(|setup| is(setup)).count();
     for count in [
         share(|setup| setup.host.busy_per_million > 0),
         share(|setup| setup.host.apply_max > 0),
@@ -222,11 +222,11 @@ fn storms_draw_busy_hosts_slow_state_machines_and_rough_disks() {
 fn disks_that_fail_end_their_nodes() {
     let mut ended = 0;
     for seed in 0..10 {
-        let mut setup = Setup::storm(seed);
+        let mut setup = Setup::random(seed);
         setup.faults = FaultPlan {
             lasts_min: 100_000,
             lasts_max: 400_000,
-            most_down: 1,
+            max_down: 1,
             fail_pause_min: 200_000,
             fail_pause_max: 800_000,
             ..FaultPlan::default()
@@ -235,7 +235,8 @@ fn disks_that_fail_end_their_nodes() {
         let mut down = 0;
         for _ in 0..8_000 {
             world.step();
-            let crashed = |node: &u64| world.glance(*node).unwrap().2 == NodeCondition::Crashed;
+            let crashed =
+                |node: &u64| world.node_status(*node).unwrap().2 == NodeCondition::Crashed;
             let now = (1..=setup.nodes).filter(crashed).count();
             ended += usize::from(now > down);
             down = now;
@@ -248,7 +249,7 @@ fn disks_that_fail_end_their_nodes() {
 
 /// Messages of another cluster arrive and are ignored (pitfall E20).
 #[test]
-fn strangers_are_not_heard() {
+fn messages_from_other_clusters_are_ignored() {
     let mut setup = Setup::playground(3, 5);
     setup.network.strangers_per_million = 1_000_000;
     let mut world = World::traced(&setup);

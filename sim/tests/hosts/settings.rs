@@ -2,7 +2,7 @@
 
 use super::{act, node, run};
 use raftwerk_core::NodeId;
-use raftwerk_sim::{History, Intervention, Recording, Setup, World};
+use raftwerk_sim::{Action, History, Recording, Setup, World};
 use raftwerk_wire::view::{LinkQuality, NodeCondition, Timeouts};
 
 /// A cluster with a leader, and one of the others.
@@ -21,12 +21,12 @@ fn delay(min: u64, max: u64) -> LinkQuality {
     }
 }
 
-fn link(ends: Option<(u64, u64)>, quality: Option<LinkQuality>) -> Intervention {
-    Intervention::Link { ends, quality }
+fn link(ends: Option<(u64, u64)>, quality: Option<LinkQuality>) -> Action {
+    Action::Link { ends, quality }
 }
 
-fn timeouts(election_min: u64, election_max: u64, heartbeat: u64) -> Intervention {
-    Intervention::Timeouts(Some(Timeouts {
+fn timeouts(election_min: u64, election_max: u64, heartbeat: u64) -> Action {
+    Action::Timeouts(Some(Timeouts {
         election_min,
         election_max,
         heartbeat,
@@ -73,7 +73,7 @@ fn a_link_is_slow_until_it_is_like_the_others_again() {
 }
 
 #[test]
-fn a_link_can_lose_everything_and_nonsense_is_refused() {
+fn a_link_can_lose_everything_and_nonsense_is_rejected() {
     let (mut world, leader, _) = settled(3);
     let deaf = LinkQuality {
         loss_per_million: 1_000_000,
@@ -95,7 +95,7 @@ fn a_link_can_lose_everything_and_nonsense_is_refused() {
         Some(NodeId(leader)),
         "it steps down"
     );
-    act(&mut world, Intervention::Calm);
+    act(&mut world, Action::StopFaults);
     run(&mut world, 2_000_000);
     assert!(world.leaders().next().is_some());
 }
@@ -113,12 +113,12 @@ fn timeouts_too_short_for_the_delay_elect_nobody() {
     act(&mut world, timeouts(500_000, 1_000_000, 100_000));
     run(&mut world, 5_000_000);
     assert!(world.counts().elections > before);
-    act(&mut world, Intervention::Timeouts(None));
+    act(&mut world, Action::Timeouts(None));
     assert!(!world.settings().timeouts_changed);
 }
 
 #[test]
-fn impossible_timeouts_are_refused_with_what_to_do() {
+fn impossible_timeouts_are_rejected_with_what_to_do() {
     let (mut world, ..) = settled(3);
     let hash = world.hash();
     for (what, why) in [
@@ -127,7 +127,7 @@ fn impossible_timeouts_are_refused_with_what_to_do() {
         (timeouts(300_000, 400_000, 0), "above zero"),
         (timeouts(1, 90_000_000, 1), "up to one minute"),
         (timeouts(150_000, 300_000, 50_000), "already"),
-        (Intervention::Timeouts(None), "already"),
+        (Action::Timeouts(None), "already"),
     ] {
         let message = world.act(&what).unwrap_err();
         assert!(message.contains(why), "{message}");
@@ -138,12 +138,12 @@ fn impossible_timeouts_are_refused_with_what_to_do() {
 #[test]
 fn a_new_node_learns_votes_and_replaces_another() {
     let (mut world, leader, other) = settled(3);
-    let message = world.act(&Intervention::Join(6)).unwrap_err();
+    let message = world.act(&Action::Join(6)).unwrap_err();
     assert!(message.contains("The next new node is S4"), "{message}");
-    act(&mut world, Intervention::Join(4));
+    act(&mut world, Action::Join(4));
     run(&mut world, 500_000);
     assert_eq!(node(&world, 4).log.last, 0, "nobody knows of it");
-    let change = |voters: Vec<u64>, learners: Vec<u64>| Intervention::Reconfigure {
+    let change = |voters: Vec<u64>, learners: Vec<u64>| Action::Reconfigure {
         node: leader,
         voters,
         learners,
@@ -169,9 +169,9 @@ fn a_new_node_learns_votes_and_replaces_another() {
     assert_eq!(node(&world, 4).voters, voters);
     assert_eq!(node(&world, leader).confirmed, None);
     for next in 5..=9 {
-        act(&mut world, Intervention::Join(next));
+        act(&mut world, Action::Join(next));
     }
-    let message = world.act(&Intervention::Join(10)).unwrap_err();
+    let message = world.act(&Action::Join(10)).unwrap_err();
     assert!(message.contains("no more are possible"), "{message}");
     run(&mut world, 500_000);
 }
@@ -180,11 +180,8 @@ fn a_new_node_learns_votes_and_replaces_another() {
 #[test]
 fn a_new_node_stands_beside_the_leader() {
     let (mut world, leader, other) = settled(5);
-    act(
-        &mut world,
-        Intervention::Partition(vec![vec![leader, other]]),
-    );
-    act(&mut world, Intervention::Join(6));
+    act(&mut world, Action::Partition(vec![vec![leader, other]]));
+    act(&mut world, Action::Join(6));
     let groups = world.view(0).groups;
     assert_eq!(groups.len(), 2);
     let with = |id| groups.iter().find(|group| group.nodes.contains(&id));
@@ -198,17 +195,17 @@ fn settings_are_a_part_of_the_run() {
     history.run_until(900_000, 10_000);
     let early = history.position();
     let leader = history.world().newest_leader().expect("there is one");
-    let deeds = [
+    let actions = [
         link(Some((1, 2)), Some(delay(30_000, 60_000))),
-        Intervention::Join(4),
-        Intervention::Reconfigure {
+        Action::Join(4),
+        Action::Reconfigure {
             node: leader,
             voters: vec![1, 2, 3, 4],
             learners: vec![],
         },
         timeouts(200_000, 400_000, 40_000),
     ];
-    for what in deeds {
+    for what in actions {
         let at = history.now();
         history.act(what, at).unwrap();
         history.run_until(at + 400_000, 10_000);
@@ -217,13 +214,13 @@ fn settings_are_a_part_of_the_run() {
     assert_eq!(history.timeline().lanes.len(), 4);
     history.seek(early);
     assert_eq!(history.view(0).nodes.len(), 3);
-    history.act(Intervention::Crash(1), 0).unwrap();
+    history.act(Action::Crash(1), 0).unwrap();
     assert_eq!(history.timeline().lanes.len(), 3, "S4 never came here");
     history.switch(0);
     history.seek(end);
     assert_eq!(history.hash(), hash);
     let recording = history.recording();
-    let opened = Recording::from_word(&recording.to_word()).unwrap();
+    let opened = Recording::from_token(&recording.to_token()).unwrap();
     let other = History::of(&opened);
     assert_eq!((other.hash(), other.position()), (hash, end));
     let nodes = other.view(0).nodes;

@@ -4,7 +4,7 @@
 
 use super::run;
 use raftwerk_core::NodeId;
-use raftwerk_sim::{FaultPlan, Intervention, Setup, World, heal};
+use raftwerk_sim::{Action, FaultPlan, Setup, World, heal};
 
 /// Three voters and one newcomer.
 fn setup() -> Setup {
@@ -25,7 +25,7 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
     };
     let mut world = World::traced(&setup);
     run(&mut world, 2_900_000);
-    let message = world.act(&Intervention::Restart(4)).unwrap_err();
+    let message = world.act(&Action::Restart(4)).unwrap_err();
     assert_eq!(message, "S4 is not there yet.");
     run(&mut world, 10_000_000);
     let members = world.members();
@@ -34,7 +34,7 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
         members.is_voter(NodeId(4)) && !members.contains(NodeId(2)),
         "{members:?}"
     );
-    let message = world.act(&Intervention::Restart(2)).unwrap_err();
+    let message = world.act(&Action::Restart(2)).unwrap_err();
     assert_eq!(message, "The disk of S2 was wiped.");
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -43,7 +43,7 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
 #[test]
 fn healing_adds_a_node_that_came_back_before_anything_was_committed() {
     let mut world = World::traced(&setup());
-    world.act(&Intervention::Wipe(3)).expect("two are left");
+    world.act(&Action::Wipe(3)).expect("two are left");
     assert_eq!(world.committed(), 0);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -51,25 +51,23 @@ fn healing_adds_a_node_that_came_back_before_anything_was_committed() {
 }
 
 #[test]
-fn x5_what_no_cluster_could_survive_is_not_done() {
+fn x5_unsurvivable_faults_are_not_injected() {
     let mut world = World::traced(&setup());
     run(&mut world, 3_000_000);
     let leader = world.newest_leader().expect("three seconds are enough");
     let other = leader % 3 + 1;
-    let change = Intervention::Reconfigure {
+    let change = Action::Reconfigure {
         node: leader,
         voters: vec![leader, other],
         learners: vec![],
     };
     world.act(&change).expect("it is possible");
     run(&mut world, 1_000_000);
-    let message = world.act(&Intervention::Wipe(other)).unwrap_err();
+    let message = world.act(&Action::Wipe(other)).unwrap_err();
     assert!(message.contains("no majority would be left"), "{message}");
     let third = other % 3 + 1;
-    world
-        .act(&Intervention::Wipe(third))
-        .expect("it is not a member");
-    let message = world.act(&Intervention::Wipe(leader)).unwrap_err();
+    world.act(&Action::Wipe(third)).expect("it is not a member");
+    let message = world.act(&Action::Wipe(leader)).unwrap_err();
     assert!(message.contains("no new node left"), "{message}");
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -79,14 +77,14 @@ fn x5_what_no_cluster_could_survive_is_not_done() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn d9_under_its_old_id_a_wiped_node_breaks_what_it_promised() {
-    let storms = (0..400)
-        .map(Setup::storm)
+    let setups = (0..400)
+        .map(Setup::random)
         .filter(|setup| setup.newcomers > 0);
-    let harm = |mut setup: Setup| {
-        setup.careless = Some(raftwerk_sim::HostRule::NewId);
+    let is_unsafe = |mut setup: Setup| {
+        setup.host_mutant = Some(raftwerk_sim::HostMutant::NewId);
         let mut world = World::new(&setup);
         while world.events() < 10_000 && world.violation().is_none() && world.step() {}
         world.violation().is_some()
     };
-    assert!(storms.clone().take(20).any(harm));
+    assert!(setups.clone().take(20).any(is_unsafe));
 }

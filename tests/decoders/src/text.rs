@@ -163,11 +163,11 @@ pub fn run(bytes: &[u8]) -> bool {
     let Ok(recording) = bounded(bytes, 2_000, |_| Recording::from_file(bytes)) else {
         return false;
     };
-    let again = Recording::from_word(&recording.to_word());
+    let again = Recording::from_token(&recording.to_token());
     assert_eq!(again.as_ref(), Ok(&recording));
     let run = recording.run();
     let mut world = World::new(&run.setup);
-    for act in run.acts.iter().take(100) {
+    for act in run.actions.iter().take(100) {
         (0..5).for_each(|_| _ = world.step());
         // A refusal is an answer too.
         let _ = world.act(&act.what);

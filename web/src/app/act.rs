@@ -9,7 +9,7 @@ use crate::page::Page;
 use crate::replicas;
 use crate::screen::Screen;
 use crate::text::{self, t};
-use raftwerk_sim::{Intervention, Setup};
+use raftwerk_sim::{Action as SimAction, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
 
@@ -184,7 +184,7 @@ impl App {
         self.jumped();
     }
 
-    fn intervene(&mut self, ctx: &Context<Self>, what: &Intervention) {
+    fn intervene(&mut self, ctx: &Context<Self>, what: &SimAction) {
         let outcome = self.shared.borrow_mut().cluster_mut().intervene(what);
         self.report(ctx, outcome);
     }

@@ -11,7 +11,7 @@ use wasm_bindgen::{JsCast, prelude::Closure};
 use crate::lessons;
 use crate::panes::{self, Pane};
 use crate::stage::partition;
-use raftwerk_sim::scenario::Standing;
+use raftwerk_sim::scenario::LessonStatus;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
@@ -135,12 +135,12 @@ impl App {
     fn next_page(&self) -> Course {
         match self.lesson_view() {
             Some(lesson) if !lesson.here => Course::Return,
-            Some(lesson) if lesson.standing == Standing::Over => {
+            Some(lesson) if lesson.status == LessonStatus::Over => {
                 let next = lessons::after(&lesson.id).map(|next| Course::Begin(next.id));
                 let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
                 next.or_else(of_rule).unwrap_or(Course::On)
             }
-            Some(lesson) if self.router.ranges && lesson.deed.is_some() => Course::On,
+            Some(lesson) if self.router.ranges && lesson.task.is_some() => Course::On,
             _ if self.playing() => Course::Skip,
             _ => Course::On,
         }

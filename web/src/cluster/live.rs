@@ -4,7 +4,7 @@ use super::{Capabilities, Cluster};
 use crate::action::{Action, Faults};
 use crate::driver::Undo;
 use crate::live::{Arrival, Live, is_routine};
-use raftwerk_sim::{Intervention, Landmark};
+use raftwerk_sim::{Action as SimAction, Landmark};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -76,7 +76,7 @@ impl Cluster for Live {
         event.event.kind.is_landmark() && !is_routine(&event.event.kind)
     }
 
-    fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String> {
+    fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String> {
         self.act(what).map(|()| None)
     }
 

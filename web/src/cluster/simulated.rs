@@ -6,7 +6,7 @@ use crate::driver::{Driver, Model, Undo};
 use crate::live::Arrival;
 use crate::replicas::{self, Replicas};
 use crate::text::t;
-use raftwerk_sim::{BranchInfo, Intervention, Landmark, Timeline};
+use raftwerk_sim::{Action as SimAction, BranchInfo, Landmark, Timeline};
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
 
@@ -131,9 +131,9 @@ impl<M: Model> Cluster for Driver<M> {
         event.event.kind.is_landmark()
     }
 
-    fn intervene(&mut self, what: &Intervention) -> Result<Option<Undo>, String> {
+    fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String> {
         let replicas = replicas::shown();
-        M::intervene(self, replicas.deed(what)?).map_err(|why| replicas.text(&why))
+        M::intervene(self, replicas.translate_action(what)?).map_err(|why| replicas.text(&why))
     }
 
     fn navigate(&mut self, action: &Action) -> Arrival {

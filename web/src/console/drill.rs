@@ -11,7 +11,7 @@ use crate::panel::span;
 use crate::units::{counted, grouped};
 use gloo_timers::callback::Interval;
 use load::{LEASE_MINUTES, PREFIX, Phase, RUN, Run};
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use yew::prelude::*;
 
 /// One step of the curve, which is also the time between two draws (milliseconds).
@@ -75,9 +75,7 @@ impl Component for Drill {
             (Msg::Load, _) => ctx.props().act.emit(Action::StartLoad),
             (Msg::Kill, Some(leader)) => {
                 RUN.with_borrow_mut(|run| run.killed = Some(leader));
-                ctx.props()
-                    .act
-                    .emit(Action::Do(Intervention::Crash(leader)));
+                ctx.props().act.emit(Action::Do(SimAction::Crash(leader)));
             }
             _ => {}
         }

@@ -5,7 +5,7 @@ use crate::panel::{coarse, span};
 
 use crate::units::{counted, grouped, nodes, size};
 use raftwerk_core::trace::Role;
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::client::health::Severity;
 use raftwerk_wire::figures::{Figures, RangeFigures};
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
@@ -32,7 +32,7 @@ pub struct Finding {
     /// What to do.
     pub remedy: String,
     /// The same as a button, where the page can do it.
-    pub button: Option<(String, Intervention)>,
+    pub button: Option<(String, SimAction)>,
 }
 
 fn finding(grave: bool, what: String, remedy: &str) -> Finding {
@@ -157,12 +157,12 @@ impl<'a> Members<'a> {
             _ => "Restart or replace them.",
         };
         let button = match first.condition {
-            NodeCondition::Crashed => Some(("Restart", Intervention::Restart(first.id))),
-            NodeCondition::Frozen => Some(("Thaw", Intervention::Thaw(first.id))),
+            NodeCondition::Crashed => Some(("Restart", SimAction::Restart(first.id))),
+            NodeCondition::Frozen => Some(("Thaw", SimAction::Thaw(first.id))),
             _ => None,
         };
         Some(Finding {
-            button: button.map(|(verb, deed)| (format!("{verb} S{}", first.id), deed)),
+            button: button.map(|(verb, action)| (format!("{verb} S{}", first.id), action)),
             ..finding(self.spare().is_none(), what, remedy)
         })
     }
@@ -195,7 +195,7 @@ impl<'a> Members<'a> {
             all.insert(
                 rank,
                 Finding {
-                    button: Some(("Heal".to_string(), Intervention::Heal)),
+                    button: Some(("Heal".to_string(), SimAction::Heal)),
                     ..finding(grave, what, "Heal the network.")
                 },
             );
@@ -401,8 +401,8 @@ pub fn line(
             ("well", finding(false, what.to_string(), &facts))
         }
     };
-    let button = first.button.filter(|_| can_act).map(|(name, deed)| {
-        let onclick = act.reform(move |_| Action::Do(deed.clone()));
+    let button = first.button.filter(|_| can_act).map(|(name, action)| {
+        let onclick = act.reform(move |_| Action::Do(action.clone()));
         html! { <button id="remedy" {onclick}>{ name }</button> }
     });
     html! {

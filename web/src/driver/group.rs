@@ -4,7 +4,7 @@ use super::{Driver, Model, Undo};
 use crate::text::t;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Lesson, Pace};
-use raftwerk_sim::{Claim, History, Intervention, Setup, World};
+use raftwerk_sim::{Action as SimAction, Claim, History, Setup, World};
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 
 /// Bounds the search for a first leader.
@@ -64,7 +64,7 @@ impl Model for Group {
         driver.picture()
     }
 
-    fn intervene(driver: &mut Driver, what: Intervention) -> Result<Option<Undo>, String> {
+    fn intervene(driver: &mut Driver, what: SimAction) -> Result<Option<Undo>, String> {
         driver.act(what)
     }
 }
@@ -156,7 +156,7 @@ impl Driver {
     ///
     /// # Errors
     /// Why it is not possible.
-    pub fn act(&mut self, what: Intervention) -> Result<Option<Undo>, String> {
+    pub fn act(&mut self, what: SimAction) -> Result<Option<Undo>, String> {
         let before = self.here();
         let mut aside = false;
         if let Some(lesson) = &mut self.model.lesson {

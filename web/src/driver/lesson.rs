@@ -77,7 +77,7 @@ impl Driver {
     /// Goes on with the lesson; what it asks the reader to do is done.
     fn go_on(&mut self) {
         if let Some(lesson) = &mut self.model.lesson {
-            lesson.do_deed();
+            lesson.perform_task();
         }
         self.play(true);
     }

@@ -7,7 +7,7 @@ use crate::speed::rate;
 use crate::text::t;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::scenario::{LessonView, Pace};
-use raftwerk_sim::{History, Intervention};
+use raftwerk_sim::{Action as SimAction, History};
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::ClusterView;
 
@@ -56,13 +56,13 @@ impl Model for Sharded {
         driver.state().outline()
     }
 
-    fn intervene(driver: &mut Driver<Self>, what: Intervention) -> Result<Option<Undo>, String> {
+    fn intervene(driver: &mut Driver<Self>, what: SimAction) -> Result<Option<Undo>, String> {
         driver.change(match what {
-            Intervention::Crash(node) => Event::Crash(node),
-            Intervention::Freeze(node) => Event::Freeze(node),
-            Intervention::Restart(node) | Intervention::Thaw(node) => Event::Start(node),
-            Intervention::Isolate(node) => Event::CutOff(vec![node]),
-            Intervention::Reconnect(_) | Intervention::Heal => Event::CutOff(Vec::new()),
+            SimAction::Crash(node) => Event::Crash(node),
+            SimAction::Freeze(node) => Event::Freeze(node),
+            SimAction::Restart(node) | SimAction::Thaw(node) => Event::Start(node),
+            SimAction::Isolate(node) => Event::CutOff(vec![node]),
+            SimAction::Reconnect(_) | SimAction::Heal => Event::CutOff(Vec::new()),
             _ => return Err(t!("ranges.one-group").to_string()),
         })
     }
@@ -130,7 +130,7 @@ impl Driver<Sharded> {
     /// Why the action is impossible. The run is unchanged.
     pub fn change(&mut self, mut event: Event) -> Result<Option<Undo>, String> {
         let branches = self.history.recording_with(()).branches;
-        let actions: u64 = branches.iter().map(|it| it.deeds.len() as u64).sum();
+        let actions: u64 = branches.iter().map(|it| it.actions.len() as u64).sum();
         if actions >= MAX_ACTIONS || self.is_full() {
             return Err(t!("ranges.full").to_string());
         }

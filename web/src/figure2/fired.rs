@@ -197,7 +197,7 @@ mod tests {
         let (mut lesson, mut history) = Lesson::begin(crate::lessons::find(id).unwrap()).unwrap();
         let mut marks = Vec::new();
         while lesson.advance(&mut history, u64::MAX) != Pace::Free {
-            lesson.do_deed();
+            lesson.perform_task();
             marks.extend(latest(
                 &history.view(history.now()),
                 &history.recent_events(200),
@@ -217,16 +217,14 @@ mod tests {
             .switches;
         let (mut history, mut marks) = (raftwerk_sim::History::new(setup), Vec::new());
         for &node in nodes {
-            history
-                .act(raftwerk_sim::Intervention::TimeOut(node), 0)
-                .unwrap();
+            history.act(raftwerk_sim::Action::TimeOut(node), 0).unwrap();
         }
         // Without a second rejection, the loser stays a candidate until it hears from the winner.
         history
-            .act(raftwerk_sim::Intervention::Cut { from: 3, to: 2 }, 0)
+            .act(raftwerk_sim::Action::Cut { from: 3, to: 2 }, 0)
             .unwrap();
         history
-            .act(raftwerk_sim::Intervention::Cut { from: 2, to: 3 }, 0)
+            .act(raftwerk_sim::Action::Cut { from: 2, to: 3 }, 0)
             .unwrap();
         while history.run_until(500_000, 1) == 1 {
             marks.extend(latest(

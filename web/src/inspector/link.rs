@@ -7,7 +7,7 @@ use crate::knobs;
 use crate::panel::{PanelProps, node_link};
 use crate::stage::offers;
 use crate::text::t;
-use raftwerk_sim::Intervention as I;
+use raftwerk_sim::Action as I;
 use yew::prelude::*;
 
 /// The pane for a selected link.

@@ -9,7 +9,7 @@ use crate::panel::{PanelProps, client_link, coarse, moment, node_link, span};
 use crate::stage::geometry::Way;
 use crate::stage::{offers, shapes};
 use crate::text::t;
-use raftwerk_sim::Intervention as I;
+use raftwerk_sim::Action as I;
 use yew::prelude::*;
 
 /// The pane for a selected message.

@@ -14,7 +14,7 @@ use crate::stage::offers;
 use crate::text::t;
 use crate::why::Why;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::Intervention as I;
+use raftwerk_sim::Action as I;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 

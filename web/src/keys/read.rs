@@ -6,7 +6,7 @@ use crate::cluster::Capabilities;
 use crate::message;
 use crate::screen::Screen;
 use crate::stage::{offers, partition};
-use raftwerk_sim::Intervention as I;
+use raftwerk_sim::Action as I;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 
 /// What a key asks for: actions, or something that only the app can work out.

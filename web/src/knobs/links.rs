@@ -3,7 +3,7 @@
 use super::choice::Choice;
 use crate::action::Action;
 use crate::text::{self, t};
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{LinkQuality, ms};
 use yew::prelude::*;
 
@@ -39,7 +39,7 @@ pub struct LinkKnobsProps {
 #[function_component]
 pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
     let (ends, now) = (props.ends, props.quality);
-    let set = move |quality| Action::Do(Intervention::Link { ends, quality });
+    let set = move |quality| Action::Do(SimAction::Link { ends, quality });
     let prefix = if ends.is_some() { "link" } else { "links" };
     let choice = |id: &str,
                   name: &'static str,

@@ -2,7 +2,7 @@
 
 use crate::action::Action;
 use crate::text::t;
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::Timeouts;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
@@ -27,7 +27,7 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
     let now = props.timeouts;
     let set = |timeouts: Option<Timeouts>| {
         let act = props.act.clone();
-        Callback::from(move |_: MouseEvent| act.emit(Action::Do(Intervention::Timeouts(timeouts))))
+        Callback::from(move |_: MouseEvent| act.emit(Action::Do(SimAction::Timeouts(timeouts))))
     };
     let all = |change: fn(u64) -> u64| {
         Some(Timeouts {
@@ -48,7 +48,7 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
             let [min, max, beat] = fields.each_ref().map(read);
             act.emit(match (min, max, beat) {
                 (Some(election_min), Some(election_max), Some(heartbeat)) => {
-                    Action::Do(Intervention::Timeouts(Some(Timeouts {
+                    Action::Do(SimAction::Timeouts(Some(Timeouts {
                         election_min,
                         election_max,
                         heartbeat,

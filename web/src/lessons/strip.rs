@@ -7,8 +7,8 @@ use crate::look::Look;
 use crate::picture::Picture;
 use crate::rules;
 use crate::text::t;
-use raftwerk_sim::Intervention;
-use raftwerk_sim::scenario::{LessonView, Question, Standing, Verdict};
+use raftwerk_sim::Action as SimAction;
+use raftwerk_sim::scenario::{LessonStatus, LessonView, Question, Verdict};
 use raftwerk_wire::explain::section;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -49,7 +49,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     let lesson = &props.lesson;
     let over = match lesson.challenge {
         Some(progress) => progress.verdict == Some(Verdict::Solved),
-        None => lesson.standing == Standing::Over,
+        None => lesson.status == LessonStatus::Over,
     };
     use_effect_with((lesson.id.clone(), over), |(id, over)| {
         if *over {
@@ -72,7 +72,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
     let (read, all) = lesson.place;
     html! {
         <section id={props.id("lesson")} class="lesson" lang={props.look.lang}
-            aria-label={lesson.title.clone()} data-standing={standing(lesson)}>
+            aria-label={lesson.title.clone()} data-standing={status(lesson)}>
             if !props.chapter { { head(props) } }
             <div class="steps" aria-hidden="true">
                 { for (0..all).map(|at| html! { <i class={(at < read).then_some("read")} /> }) }
@@ -84,7 +84,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
                 if let (true, Some(question)) = (lesson.here, &lesson.question) {
                     { ask(props, question) }
                 }
-                if let (true, Standing::Stuck(why)) = (lesson.here, &lesson.standing) {
+                if let (true, LessonStatus::Stuck(why)) = (lesson.here, &lesson.status) {
                     <p class="soft">{ t!("lesson.stuck", why) }</p>
                 }
             </div>
@@ -114,12 +114,12 @@ fn head(props: &StripProps) -> Html {
     }
 }
 
-fn standing(lesson: &LessonView) -> &'static str {
-    match &lesson.standing {
+fn status(lesson: &LessonView) -> &'static str {
+    match &lesson.status {
         _ if !lesson.here => "aside",
-        Standing::Going => "going",
-        Standing::Over => "over",
-        Standing::Stuck(_) => "stuck",
+        LessonStatus::Running => "going",
+        LessonStatus::Over => "over",
+        LessonStatus::Stuck(_) => "stuck",
     }
 }
 
@@ -158,7 +158,7 @@ fn ask(props: &StripProps, question: &Question) -> Html {
 /// the reader is asked to do stands on it, and nowhere else.
 fn first_button(props: &StripProps) -> Html {
     let lesson = &props.lesson;
-    let going = lesson.standing == Standing::Going;
+    let going = lesson.status == LessonStatus::Running;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
     // A chapter of the story stays with its own rule.
     let stays = |(.., course): &(_, _, Course)| matches!(course, Course::Begin(id) if id.starts_with(&lesson.id));
@@ -170,8 +170,8 @@ fn first_button(props: &StripProps) -> Html {
             t!("lesson.back").into(),
             Course::Return,
         )
-    } else if let Some(deed) = &lesson.deed {
-        let label = deed.text.trim_end_matches('.');
+    } else if let Some(task) = &lesson.task {
+        let label = task.text.trim_end_matches('.');
         ("lesson-do", "primary deed", label.into(), Course::On)
     } else if going && props.playing {
         (
@@ -208,7 +208,7 @@ fn others(props: &StripProps) -> Html {
     let way = |(name, label): &(String, String)| {
         html! { <button class="way" onclick={props.course(Course::Way(name.clone()))}>{ label }</button> }
     };
-    let over = lesson.here && lesson.standing == Standing::Over;
+    let over = lesson.here && lesson.status == LessonStatus::Over;
     let rule = rules::of_lesson(&lesson.id).filter(|_| over && !props.chapter);
     let has_sequel = rules::about(&lesson.id).is_some_and(|rule| rule.id == lesson.id);
     let has_replay = over && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
@@ -226,8 +226,8 @@ fn others(props: &StripProps) -> Html {
             <button id="lesson-break" class="way" onclick={props.course(Course::Begin(rule.to_string()))}>
                 { t!("lesson.break_rule") }</button>
         }
-        if let Some(deed) = &lesson.deed {
-            <span class="soft how">{ shortcut(&deed.what) }</span>
+        if let Some(task) = &lesson.task {
+            <span class="soft how">{ shortcut(&task.what) }</span>
         } else if !props.chapter && !has_replay && lesson.place.0 > 1 {
             <button id="lesson-again" class="quiet" onclick={props.course(Course::Begin(lesson.id.clone()))}>
                 { t!("lesson.again") }</button>
@@ -236,14 +236,14 @@ fn others(props: &StripProps) -> Html {
 }
 
 /// Another way to take the action that the lesson asks for.
-fn shortcut(action: &Intervention) -> &'static str {
+fn shortcut(action: &SimAction) -> &'static str {
     match action {
-        Intervention::Crash(_) | Intervention::Restart(_) => t!("lesson.how_crash"),
-        Intervention::Isolate(_) => t!("lesson.how_isolate"),
-        Intervention::Partition(_) => t!("lesson.how_partition"),
-        Intervention::Reconnect(_) | Intervention::Heal => t!("lesson.how_heal"),
-        Intervention::TimeOut(_) => t!("lesson.how_time_out"),
-        Intervention::Transfer { to: Some(_), .. } => t!("lesson.how_transfer"),
+        SimAction::Crash(_) | SimAction::Restart(_) => t!("lesson.how_crash"),
+        SimAction::Isolate(_) => t!("lesson.how_isolate"),
+        SimAction::Partition(_) => t!("lesson.how_partition"),
+        SimAction::Reconnect(_) | SimAction::Heal => t!("lesson.how_heal"),
+        SimAction::TimeOut(_) => t!("lesson.how_time_out"),
+        SimAction::Transfer { to: Some(_), .. } => t!("lesson.how_transfer"),
         _ => "",
     }
 }

@@ -1,7 +1,7 @@
 //! What a click means on real processes: which faults to ask for, which HTTP request to send,
 //! and what an HTTP answer says about the outcome. Pure, so that it is tested natively.
 
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::{Problem, ReadMode};
 use raftwerk_wire::observe::Chaos;
 
@@ -12,7 +12,7 @@ const MEMBERS: &str = "The console cannot do this. Use `raftwerk transfer` or `r
 ///
 /// # Errors
 /// Why this cannot be done to real processes.
-pub fn faults(what: &Intervention, members: &[u64]) -> Result<Vec<Chaos>, String> {
+pub fn faults(what: &SimAction, members: &[u64]) -> Result<Vec<Chaos>, String> {
     let both = |node: u64, make: fn(u64, u64) -> Chaos| {
         let others = members.iter().filter(move |other| **other != node);
         others
@@ -21,43 +21,41 @@ pub fn faults(what: &Intervention, members: &[u64]) -> Result<Vec<Chaos>, String
     };
     let one = |fault| Ok(vec![fault]);
     match what {
-        Intervention::Crash(node) => one(Chaos::Crash { node: *node }),
-        Intervention::Restart(node) => one(Chaos::Restart { node: *node }),
-        Intervention::Freeze(node) => one(Chaos::Freeze { node: *node }),
-        Intervention::Thaw(node) => one(Chaos::Thaw { node: *node }),
-        Intervention::TimeOut(node) => one(Chaos::TimeOut { node: *node }),
-        Intervention::Isolate(node) => Ok(both(*node, |from, to| Chaos::Cut { from, to })),
-        Intervention::Reconnect(node) => Ok(both(*node, |from, to| Chaos::Restore { from, to })),
-        Intervention::Cut { from, to } => one(Chaos::Cut {
+        SimAction::Crash(node) => one(Chaos::Crash { node: *node }),
+        SimAction::Restart(node) => one(Chaos::Restart { node: *node }),
+        SimAction::Freeze(node) => one(Chaos::Freeze { node: *node }),
+        SimAction::Thaw(node) => one(Chaos::Thaw { node: *node }),
+        SimAction::TimeOut(node) => one(Chaos::TimeOut { node: *node }),
+        SimAction::Isolate(node) => Ok(both(*node, |from, to| Chaos::Cut { from, to })),
+        SimAction::Reconnect(node) => Ok(both(*node, |from, to| Chaos::Restore { from, to })),
+        SimAction::Cut { from, to } => one(Chaos::Cut {
             from: *from,
             to: *to,
         }),
-        Intervention::Restore { from, to } => one(Chaos::Restore {
+        SimAction::Restore { from, to } => one(Chaos::Restore {
             from: *from,
             to: *to,
         }),
-        Intervention::Partition(groups) => one(Chaos::Partition {
+        SimAction::Partition(groups) => one(Chaos::Partition {
             groups: groups.clone(),
         }),
-        Intervention::Heal => one(Chaos::Heal {}),
-        Intervention::Drop(_)
-        | Intervention::Deliver(_)
-        | Intervention::Duplicate(_)
-        | Intervention::Hold(_)
-        | Intervention::Release(_) => {
+        SimAction::Heal => one(Chaos::Heal {}),
+        SimAction::Drop(_)
+        | SimAction::Deliver(_)
+        | SimAction::Duplicate(_)
+        | SimAction::Hold(_)
+        | SimAction::Release(_) => {
             Err("Real messages cannot be changed: cut a link instead.".to_string())
         }
-        Intervention::StallDisk(_)
-        | Intervention::ResumeDisk(_)
-        | Intervention::CompleteWrite(_)
-        | Intervention::Beat(_) => {
+        SimAction::StallDisk(_)
+        | SimAction::ResumeDisk(_)
+        | SimAction::CompleteWrite(_)
+        | SimAction::Heartbeat(_) => {
             Err("Disk faults are only simulated. Freeze the node instead.".to_string())
         }
-        Intervention::Transfer { .. } | Intervention::Reconfigure { .. } => {
-            Err(MEMBERS.to_string())
-        }
-        Intervention::Ask { .. } => Err("Operations are sent over HTTP, not as faults.".into()),
-        Intervention::CutOff(group) => {
+        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => Err(MEMBERS.to_string()),
+        SimAction::Ask { .. } => Err("Operations are sent over HTTP, not as faults.".into()),
+        SimAction::CutOff(group) => {
             let inside = |id: &u64| group.contains(id);
             let across = members
                 .iter()
@@ -72,56 +70,56 @@ pub fn faults(what: &Intervention, members: &[u64]) -> Result<Vec<Chaos>, String
 
 /// Who carries it out, in a sentence for the tooltip.
 #[must_use]
-pub fn executor(what: &Intervention) -> String {
+pub fn executor(what: &SimAction) -> String {
     match what {
-        Intervention::Crash(node) => format!("Kills S{node}'s process."),
-        Intervention::Restart(node) => {
+        SimAction::Crash(node) => format!("Kills S{node}'s process."),
+        SimAction::Restart(node) => {
             format!("Restarts S{node}'s process with its existing data.")
         }
-        Intervention::Freeze(node) => format!("Pauses S{node}'s process."),
-        Intervention::Thaw(node) => format!("Resumes S{node}'s process."),
-        Intervention::TimeOut(node) => format!("S{node} fires its election timer."),
-        Intervention::Isolate(_) => "All links from and to this node are cut.".into(),
-        Intervention::Reconnect(_) => "All links from and to this node are restored.".into(),
-        Intervention::Cut { from, to } => format!("S{from} stops sending to S{to}."),
-        Intervention::Restore { from, to } => format!("S{from} sends to S{to} again."),
-        Intervention::Partition(_) | Intervention::CutOff(_) => {
+        SimAction::Freeze(node) => format!("Pauses S{node}'s process."),
+        SimAction::Thaw(node) => format!("Resumes S{node}'s process."),
+        SimAction::TimeOut(node) => format!("S{node} fires its election timer."),
+        SimAction::Isolate(_) => "All links from and to this node are cut.".into(),
+        SimAction::Reconnect(_) => "All links from and to this node are restored.".into(),
+        SimAction::Cut { from, to } => format!("S{from} stops sending to S{to}."),
+        SimAction::Restore { from, to } => format!("S{from} sends to S{to} again."),
+        SimAction::Partition(_) | SimAction::CutOff(_) => {
             "Nodes stop sending across the partition.".into()
         }
-        Intervention::Heal => "Every node restores its links.".into(),
-        Intervention::Ask { node, op, .. } => format!("S{node} receives the request: {op}"),
-        Intervention::Transfer { .. } | Intervention::Reconfigure { .. } => MEMBERS.into(),
-        Intervention::Drop(_)
-        | Intervention::Deliver(_)
-        | Intervention::Duplicate(_)
-        | Intervention::Hold(_)
-        | Intervention::Release(_)
-        | Intervention::StallDisk(_)
-        | Intervention::ResumeDisk(_)
-        | Intervention::CompleteWrite(_)
-        | Intervention::Beat(_)
-        | Intervention::Rejoin(_)
-        | Intervention::FailDisk(_)
-        | Intervention::MendDisk(_)
-        | Intervention::Calm
-        | Intervention::CalmButGone
-        | Intervention::RunClock { .. }
-        | Intervention::JumpClock { .. }
-        | Intervention::FillDisk { .. }
-        | Intervention::FreeDisk(_)
-        | Intervention::Wipe(_)
-        | Intervention::Rot { .. }
-        | Intervention::Misdirect { .. }
-        | Intervention::LoseWrite(_)
-        | Intervention::RotVote(_)
-        | Intervention::RotSnapshot(_)
-        | Intervention::Clog { .. }
-        | Intervention::Unclog { .. }
-        | Intervention::Join(_)
-        | Intervention::Propose { .. }
-        | Intervention::Confirm(_)
-        | Intervention::Link { .. }
-        | Intervention::Timeouts(_) => "Only the playground can do this.".into(),
+        SimAction::Heal => "Every node restores its links.".into(),
+        SimAction::Ask { node, op, .. } => format!("S{node} receives the request: {op}"),
+        SimAction::Transfer { .. } | SimAction::Reconfigure { .. } => MEMBERS.into(),
+        SimAction::Drop(_)
+        | SimAction::Deliver(_)
+        | SimAction::Duplicate(_)
+        | SimAction::Hold(_)
+        | SimAction::Release(_)
+        | SimAction::StallDisk(_)
+        | SimAction::ResumeDisk(_)
+        | SimAction::CompleteWrite(_)
+        | SimAction::Heartbeat(_)
+        | SimAction::Rejoin(_)
+        | SimAction::FailDisk(_)
+        | SimAction::RepairDisk(_)
+        | SimAction::StopFaults
+        | SimAction::StopTransientFaults
+        | SimAction::RunClock { .. }
+        | SimAction::JumpClock { .. }
+        | SimAction::FillDisk { .. }
+        | SimAction::FreeDisk(_)
+        | SimAction::Wipe(_)
+        | SimAction::Rot { .. }
+        | SimAction::Misdirect { .. }
+        | SimAction::LoseWrite(_)
+        | SimAction::RotVote(_)
+        | SimAction::RotSnapshot(_)
+        | SimAction::Clog { .. }
+        | SimAction::Unclog { .. }
+        | SimAction::Join(_)
+        | SimAction::Propose { .. }
+        | SimAction::Confirm(_)
+        | SimAction::Link { .. }
+        | SimAction::Timeouts(_) => "Only the playground can do this.".into(),
     }
 }
 
@@ -429,10 +427,10 @@ mod tests {
 
     #[test]
     fn an_isolated_node_is_cut_both_ways_from_all() {
-        let cuts = faults(&Intervention::Isolate(2), &[1, 2, 3]).unwrap();
+        let cuts = faults(&SimAction::Isolate(2), &[1, 2, 3]).unwrap();
         assert_eq!(cuts.len(), 4);
         assert!(cuts.contains(&Chaos::Cut { from: 3, to: 2 }));
-        assert!(faults(&Intervention::Drop(1), &[1]).is_err());
+        assert!(faults(&SimAction::Drop(1), &[1]).is_err());
     }
 
     #[test]

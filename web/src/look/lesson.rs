@@ -25,7 +25,7 @@ impl Look {
             let texts = [
                 Some(&lesson.text),
                 open.map(|ask| &ask.text),
-                lesson.deed.as_ref().map(|deed| &deed.text),
+                lesson.task.as_ref().map(|task| &task.text),
             ];
             let names = texts.into_iter().flatten().flat_map(|text| find(text));
             look.lit = Rc::new(names.map(|(_, name)| name).collect());

@@ -4,7 +4,7 @@ use super::{in_force, is_in};
 use crate::action::Action;
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Intervention as I, MAX_NODES};
+use raftwerk_sim::{Action as I, MAX_NODES};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 
 /// What a node is in the cluster.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// Precedes the word in an address.
-pub const IN_ADDRESS: &str = "#ranges=";
+pub const URL_FRAGMENT: &str = "#ranges=";
 /// Limits for all branches together. They bound the length of a link and the time to open it.
 pub const MAX_ACTIONS: u64 = 200;
 pub const MAX_RECORDED_TICKS: u64 = 3 * MAX_TICKS;
@@ -112,7 +112,7 @@ impl Link {
         let text = decode(bytes)?;
         let text = unfenced(&text);
         if !text.starts_with('{') {
-            let (_, wrapped) = text.split_once(IN_ADDRESS)?;
+            let (_, wrapped) = text.split_once(URL_FRAGMENT)?;
             return Some(Link::read(&String::from_iter(wrapped.split_whitespace())));
         }
         let file: Value = serde_json::from_str(text).ok()?;
@@ -128,7 +128,7 @@ impl Link {
     fn validated(run: Recording<Origin, Operation>, is_migrated: bool) -> Result<Link, String> {
         run.check_limits(MAX_RECORDED_TICKS, MAX_ACTIONS)?;
         // A position given only as a time would bypass the tick limit.
-        let mut actions = run.branches.iter().flat_map(|branch| &branch.deeds);
+        let mut actions = run.branches.iter().flat_map(|branch| &branch.actions);
         if run.here.event.is_none() || actions.any(|action| action.event == 0) {
             return Err(t!("ranges.unnumbered-event").to_string());
         }

@@ -68,7 +68,7 @@ fn is_ready(state: &State, action: &Event) -> bool {
     let (cluster, progress) = (&state.cluster, state.progress);
     let in_step = progress.done.is_some() && progress.aside.is_none();
     let lesson = state.lesson.filter(|_| in_step);
-    let next_task = lesson.and_then(|lesson| lesson.deed(progress.scene + 1, cluster));
+    let next_task = lesson.and_then(|lesson| lesson.task(progress.scene + 1, cluster));
     let migrates = matches!(
         action,
         Event::Change(Split { .. } | Merge { .. } | Remove { .. })
@@ -130,7 +130,7 @@ mod tests {
             text += &format!("\n{}\t{action}", 20 * at);
         }
         let driver = open(&text);
-        let kept = driver.link().run.unwrap().branches.remove(0).deeds;
+        let kept = driver.link().run.unwrap().branches.remove(0).actions;
         assert!(kept.into_iter().map(|it| String::from(it.what)).eq(actions));
         assert_eq!(driver.history().position(), driver.history().end());
         let marks = driver.history().timeline().marks;

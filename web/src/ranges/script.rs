@@ -1,4 +1,4 @@
-//! The lessons on partitioned stores and on scaling. Each scene says something and asks for a deed; the
+//! The lessons on partitioned stores and on scaling. Each scene has a caption and a task; the
 //! next begins when the cluster has come to rest. A test checks what the texts claim.
 
 use super::hand_over::split;
@@ -27,7 +27,7 @@ pub struct Scene {
     /// A key in the message catalog.
     pub text: &'static str,
     /// The last scene has none.
-    deed: Option<fn(&Cluster) -> Event>,
+    task: Option<fn(&Cluster) -> Event>,
 }
 
 impl PartialEq for Lesson {
@@ -38,8 +38,8 @@ impl PartialEq for Lesson {
 
 impl Lesson {
     /// What a scene asks for.
-    pub fn deed(&self, scene: usize, cluster: &Cluster) -> Option<Event> {
-        self.scenes[scene].deed.map(|deed| deed(cluster))
+    pub fn task(&self, scene: usize, cluster: &Cluster) -> Option<Event> {
+        self.scenes[scene].task.map(|task| task(cluster))
     }
 }
 
@@ -66,35 +66,35 @@ pub static LESSONS: [Lesson; 2] = [
         scenes: &[
             Scene {
                 text: "ranges.store.1",
-                deed: Some(|_| write("zebra")),
+                task: Some(|_| write("zebra")),
             },
             Scene {
                 text: "ranges.store.2",
-                deed: Some(|_| Event::add("carts", "a", "g")),
+                task: Some(|_| Event::add("carts", "a", "g")),
             },
             Scene {
                 text: "ranges.store.3",
-                deed: Some(|_| write("cup")),
+                task: Some(|_| write("cup")),
             },
             Scene {
                 text: "ranges.store.4",
-                deed: Some(|_| Event::add("orders", "m", "s")),
+                task: Some(|_| Event::add("orders", "m", "s")),
             },
             Scene {
                 text: "ranges.store.5",
-                deed: Some(|_| Event::Change(RangeChange::Drain { node: 1 })),
+                task: Some(|_| Event::Change(RangeChange::Drain { node: 1 })),
             },
             Scene {
                 text: "ranges.store.6",
-                deed: Some(|_| split("carts", Some("c"), "goods")),
+                task: Some(|_| split("carts", Some("c"), "goods")),
             },
             Scene {
                 text: "ranges.store.7",
-                deed: Some(crash_first_leader),
+                task: Some(crash_first_leader),
             },
             Scene {
                 text: "ranges.store.8",
-                deed: None,
+                task: None,
             },
         ],
     },
@@ -106,23 +106,23 @@ pub static LESSONS: [Lesson; 2] = [
         scenes: &[
             Scene {
                 text: "ranges.scaling.1",
-                deed: Some(|_| Event::Join),
+                task: Some(|_| Event::Join),
             },
             Scene {
                 text: "ranges.scaling.2",
-                deed: Some(|_| Event::Join),
+                task: Some(|_| Event::Join),
             },
             Scene {
                 text: "ranges.scaling.3",
-                deed: Some(|_| Event::Stop(5)),
+                task: Some(|_| Event::Stop(5)),
             },
             Scene {
                 text: "ranges.scaling.4",
-                deed: Some(|_| Event::Crash(1)),
+                task: Some(|_| Event::Crash(1)),
             },
             Scene {
                 text: "ranges.scaling.5",
-                deed: None,
+                task: None,
             },
         ],
     },

@@ -53,7 +53,7 @@ impl Simulation for State {
 
     fn roles(&self) -> impl Iterator<Item = (u64, (Role, u64, NodeCondition))> {
         self.cluster.nodes().map(|(node, condition)| {
-            let member = self.cluster.world(0).glance(node);
+            let member = self.cluster.world(0).node_status(node);
             (node, member.unwrap_or((Role::Follower, 0, condition)))
         })
     }

@@ -61,7 +61,7 @@ pub struct Progress {
     /// The scene whose text is shown, and the tick at which it began.
     pub scene: usize,
     pub since: u64,
-    /// The tick at which its deed was done.
+    /// The tick at which its task was done.
     pub done: Option<u64>,
     /// The tick at which the reader did something else.
     pub aside: Option<u64>,
@@ -135,7 +135,7 @@ impl State {
         let waits = self.progress.done.is_none() && self.progress.aside.is_none();
         self.lesson
             .filter(|_| waits)?
-            .deed(self.progress.scene, &self.cluster)
+            .task(self.progress.scene, &self.cluster)
     }
 
     /// Runs one tick, which begins with this action. The tick passes even if the action fails.
@@ -153,10 +153,10 @@ impl State {
             self.load();
         }
         self.cluster.tick();
-        self.rejection = self.cluster.take_refusal();
+        self.rejection = self.cluster.take_rejection();
         self.tick += 1;
         self.follow_writes();
-        let is_over = |since| match lesson.and_then(|it| it.deed(scene, &self.cluster)) {
+        let is_over = |since| match lesson.and_then(|it| it.task(scene, &self.cluster)) {
             // The next scene strikes in the middle of it.
             Some(Event::Change(RangeChange::Split { .. })) => self
                 .writes

@@ -5,8 +5,8 @@ use super::{Scene, State};
 use crate::replicas::Replicas;
 use crate::text::{self, t};
 use raftwerk_sim::ranges::TICK;
-use raftwerk_sim::scenario::{Deed, LessonView, Standing};
-use raftwerk_sim::{Intervention, Recording};
+use raftwerk_sim::scenario::{LessonStatus, LessonView, Task};
+use raftwerk_sim::{Action as SimAction, Recording};
 use raftwerk_wire::view::{ClusterView, NodeCard};
 use std::rc::Rc;
 
@@ -72,10 +72,10 @@ impl State {
     pub fn lesson_view(&self) -> Option<LessonView> {
         let (lesson, progress) = (self.lesson?, self.progress);
         let place = (progress.scene + 1, lesson.scenes.len());
-        // No intervention in one group stands for a deed among many.
-        let request = |event| Deed {
+        // A placeholder: no single-group action represents a cluster-wide task.
+        let request = |event| Task {
             text: action_label(&event),
-            what: Intervention::Calm,
+            what: SimAction::StopFaults,
         };
         Some(LessonView {
             id: lesson.id.to_string(),
@@ -85,11 +85,11 @@ impl State {
             text: text::get(lesson.scenes[progress.scene].text).to_string(),
             fresh: progress.done.is_none(),
             question: None,
-            deed: self.task().map(request),
-            standing: if place.0 == place.1 {
-                Standing::Over
+            task: self.task().map(request),
+            status: if place.0 == place.1 {
+                LessonStatus::Over
             } else {
-                Standing::Going
+                LessonStatus::Running
             },
             here: progress.aside.is_none() || place.0 == place.1,
             ways: Vec::new(),

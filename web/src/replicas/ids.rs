@@ -5,7 +5,7 @@ use raftwerk_core::trace::{
     Cause, CommitReason, Event, FallBack, FollowerReason, Held, Kind, ReadProof, VoteRefusal,
 };
 use raftwerk_core::{Abort, Members, NodeId, Refusal};
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{ClusterView, MessageView, NodeView};
 
 /// Leaves out all other members.
@@ -212,20 +212,20 @@ fn of_members(members: &mut Members) -> impl Iterator<Item = &mut NodeId> {
         .flatten()
 }
 
-pub fn of_intervention(what: &mut Intervention) -> Vec<&mut u64> {
-    use Intervention as I;
+pub fn of_intervention(what: &mut SimAction) -> Vec<&mut u64> {
+    use SimAction as I;
     match what {
         I::Crash(node)
         | I::Restart(node)
         | I::Freeze(node)
         | I::Thaw(node)
         | I::TimeOut(node)
-        | I::Beat(node)
+        | I::Heartbeat(node)
         | I::CompleteWrite(node)
         | I::StallDisk(node)
         | I::ResumeDisk(node)
         | I::FailDisk(node)
-        | I::MendDisk(node)
+        | I::RepairDisk(node)
         | I::FreeDisk(node)
         | I::Isolate(node)
         | I::Reconnect(node)
@@ -259,8 +259,8 @@ pub fn of_intervention(what: &mut Intervention) -> Vec<&mut u64> {
         I::Partition(groups) => groups.iter_mut().flatten().collect(),
         I::CutOff(nodes) | I::Rejoin(nodes) => nodes.iter_mut().collect(),
         I::Heal
-        | I::Calm
-        | I::CalmButGone
+        | I::StopFaults
+        | I::StopTransientFaults
         | I::Timeouts(_)
         | I::Link { ends: None, .. }
         | I::Drop(_)

@@ -5,7 +5,7 @@ use super::source::source;
 use super::{ALL, about, text};
 use crate::action::Course;
 use crate::text::t;
-use raftwerk_sim::scenario::{KEPT, LessonView, Standing};
+use raftwerk_sim::scenario::{KEPT, LessonStatus, LessonView};
 use raftwerk_wire::view::ClusterView;
 use yew::prelude::*;
 
@@ -18,7 +18,7 @@ pub fn opening(lesson: &LessonView) -> Html {
 
 /// What the checks of this very run have found, at its end.
 pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
-    let over = lesson.here && lesson.standing == Standing::Over;
+    let over = lesson.here && lesson.status == LessonStatus::Over;
     if !over || about(&lesson.id).is_none() {
         return html! {};
     }

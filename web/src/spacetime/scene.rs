@@ -10,7 +10,7 @@ use crate::replicas;
 use crate::stage::geometry::Way;
 use crate::text::t;
 use raftwerk_core::trace::{Event, Kind};
-use raftwerk_sim::{History, Landmark, LandmarkKind, Messages, Passage, Sent, Timeline};
+use raftwerk_sim::{History, Landmark, LandmarkKind, Messages, Sent, Timeline, TracedMessage};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 
@@ -132,7 +132,7 @@ impl Scene<'_> {
 
     /// The way of a message, if it is to be seen.
     #[must_use]
-    pub fn arrow(&self, passage: &Passage) -> Option<Arrow> {
+    pub fn arrow(&self, passage: &TracedMessage) -> Option<Arrow> {
         let message = Message::from(&passage.sent);
         let (from, to) = match message.way {
             Way::None => return None,
@@ -223,7 +223,7 @@ impl Scene<'_> {
 
     /// The same for a message.
     #[must_use]
-    pub fn is_of(&self, thing: Thing, passage: &Passage) -> bool {
+    pub fn is_of(&self, thing: Thing, passage: &TracedMessage) -> bool {
         match thing {
             Thing::Message(id) => Message::from(&passage.sent).id == id,
             Thing::Event(step) => {
@@ -336,7 +336,7 @@ impl Scene<'_> {
 }
 
 /// A message in words, with its times.
-fn description(passage: &Passage) -> String {
+fn description(passage: &TracedMessage) -> String {
     let message = Message::from(&passage.sent);
     let end = match (passage.end, message.held) {
         (Some(end), _) if end.heard => t!("spacetime.arrived", time = moment(end.time)),

@@ -108,7 +108,7 @@ impl Search {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_sim::{Intervention, Op, Setup};
+    use raftwerk_sim::{Action as SimAction, Op, Setup};
 
     #[test]
     fn words_and_written_values_are_found() {
@@ -119,7 +119,7 @@ mod tests {
             key: "x".to_string(),
             value: "1".to_string(),
         };
-        let ask = Intervention::Ask {
+        let ask = SimAction::Ask {
             client: 1,
             node: leader,
             op,

@@ -9,7 +9,7 @@ use crate::look::{Look, cut};
 use crate::picture::Picture;
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{ClusterView, NodeCondition, OperationView};
 use wasm_bindgen::JsCast;
@@ -73,7 +73,7 @@ impl Component for ActionBar {
         let props = ctx.props();
         let (view, picked) = (&*props.view, props.picked.as_deref().unwrap_or_default());
         let key = String::from(props.caps.demo_key);
-        let crash = |node| Action::Do(Intervention::Crash(node));
+        let crash = |node| Action::Do(SimAction::Crash(node));
         let actions = match button {
             Button::Write => {
                 let used = if props.caps.reported {
@@ -94,7 +94,7 @@ impl Component for ActionBar {
             )],
             Button::Crash => Vec::from_iter(crash_target(props).map(crash)),
             Button::Partition => vec![partition::begin(view)],
-            Button::Heal => vec![Action::Do(Intervention::Heal)],
+            Button::Heal => vec![Action::Do(SimAction::Heal)],
             Button::CutOffPicked => {
                 Vec::from_iter(partition::cut_off(view, picked).map(Action::Do))
             }
@@ -130,7 +130,7 @@ impl Component for ActionBar {
             }
         };
         let can_crash =
-            props.faults == Faults::All && props.look.allows(&Action::Do(Intervention::Crash(1)));
+            props.faults == Faults::All && props.look.allows(&Action::Do(SimAction::Crash(1)));
         let buttons = match &props.picked {
             Some(picked) => {
                 let names: String = picked.iter().map(|id| format!(" S{id}")).collect();
@@ -271,7 +271,7 @@ fn request(props: &ActionBarProps, op: Op) -> Action {
     let target = selected.map(|node| node.id).or(offers::likely_leader(view));
     let idle = view.clients.iter().find(|client| client.current.is_none());
     match idle.map(|client| client.id).zip(target) {
-        Some((client, node)) => Action::Do(Intervention::Ask { client, node, op }),
+        Some((client, node)) => Action::Do(SimAction::Ask { client, node, op }),
         None => Action::Toast(t!("stage.clients_busy").to_string()),
     }
 }

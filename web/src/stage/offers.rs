@@ -9,7 +9,7 @@ use crate::membership::{self, Part};
 use crate::message::{self, Message};
 use crate::text::t;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::Intervention as I;
+use raftwerk_sim::Action as I;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 

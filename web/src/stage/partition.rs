@@ -4,7 +4,7 @@ use super::geometry::{Geometry, Point};
 use super::offers;
 use crate::action::Action;
 use crate::text::t;
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use raftwerk_wire::view::{ClusterView, Group};
 use yew::prelude::*;
 
@@ -25,7 +25,7 @@ pub fn toggle(picked: &[u64], node: u64) -> Action {
 
 /// Separates `side` from the other nodes. Existing groups stay separated, so repeating this gives
 /// three or more groups. Returns `None` if nothing would change.
-pub fn cut_off(view: &ClusterView, side: &[u64]) -> Option<Intervention> {
+pub fn cut_off(view: &ClusterView, side: &[u64]) -> Option<SimAction> {
     let mut before = Vec::from_iter(view.groups.iter().map(|group| group.nodes.clone()));
     let grouped = before.concat();
     let all = view.nodes.iter().map(|card| card.id);
@@ -38,7 +38,7 @@ pub fn cut_off(view: &ClusterView, side: &[u64]) -> Option<Intervention> {
         after.extend([inside, outside]);
     }
     after.retain(|group| !group.is_empty());
-    (after.len() > before.len()).then_some(Intervention::Partition(after))
+    (after.len() > before.len()).then_some(SimAction::Partition(after))
 }
 
 /// Props of [`Cuts`].
@@ -107,7 +107,7 @@ mod tests {
         let first = cut_off(&history.view(0), &[1, 2]).unwrap();
         history.act(first, 0).unwrap();
         assert_eq!(cut_off(&history.view(0), &[1, 2]), None);
-        let three = Intervention::Partition(vec![vec![5], vec![3, 4], vec![1, 2]]);
+        let three = SimAction::Partition(vec![vec![5], vec![3, 4], vec![1, 2]]);
         assert_eq!(cut_off(&history.view(0), &[5]), Some(three));
     }
 

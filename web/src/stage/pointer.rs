@@ -5,7 +5,7 @@ use super::offers::{self, Target};
 use super::{Msg, Stage, partition};
 use crate::action::{Action, Selection};
 use gloo_timers::callback::Timeout;
-use raftwerk_sim::Intervention;
+use raftwerk_sim::Action as SimAction;
 use web_sys::{Element, PointerEvent};
 use yew::prelude::*;
 
@@ -79,7 +79,7 @@ impl Stage {
             }
             Outcome::Click(_) if props.picked.is_some() => false,
             Outcome::Click(Target::Cut) => {
-                act.emit(Action::Do(Intervention::Heal));
+                act.emit(Action::Do(SimAction::Heal));
                 false
             }
             Outcome::Click(target) => {
@@ -148,7 +148,7 @@ impl Stage {
             Target::Node(id) => vec![Action::Do(offers::crash_or_restart(&props.view, id))],
             Target::Link(from, to) => offers::toggle_link(&props.view, from, to),
             Target::Message(id) if props.caps.message_faults => {
-                vec![Action::Do(Intervention::Deliver(id))]
+                vec![Action::Do(SimAction::Deliver(id))]
             }
             _ => return false,
         };

@@ -10,7 +10,7 @@ use crate::stage::layout::Layout;
 use crate::stage::{SharedLayer, Stage, offers};
 use crate::text::t;
 use gloo_timers::callback::Interval;
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::{Action as SimAction, Op};
 use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
@@ -58,7 +58,7 @@ impl Component for Cover {
     fn create(ctx: &Context<Self>) -> Cover {
         let mut setup = crate::address::first_run();
         // Retry early, so that writes resume soon after a failover.
-        setup.patience.attempt = WRITE_INTERVAL;
+        setup.client_timeouts.attempt = WRITE_INTERVAL;
         let mut driver = Driver::new(setup);
         driver.skip_first_election();
         driver.set_notch(SPEED);
@@ -84,7 +84,7 @@ impl Component for Cover {
 
     fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
         let changed = match msg {
-            Msg::Act(Action::Do(what @ (Intervention::Crash(_) | Intervention::Restart(_)))) => {
+            Msg::Act(Action::Do(what @ (SimAction::Crash(_) | SimAction::Restart(_)))) => {
                 self.driver.play(true);
                 self.driver.act(what).is_ok()
             }
@@ -169,7 +169,7 @@ impl Cover {
         };
         if self
             .driver
-            .act(Intervention::Ask {
+            .act(SimAction::Ask {
                 client: 1,
                 node: leader.id,
                 op,

@@ -4,8 +4,8 @@
 //! validator. A checker is worth its time only if it catches something that a cheaper one misses.
 
 use crate::{Options, each};
+use raftwerk_lab::mutation::Mutant;
 use raftwerk_lab::runner::Script;
-use raftwerk_lab::sabotage::Mutant;
 use raftwerk_sim::PANIC;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -106,7 +106,7 @@ mod tests {
 
     /// A node that votes twice breaks checks at once; a muted world reports nothing itself.
     #[test]
-    fn each_judge_looks_alone() {
+    fn each_checker_runs_in_isolation() {
         let mutant = &Mutant::named("e2-twice").unwrap();
         let seed = |checker| (0..10).find(|seed| catches(checker, mutant, *seed, 20_000));
         assert_eq!(seed("invariants"), Some(3));

@@ -45,7 +45,7 @@ mod tests {
 
     /// Nothing is broken except the disks, which forget what they reported as synced.
     fn lying(seed: u64) -> Setup {
-        let mut setup = Setup::storm(seed);
+        let mut setup = Setup::random(seed);
         setup.disk.lies = 8;
         setup
     }
@@ -61,7 +61,7 @@ mod tests {
                 plugins: &[],
             }
         }
-        static PROFILES: [Profile; 2] = [profile("honest", Setup::storm), profile("lying", lying)];
+        static PROFILES: [Profile; 2] = [profile("honest", Setup::random), profile("lying", lying)];
         let options = Options::parse_from(["sabotage", "--steps", "4000", "--threads", "1"]);
         let (failures, object) = control(&options, 6, &PROFILES);
         assert_eq!(

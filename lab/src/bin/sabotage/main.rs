@@ -5,9 +5,9 @@ mod control;
 mod search;
 
 use clap::{Args, Parser, value_parser};
+use raftwerk_lab::mutation::{Lesson, Mutant, lessons, manifest, page};
 use raftwerk_lab::profiles::GROUP_PROFILES;
-use raftwerk_lab::sabotage::{Lesson, Mutant, lessons, manifest, page};
-use raftwerk_sim::IN_ADDRESS;
+use raftwerk_sim::URL_FRAGMENT;
 use search::Outcome;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -57,8 +57,8 @@ struct Mode {
     #[arg(long)]
     write: bool,
     /// Replace stale seeds in lab/mutants.txt, and write lab/SABOTAGE.md
-    #[arg(long)]
-    mend: bool,
+    #[arg(long, visible_alias = "mend")]
+    update: bool,
     /// Verify lab/mutants.txt and lab/SABOTAGE.md, and run the single-group profiles without a mutant
     #[arg(long)]
     check: bool,
@@ -140,7 +140,7 @@ fn run(options: &Options) -> (Vec<String>, Value) {
             Err(why) => errors.push(format!("{}: {why}", row.name)),
             Ok(message) if !options.mode.check => println!("{}: {message}", row.name),
             Ok(_) if mutant.seed != row.seed => println!(
-                "{}: caught, but its seed is stale; --mend updates it",
+                "{}: caught, but its seed is stale; --update replaces it",
                 row.name
             ),
             Ok(_) => {}
@@ -153,13 +153,13 @@ fn run(options: &Options) -> (Vec<String>, Value) {
     let mut lessons = lessons();
     lessons.retain(|it| options.selects(&it.mutant));
     errors.extend(lessons.iter().filter_map(Lesson::mismatch));
-    if options.mode.write || options.mode.mend {
+    if options.mode.write || options.mode.update {
         errors.extend(save(options, &outcomes).err());
     }
     if options.mode.check && rows.len() == manifest::rows().len() {
         let page = std::fs::read_to_string(page::PATH).unwrap_or_default();
         if page.lines().ne(page::render(&rows).lines()) {
-            errors.push("lab/SABOTAGE.md is out of date; --mend writes it".into());
+            errors.push("lab/SABOTAGE.md is out of date; --update writes it".into());
         }
         // The default profile has its own test step.
         errors.extend(control::control(options, CONTROL_SEEDS, &GROUP_PROFILES[1..]).0);
@@ -196,7 +196,7 @@ fn save(options: &Options, outcomes: &[Outcome]) -> Result<(), String> {
 fn print_details(mutant: &Mutant, steps: u64) {
     mutant.diff().lines().for_each(|line| println!("  {line}"));
     match catch_unwind(|| mutant.shrunk_run(mutant.seed?, steps, SHRINK_ATTEMPTS)) {
-        Ok(Some(run)) => println!("  see it: {PLAYGROUND}{IN_ADDRESS}{}", run.to_word()),
+        Ok(Some(run)) => println!("  see it: {PLAYGROUND}{URL_FRAGMENT}{}", run.to_token()),
         _ => println!("  no link: the playground cannot replay this run"),
     }
 }

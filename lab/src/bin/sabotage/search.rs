@@ -2,7 +2,7 @@
 
 use crate::Options;
 use raftwerk_lab::explore::{Scope, explore, scopes};
-use raftwerk_lab::sabotage::{Counterexample, Mutant, Target};
+use raftwerk_lab::mutation::{Counterexample, Mutant, Target};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// How many seeds are searched for a consequence.
@@ -20,7 +20,7 @@ pub struct Outcome {
     pub result: Result<String, String>,
 }
 
-/// Verifies a row. `--check` and `--mend` try its seeds first; otherwise the lowest seeds are found.
+/// Verifies a row. `--check` and `--update` try its seeds first; otherwise the lowest seeds are found.
 pub fn verify(row: &Mutant, options: &Options, progress: &dyn Fn(u64)) -> Outcome {
     let mut mutant = *row;
     let result = update(&mut mutant, options, progress);
@@ -34,7 +34,7 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
         max_seeds,
         ..
     } = *options;
-    let uses_hints = mode.check || mode.mend;
+    let uses_hints = mode.check || mode.update;
     let seeds = |hint: Option<u64>, count| {
         hint.filter(|_| uses_hints)
             .into_iter()

@@ -36,7 +36,7 @@ fn read(file: &Path) -> Result<Script, String> {
 pub fn link(text: &str) -> Result<ExitCode, String> {
     let run = match fs::read(text) {
         Ok(file) => Recording::from_file(&file)?.run(),
-        Err(_) => Run::from_word(text)?,
+        Err(_) => Run::from_token(text)?,
     };
     let outcome = Script::of_run(&run).run();
     let done = outcome

@@ -3,7 +3,7 @@
 use crate::options::{COMMAND, Options};
 use raftwerk_lab::runner::{Outcome, Script};
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{IN_ADDRESS, PANIC, Run};
+use raftwerk_sim::{PANIC, Run, URL_FRAGMENT};
 use std::fs;
 use std::path::Path;
 
@@ -60,8 +60,8 @@ pub fn describe(outcome: &Outcome) -> Vec<String> {
 }
 
 fn link(options: &Options, run: &Run, is_short: bool) -> Vec<String> {
-    let word = run.to_word();
-    if let Err(why) = Run::from_word(&word) {
+    let token = run.to_token();
+    if let Err(why) = Run::from_token(&token) {
         return vec![format!("  no link: {why}")];
     }
     let label = match &run.claim {
@@ -69,8 +69,8 @@ fn link(options: &Options, run: &Run, is_short: bool) -> Vec<String> {
         _ => "see it",
     };
     let mut lines =
-        Vec::from_iter(is_short.then(|| format!("  reproduce: {COMMAND} --run {word}")));
-    lines.push(format!("  {label}: {}{IN_ADDRESS}{word}", options.page));
+        Vec::from_iter(is_short.then(|| format!("  reproduce: {COMMAND} --run {token}")));
+    lines.push(format!("  {label}: {}{URL_FRAGMENT}{token}", options.page));
     lines
 }
 

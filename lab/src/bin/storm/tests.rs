@@ -2,14 +2,14 @@
 
 use super::*;
 use raftwerk_lab::profiles::Driver;
-use raftwerk_sim::{History, IN_ADDRESS, Run, Setup};
+use raftwerk_sim::{History, Run, Setup, URL_FRAGMENT};
 
 /// The disks lose synced writes.
 static LYING: Profile = Profile {
     name: "lying",
     about: "",
     setup: |seed| {
-        let mut setup = Setup::storm(seed);
+        let mut setup = Setup::random(seed);
         setup.disk.lies = 8;
         setup
     },
@@ -20,7 +20,7 @@ static LYING: Profile = Profile {
 /// The panic is outside the world, so a replay does not reproduce it.
 static PANICKING: Profile = Profile {
     name: "panicking",
-    setup: Setup::storm,
+    setup: Setup::random,
     driver: Driver::Scenario(|world| {
         while world.events() < 400 && world.step() {}
         panic!("the bug");
@@ -42,9 +42,9 @@ fn run(profile: &'static Profile, seeds: &str) -> (Total, Vec<String>) {
 }
 
 fn links(lines: &[String]) -> Vec<Run> {
-    let links = lines.iter().filter(|line| line.contains(IN_ADDRESS));
+    let links = lines.iter().filter(|line| line.contains(URL_FRAGMENT));
     links
-        .map(|line| Run::from_word(line.rsplit(' ').next().unwrap()).unwrap())
+        .map(|line| Run::from_token(line.rsplit(' ').next().unwrap()).unwrap())
         .collect()
 }
 

@@ -2,7 +2,7 @@
 
 use super::{appends, empty_appends};
 use crate::explore::host::HostFault;
-use crate::explore::scope::{Judging, Order, Scope};
+use crate::explore::scope::{Order, Scope, Validation};
 use crate::explore::start::LED;
 use crate::explore::world::Budgets;
 
@@ -23,7 +23,7 @@ pub(super) fn scopes() -> Vec<Scope> {
 /// path is too slow for routine runs, so each step is validated once.
 fn election() -> Scope {
     Scope {
-        judging: Judging::Steps,
+        validation: Validation::Steps,
         terms: 3,
         budgets: Budgets {
             timeouts: 3,
@@ -149,7 +149,7 @@ fn sticky() -> Scope {
 fn election_far() -> Scope {
     Scope {
         terms: 3,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 3,
             delays: 2,

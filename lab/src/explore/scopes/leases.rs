@@ -8,8 +8,8 @@
 //! disable them. Each has a smaller variant that keeps them.
 
 use super::appends;
-use crate::explore::scope::{Clocks, Judging, Order, Scope};
-use crate::explore::start::{ALL, Before};
+use crate::explore::scope::{Clocks, Order, Scope, Validation};
+use crate::explore::start::{ALL, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::{Config, ReadPath, Span};
 
@@ -21,12 +21,12 @@ const CLOCKS: Clocks = Clocks {
 };
 
 /// All nodes wait out their startup quiet period, then S1 is elected.
-const RESTED_AND_LED: &[Before] = &[
-    Before::Rest(5),
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
+const RESTED_AND_LED: &[PreludeStep] = &[
+    PreludeStep::Rest(5),
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
 ];
 
 /// Three steps of a clock are an election timeout.
@@ -37,12 +37,12 @@ const LONG_STEPS: Clocks = Clocks {
 };
 
 /// Like `RESTED_AND_LED`, for `LONG_STEPS`.
-const RESTED_FOR_LESS_AND_LED: &[Before] = &[
-    Before::Rest(3),
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
+const RESTED_FOR_LESS_AND_LED: &[PreludeStep] = &[
+    PreludeStep::Rest(3),
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
 ];
 
 /// The configuration in which a lease lasts for less than three steps of `CLOCKS`.
@@ -88,7 +88,7 @@ pub(super) fn scopes() -> Vec<Scope> {
 /// path is too slow for routine runs, so each step is validated once.
 fn lease() -> Scope {
     Scope {
-        judging: Judging::Steps,
+        validation: Validation::Steps,
         budgets: Budgets {
             timeouts: 1,
             heartbeats: 1,
@@ -106,7 +106,7 @@ fn lease() -> Scope {
 /// A lease starts when the heartbeat is sent, not when a response arrives. Validated like `lease`.
 fn lease_late() -> Scope {
     Scope {
-        judging: Judging::Steps,
+        validation: Validation::Steps,
         budgets: Budgets {
             timeouts: 1,
             heartbeats: 2,
@@ -193,11 +193,11 @@ fn lease_restart() -> Scope {
 }
 
 /// S1 has won, and no other node knows it.
-const ELECTED: &[Before] = &[
-    Before::Rest(5),
-    Before::Timeout(1),
-    Before::VotesBetween(ALL),
-    Before::Lose,
+const ELECTED: &[PreludeStep] = &[
+    PreludeStep::Rest(5),
+    PreludeStep::Timeout(1),
+    PreludeStep::VotesBetween(ALL),
+    PreludeStep::Lose,
 ];
 
 /// Voting starts a quiet period, just as hearing from the leader does (pitfall L9).
@@ -220,7 +220,7 @@ fn lease_votes() -> Scope {
 /// A node that votes abandons its own campaign, even in the pre-vote phase (pitfall L9).
 fn lease_pre_vote() -> Scope {
     Scope {
-        start: &[Before::Rest(5)],
+        start: &[PreludeStep::Rest(5)],
         order: Order::Any,
         lost: appends,
         budgets: Budgets {
@@ -239,7 +239,7 @@ fn drifting(name: &'static str, about: &'static str) -> Scope {
     Scope {
         terms: 2,
         start: RESTED_AND_LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         paths: &[ReadPath::Lease],
         clocks: Some(CLOCKS),
         configure: leases,

@@ -2,7 +2,7 @@
 
 use super::{A_FIFTH_VOTER, empty_appends};
 use crate::explore::scope::{Order, Scope, Target};
-use crate::explore::start::{ALL, Before, LED};
+use crate::explore::start::{ALL, LED, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::ReadPath;
 
@@ -39,7 +39,7 @@ fn single_server_change() -> Scope {
         targets: A_THIRD_VOTER,
         terms: 3,
         start: LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 2,
             changes: 2,
@@ -55,18 +55,18 @@ fn single_server_change() -> Scope {
 }
 
 /// S1 has put "S5 votes" into its own log and that of S5. S2 leads term 2, and S6 knows it too.
-const AN_OPEN_CHANGE: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
-    Before::Change(1, 0),
-    Before::Between(&[1, 5]),
-    Before::Lose,
-    Before::Timeout(2),
-    Before::VotesBetween(&[1, 2, 3, 4]),
-    Before::Between(&[2, 3, 6]),
-    Before::Lose,
+const AN_OPEN_CHANGE: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Change(1, 0),
+    PreludeStep::Between(&[1, 5]),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(2),
+    PreludeStep::VotesBetween(&[1, 2, 3, 4]),
+    PreludeStep::Between(&[2, 3, 6]),
+    PreludeStep::Lose,
 ];
 
 /// The bug of single-server changes found in 2015: a leader may change members only after an entry
@@ -79,7 +79,7 @@ fn schedule_of_2015() -> Scope {
         targets: A_FIFTH_VOTER,
         terms: 3,
         start: AN_OPEN_CHANGE,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
             changes: 1,
@@ -96,19 +96,19 @@ fn schedule_of_2015() -> Scope {
 
 /// Only S1 has the promotion of S4. S3 leads term 2, and only S4 has its first entry. S4 has just
 /// rejected S1 as a candidate.
-const A_BLOCKING_LEARNER: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
-    Before::Change(1, 0),
-    Before::Lose,
-    Before::Timeout(3),
-    Before::VotesBetween(&[1, 2, 3]),
-    Before::Between(&[3, 4]),
-    Before::Lose,
-    Before::Timeout(1),
-    Before::VotesBetween(&[1, 4]),
+const A_BLOCKING_LEARNER: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Change(1, 0),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(3),
+    PreludeStep::VotesBetween(&[1, 2, 3]),
+    PreludeStep::Between(&[3, 4]),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(1),
+    PreludeStep::VotesBetween(&[1, 4]),
 ];
 
 /// A learner competes with the voters of both memberships, and with the previous leader.
@@ -123,7 +123,7 @@ fn lost_promotion() -> Scope {
         }],
         terms: 5,
         start: A_BLOCKING_LEARNER,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 2,
             proposals: 1,
@@ -147,7 +147,7 @@ fn leader_removed() -> Scope {
         }],
         terms: 3,
         start: LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
             changes: 1,
@@ -187,17 +187,17 @@ fn joint_change() -> Scope {
 }
 
 /// S1, S4 and S5 have the joint membership; S2 leads term 2 with S3, and both do not have it.
-const HALF_TOLD: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
-    Before::Change(1, 0),
-    Before::Between(&[1, 4, 5]),
-    Before::Lose,
-    Before::Timeout(2),
-    Before::Between(&[2, 3]),
-    Before::Lose,
+const HALF_TOLD: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Change(1, 0),
+    PreludeStep::Between(&[1, 4, 5]),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(2),
+    PreludeStep::Between(&[2, 3]),
+    PreludeStep::Lose,
 ];
 
 /// A read, too, needs both halves.
@@ -218,17 +218,17 @@ fn joint_read() -> Scope {
 
 /// S1 has left a joint membership with S4 and S5, and committed a write with them. S2 and S3, the
 /// old half, have the joint entry and nothing after it.
-const LEFT_BEHIND: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
-    Before::Change(1, 0),
-    Before::Between(&[1, 2, 3]),
-    Before::Between(&[1, 4, 5]),
-    Before::Propose(1),
-    Before::Between(&[1, 4, 5]),
-    Before::LoseTo(&[2, 3]),
+const LEFT_BEHIND: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Change(1, 0),
+    PreludeStep::Between(&[1, 2, 3]),
+    PreludeStep::Between(&[1, 4, 5]),
+    PreludeStep::Propose(1),
+    PreludeStep::Between(&[1, 4, 5]),
+    PreludeStep::LoseTo(&[2, 3]),
 ];
 
 /// Under joint consensus, a quorum read needs a majority of both voter sets (pitfall M4).
@@ -257,7 +257,7 @@ fn two_others(name: &'static str, about: &'static str) -> Scope {
         targets: TWO_OTHERS,
         terms: 3,
         start: LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         ..Scope::new(name, about)
     }
 }

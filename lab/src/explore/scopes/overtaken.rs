@@ -30,7 +30,7 @@ pub(super) fn scopes() -> Vec<Scope> {
             name: "overtaken-far",
             about: "three terms, entries cut and cut again, no messages left out",
             terms: 3,
-            order: Order::InTurn,
+            order: Order::Fifo,
             budgets: Budgets {
                 timeouts: 2,
                 proposals: 2,

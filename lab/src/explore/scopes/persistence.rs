@@ -54,7 +54,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "persistence-far",
             about: "two terms, four entries, slow disks, one crash, no messages left out",
-            order: Order::InTurn,
+            order: Order::Fifo,
             budgets: Budgets {
                 proposals: 2,
                 delays: 1,

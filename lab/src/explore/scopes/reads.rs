@@ -3,7 +3,7 @@
 
 use super::A_FIFTH_VOTER;
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, Before, LED};
+use crate::explore::start::{ALL, LED, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::ReadPath;
 
@@ -50,7 +50,7 @@ fn read_index_far() -> Scope {
     Scope {
         terms: 2,
         start: LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
             reads: 2,
@@ -72,7 +72,7 @@ fn quorum_read() -> Scope {
         terms: 2,
         start: LED,
         paths: &[ReadPath::Quorum],
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
             reads: 1,
@@ -92,7 +92,7 @@ fn two_quorum_reads() -> Scope {
     Scope {
         start: LED,
         paths: &[ReadPath::Quorum],
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             reads: 2,
             proposals: 1,
@@ -110,22 +110,22 @@ fn two_quorum_reads() -> Scope {
 /// read. S1 has put "S5 votes" into its own log and that of S5. S3 leads term 2, makes S6 a voter
 /// without S2 and commits a write. A majority of the five voters that S1 believes in knows nothing
 /// of that, and one append of S3 is still in flight to S1.
-const TWO_FIFTH_VOTERS: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
-    Before::Change(1, 0),
-    Before::Between(&[1, 5]),
-    Before::Lose,
-    Before::Timeout(3),
-    Before::VotesBetween(&[2, 3, 4]),
-    Before::Between(&[2, 3, 4]),
-    Before::Change(3, 1),
-    Before::Between(&[3, 4, 6]),
-    Before::Propose(3),
-    Before::Between(&[3, 4, 6]),
-    Before::LoseTo(&[2, 4, 5, 6]),
+const TWO_FIFTH_VOTERS: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Change(1, 0),
+    PreludeStep::Between(&[1, 5]),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(3),
+    PreludeStep::VotesBetween(&[2, 3, 4]),
+    PreludeStep::Between(&[2, 3, 4]),
+    PreludeStep::Change(3, 1),
+    PreludeStep::Between(&[3, 4, 6]),
+    PreludeStep::Propose(3),
+    PreludeStep::Between(&[3, 4, 6]),
+    PreludeStep::LoseTo(&[2, 4, 5, 6]),
 ];
 
 /// The newest membership in a log must not be used for a read until it is committed (pitfall L13).
@@ -138,7 +138,7 @@ fn quorum_read_change() -> Scope {
         terms: 2,
         start: TWO_FIFTH_VOTERS,
         paths: &[ReadPath::Quorum],
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             reads: 1,
             delays: 3,

@@ -2,7 +2,7 @@
 
 use super::empty_appends;
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, Before, LED};
+use crate::explore::start::{ALL, LED, PreludeStep};
 use crate::explore::world::Budgets;
 
 pub(super) fn scopes() -> Vec<Scope> {
@@ -12,7 +12,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         links(),
         heartbeats(),
         three_leaders(),
-        refusals(),
+        rejections(),
         old_terms(),
         replication_far(),
     ]
@@ -74,7 +74,7 @@ fn heartbeats() -> Scope {
     Scope {
         terms: 2,
         start: LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 1,
             proposals: 1,
@@ -108,7 +108,7 @@ fn three_leaders() -> Scope {
 }
 
 /// In a pipeline, every append after a lost one is rejected. Only one rejection counts (R10).
-fn refusals() -> Scope {
+fn rejections() -> Scope {
     Scope {
         nodes: 2,
         voters: 2,
@@ -127,16 +127,16 @@ fn refusals() -> Scope {
 }
 
 /// S1 has led term 1 and S2 term 2, each with an entry that no other node has.
-const EACH_ALONE: &[Before] = &[
-    Before::Timeout(1),
-    Before::Between(ALL),
-    Before::Heartbeat(1),
-    Before::Between(ALL),
-    Before::Propose(1),
-    Before::Lose,
-    Before::Timeout(2),
-    Before::VotesBetween(ALL),
-    Before::Lose,
+const EACH_ALONE: &[PreludeStep] = &[
+    PreludeStep::Timeout(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(ALL),
+    PreludeStep::Propose(1),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(2),
+    PreludeStep::VotesBetween(ALL),
+    PreludeStep::Lose,
 ];
 
 /// Figure 8 of the paper: an entry of an older term is not committed by counting copies (paper
@@ -163,7 +163,7 @@ fn replication_far() -> Scope {
     Scope {
         terms: 3,
         start: LED,
-        order: Order::InTurn,
+        order: Order::Fifo,
         budgets: Budgets {
             timeouts: 2,
             proposals: 2,

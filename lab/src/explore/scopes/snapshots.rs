@@ -4,35 +4,35 @@
 //! many with S2, and has dropped them after a snapshot, which S3 needs.
 
 use crate::explore::scope::{Order, Scope};
-use crate::explore::start::{ALL, Before};
+use crate::explore::start::{ALL, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::Config;
 
-const BEHIND: &[Before] = &[
-    Before::Timeout(3),
-    Before::VotesBetween(ALL),
-    Before::Propose(3),
-    Before::Lose,
-    Before::Timeout(1),
-    Before::VotesBetween(&[1, 2]),
-    Before::Propose(1),
-    Before::Between(&[1, 2]),
-    Before::Heartbeat(1),
-    Before::Between(&[1, 2]),
-    Before::Lose,
+const BEHIND: &[PreludeStep] = &[
+    PreludeStep::Timeout(3),
+    PreludeStep::VotesBetween(ALL),
+    PreludeStep::Propose(3),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(1),
+    PreludeStep::VotesBetween(&[1, 2]),
+    PreludeStep::Propose(1),
+    PreludeStep::Between(&[1, 2]),
+    PreludeStep::Heartbeat(1),
+    PreludeStep::Between(&[1, 2]),
+    PreludeStep::Lose,
 ];
 
 /// Like `BEHIND`, but S2 has not learned the commit index and has not compacted its log.
-const UNTOLD: &[Before] = &[
-    Before::Timeout(3),
-    Before::VotesBetween(ALL),
-    Before::Propose(3),
-    Before::Lose,
-    Before::Timeout(1),
-    Before::VotesBetween(&[1, 2]),
-    Before::Propose(1),
-    Before::EntriesBetween(&[1, 2]),
-    Before::Lose,
+const UNTOLD: &[PreludeStep] = &[
+    PreludeStep::Timeout(3),
+    PreludeStep::VotesBetween(ALL),
+    PreludeStep::Propose(3),
+    PreludeStep::Lose,
+    PreludeStep::Timeout(1),
+    PreludeStep::VotesBetween(&[1, 2]),
+    PreludeStep::Propose(1),
+    PreludeStep::EntriesBetween(&[1, 2]),
+    PreludeStep::Lose,
 ];
 
 fn configure(config: &mut Config) {
@@ -65,7 +65,7 @@ pub(super) fn scopes() -> Vec<Scope> {
             about: "a snapshot on its way while another leader comes that still has the log",
             slow_disk: false,
             start: UNTOLD,
-            order: Order::InTurn,
+            order: Order::Fifo,
             budgets: Budgets {
                 timeouts: 1,
                 heartbeats: 1,

@@ -36,7 +36,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         Scope {
             name: "transfer-far",
             about: "two transfers, an election and a write, no messages left out",
-            order: Order::InTurn,
+            order: Order::Fifo,
             budgets: Budgets {
                 transfers: 2,
                 timeouts: 1,

@@ -25,7 +25,7 @@ fn check(found: Option<Finding>) -> &'static str {
 }
 
 #[test]
-fn a_node_that_writes_on_after_its_disk_failed_is_seen() {
+fn a_node_that_writes_on_after_its_disk_failed_is_detected() {
     let setting = setting();
     let mut host = ran(&setting).host;
     // Do not tell the core, or it would fence itself.
@@ -35,7 +35,7 @@ fn a_node_that_writes_on_after_its_disk_failed_is_seen() {
 }
 
 #[test]
-fn entries_that_are_applied_out_of_order_are_seen() {
+fn entries_that_are_applied_out_of_order_are_detected() {
     let setting = setting();
     let mut ran = ran(&setting);
     let (from, to) = (Index(3), Index(4));
@@ -44,7 +44,7 @@ fn entries_that_are_applied_out_of_order_are_seen() {
 }
 
 #[test]
-fn a_snapshot_that_is_sent_and_not_there_is_seen() {
+fn a_snapshot_that_is_sent_and_not_there_is_detected() {
     let setting = setting();
     let meta = SnapshotMeta {
         last: LogId::new(1, 2),
@@ -65,7 +65,7 @@ fn a_snapshot_that_is_sent_and_not_there_is_seen() {
 
 #[cfg(feature = "sabotage")]
 #[test]
-fn a_learner_that_campaigns_is_seen() {
+fn a_learner_that_campaigns_is_detected() {
     let mut setting = setting();
     setting.members.voters.retain(|node| *node != NodeId(1));
     setting.members.learners.push(NodeId(1));

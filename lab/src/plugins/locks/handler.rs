@@ -88,7 +88,10 @@ impl Handler {
             self.response = Some(cx.clients.response(*call)?);
         }
         if now < self.starts_at
-            || matches!(cx.cluster.world(group).glance(replica), Some((.., Frozen)))
+            || matches!(
+                cx.cluster.world(group).node_status(replica),
+                Some((.., Frozen))
+            )
         {
             return None;
         }

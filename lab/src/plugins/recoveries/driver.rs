@@ -202,7 +202,7 @@ impl Driver for Recovery {
             if !state.awaits_keys {
                 let is_fenced =
                     |key: &&str| rejection(cluster, group, key) == Some(StoreError::Moved);
-                state.fenced = cluster.storm_keys().to_vec();
+                state.fenced = cluster.workload_keys().to_vec();
                 state.fenced.retain(is_fenced);
                 state.counter = match *data {
                     Data::Survivors => "recoveries.from_survivors",

@@ -27,7 +27,7 @@ impl Model {
 
     fn add(&mut self, next: ModelChange) {
         let revision = next.revision;
-        if let Some(item) = next.after.or(next.before).filter(|_| next.is_handed) {
+        if let Some(item) = next.after.or(next.before).filter(|_| next.is_migrated) {
             self.migrated.push((revision, item.key.clone()));
             return;
         }

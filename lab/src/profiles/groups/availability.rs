@@ -4,14 +4,14 @@
 
 use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{Intervention, NetworkModel, Op, Purpose, Setup, Stream, Workload, World};
+use raftwerk_sim::{Action, NetworkModel, Op, Purpose, Setup, Stream, Workload, World};
 
 /// By now there must be a leader and everything is quiet, in election timeouts.
 const STARTED: u64 = 20;
 
 /// A fault-free world of 3, 5 or 7 nodes; clients write now and then.
 pub(super) fn setup(seed: u64) -> Setup {
-    let mut rng = Stream::new(seed, Purpose::Course, 2);
+    let mut rng = Stream::new(seed, Purpose::Profile, 2);
     let nodes = [3, 5, 7][rng.below(3) as usize];
     let base = Setup::playground(nodes, seed);
     let delay_min = rng.between(500, 5_000);
@@ -46,9 +46,9 @@ pub(super) fn comes_back(world: &mut World) {
     let Some((leader, node, mut rng)) = started(world) else {
         return;
     };
-    act(world, Intervention::Isolate(node));
+    act(world, Action::Isolate(node));
     play(world, rng.between(500_000, 3_000_000));
-    act(world, Intervention::Reconnect(node));
+    act(world, Action::Reconnect(node));
     stays(world, leader, &format!("S{node} came back"));
 }
 
@@ -58,7 +58,7 @@ pub(super) fn is_deaf(world: &mut World) {
         return;
     };
     let (from, to) = (leader, node);
-    act(world, Intervention::Cut { from, to });
+    act(world, Action::Cut { from, to });
     stays(world, leader, &format!("S{node} became deaf to it"));
 }
 
@@ -71,12 +71,12 @@ pub(super) fn is_aside(world: &mut World) {
     let nodes = world.setup().nodes;
     let mut aside = vec![leader];
     aside.extend((nodes > 3).then_some(node));
-    act(world, Intervention::Partition(vec![aside.clone()]));
+    act(world, Action::Partition(vec![aside.clone()]));
     // Responses that were in flight still count, and the last one may answer a heartbeat.
     let (timing, network) = (world.setup().timing, world.setup().network);
     let bound = timing.election_max.0 + timing.heartbeat.0 + 2 * network.delay_max;
     play(world, bound);
-    if matches!(world.glance(leader), Some((Role::Leader, ..))) {
+    if matches!(world.node_status(leader), Some((Role::Leader, ..))) {
         let late = format!("S{leader} leads {aside:?} of {nodes} nodes on for {bound} us");
         return world.report_unavailable(late);
     }
@@ -89,7 +89,7 @@ pub(super) fn is_aside(world: &mut World) {
 /// Waits until the world has a leader; returns it, another node, and a random stream.
 pub(super) fn started(world: &mut World) -> Option<(u64, u64, Stream)> {
     play(world, long(world));
-    let mut rng = Stream::new(world.setup().seed, Purpose::Course, 3);
+    let mut rng = Stream::new(world.setup().seed, Purpose::Profile, 3);
     let nodes = world.setup().nodes;
     let leaders: Vec<u64> = world.leaders().map(|node| node.0).collect();
     if let [leader] = leaders[..] {
@@ -127,10 +127,10 @@ pub(super) fn put_by(world: &mut World, client: u64, node: u64, value: &str) {
         key: "x".into(),
         value: value.into(),
     };
-    act(world, Intervention::Ask { client, node, op });
+    act(world, Action::Ask { client, node, op });
 }
 
-pub(super) fn act(world: &mut World, what: Intervention) {
+pub(super) fn act(world: &mut World, what: Action) {
     world.act(&what).expect("possible at any time");
 }
 

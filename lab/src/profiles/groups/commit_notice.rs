@@ -7,7 +7,7 @@
 
 use super::availability;
 use raftwerk_core::{Body, Message, NodeId, Span, Timing};
-use raftwerk_sim::{Intervention, Setup, World};
+use raftwerk_sim::{Action, Setup, World};
 
 /// Much longer than any wait in this profile.
 const HEARTBEAT: Span = Span::millis(1_000);
@@ -43,14 +43,14 @@ pub(super) fn play(world: &mut World) {
     availability::until(world, 200_000, sent);
     let late = appends(world, leader, node);
     for message in &late {
-        availability::act(world, Intervention::Hold(*message));
+        availability::act(world, Action::Hold(*message));
     }
     availability::until(world, 200_000, |world| world.committed() > before);
-    availability::act(world, Intervention::Beat(leader));
+    availability::act(world, Action::Heartbeat(leader));
     let longest = world.setup().network.delay_max;
     availability::play(world, 2 * longest);
     for message in late {
-        availability::act(world, Intervention::Release(message));
+        availability::act(world, Action::Release(message));
     }
     availability::play(world, HEARTBEAT.0 / 2);
     let (index, applied) = (

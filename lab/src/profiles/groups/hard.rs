@@ -5,7 +5,7 @@
 
 use super::availability::{act, idle, play, put, put_by, started, until};
 use raftwerk_core::Limits;
-use raftwerk_sim::{Intervention, Setup, World};
+use raftwerk_sim::{Action, Setup, World};
 
 /// Four nodes, so that the removed one and two others are a majority.
 pub(super) fn four(seed: u64) -> Setup {
@@ -26,18 +26,18 @@ pub(super) fn last_copy(world: &mut World) {
     play(world, 1_000_000);
     let last = |world: &World| world.raft(node).map(|raft| raft.view().last());
     let before = last(world);
-    act(world, Intervention::Partition(vec![vec![leader, node]]));
+    act(world, Action::Partition(vec![vec![leader, node]]));
     let voters = (1..=4).filter(|one| *one != node).collect();
     let learners = Vec::new();
-    let change = Intervention::Reconfigure {
+    let change = Action::Reconfigure {
         node: leader,
         voters,
         learners,
     };
     act(world, change);
     until(world, 200_000, |world| last(world) > before);
-    act(world, Intervention::Crash(leader));
-    act(world, Intervention::Heal);
+    act(world, Action::Crash(leader));
+    act(world, Action::Heal);
     let long = 20 * world.setup().timing.election_max.0;
     play(world, long);
     if world.leaders().next().is_none() {
@@ -72,7 +72,7 @@ pub(super) fn unheard(world: &mut World) {
         put_by(world, client, leader, "x");
     }
     play(world, 2_000_000);
-    act(world, Intervention::Isolate(leader));
+    act(world, Action::Isolate(leader));
     for client in 1..=8 {
         put_by(world, client, leader, &"x".repeat(1_000));
     }
@@ -88,13 +88,13 @@ pub(super) fn forgotten(world: &mut World) {
     };
     put(world, leader, "x");
     play(world, 1_000_000);
-    act(world, Intervention::StallDisk(node));
+    act(world, Action::StallDisk(node));
     put(world, leader, "late");
     let timing = world.setup().timing;
     play(world, 4 * timing.heartbeat.0);
-    act(world, Intervention::Crash(node));
-    act(world, Intervention::ResumeDisk(node));
-    act(world, Intervention::Restart(node));
+    act(world, Action::Crash(node));
+    act(world, Action::ResumeDisk(node));
+    act(world, Action::Restart(node));
     play(world, 10 * timing.election_max.0);
     let committed = world.committed();
     if !world.applied_everywhere(committed) {
@@ -123,18 +123,18 @@ pub(super) fn lied(world: &mut World) {
     play(world, 1_000_000);
     let committed = world.committed();
     let third = 6 - leader - node;
-    act(world, Intervention::Isolate(third));
-    act(world, Intervention::StallDisk(leader));
+    act(world, Action::Isolate(third));
+    act(world, Action::StallDisk(leader));
     world.let_disk_lie(node, 1);
     put(world, leader, "late");
     let timing = world.setup().timing;
     play(world, timing.heartbeat.0);
-    act(world, Intervention::Crash(node));
-    act(world, Intervention::Restart(node));
+    act(world, Action::Crash(node));
+    act(world, Action::Restart(node));
     play(world, 2 * timing.heartbeat.0);
-    act(world, Intervention::ResumeDisk(leader));
+    act(world, Action::ResumeDisk(leader));
     play(world, timing.heartbeat.0);
-    act(world, Intervention::Reconnect(third));
+    act(world, Action::Reconnect(third));
     play(world, 10 * timing.heartbeat.0);
     if world.committed() == committed {
         let detail =
@@ -144,14 +144,14 @@ pub(super) fn lied(world: &mut World) {
 }
 
 /// Leadership is transferred: the named node must lead long before an election timeout passes.
-pub(super) fn handed_over(world: &mut World) {
+pub(super) fn transferred(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
     put(world, leader, "x");
     play(world, 1_000_000);
     let to = Some(node);
-    act(world, Intervention::Transfer { node: leader, to });
+    act(world, Action::Transfer { node: leader, to });
     let soon = world.setup().timing.election_min.0 / 2;
     let leads = |world: &World| world.newest_leader() == Some(node);
     until(world, soon, leads);
@@ -177,9 +177,9 @@ pub(super) fn overtaken_snapshots(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
-    act(world, Intervention::Isolate(node));
+    act(world, Action::Isolate(node));
     write_until_snapshot(world, leader);
-    act(world, Intervention::Reconnect(node));
+    act(world, Action::Reconnect(node));
     for _ in 0..4 {
         until(world, 2_000_000, |world| !world.chunks().is_empty());
         let held = world.chunks();
@@ -187,11 +187,11 @@ pub(super) fn overtaken_snapshots(world: &mut World) {
             break;
         }
         for message in &held {
-            act(world, Intervention::Hold(*message));
+            act(world, Action::Hold(*message));
         }
         write_until_snapshot(world, leader);
         for message in held {
-            act(world, Intervention::Deliver(message));
+            act(world, Action::Deliver(message));
         }
         // It arrives, is installed and answered.
         play(world, 200_000);

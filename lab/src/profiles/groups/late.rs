@@ -8,7 +8,7 @@
 use super::availability::{act, idle, play, put, started, stays, until};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{AppendResult, Body, Entry, Message, NodeId, Term};
-use raftwerk_sim::{Intervention, Setup, World};
+use raftwerk_sim::{Action, Setup, World};
 
 /// A fault-free world with a client that writes nothing by itself.
 pub(super) fn setup(seed: u64) -> Setup {
@@ -21,13 +21,13 @@ pub(super) fn setup(seed: u64) -> Setup {
 /// A follower's log is corrupted while its response is on its way. The leader learns of the corruption and
 /// begins a new session with the follower; then the response arrives. A leader that believes it
 /// transfers leadership to a node that cannot lead, and accepts no commands meanwhile.
-pub(super) fn answer(world: &mut World) {
+pub(super) fn response(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };
     let before = world.committed();
     put(world, leader, "late");
-    let is_answer = |message: &Message| match &message.body {
+    let is_response = |message: &Message| match &message.body {
         Body::AppendReply { result, .. } => {
             matches!(result, AppendResult::Accepted { durable, .. } if durable.0 > before)
         }
@@ -39,7 +39,7 @@ pub(super) fn answer(world: &mut World) {
             from: node,
             to: leader,
         },
-        is_answer,
+        is_response,
     );
     until(world, 500_000, |world| world.committed() > before);
     hold(
@@ -48,14 +48,16 @@ pub(super) fn answer(world: &mut World) {
             from: node,
             to: leader,
         },
-        is_answer,
+        is_response,
     );
-    act(world, Intervention::Rot { node, before: 0 });
-    act(world, Intervention::Crash(node));
-    act(world, Intervention::Restart(node));
+    act(world, Action::Rot { node, before: 0 });
+    act(world, Action::Crash(node));
+    act(world, Action::Restart(node));
     // The follower does not get back what it lost.
-    act(world, Intervention::StallDisk(node));
-    until(world, 1_000_000, |world| knows_of_rot(world, leader, node));
+    act(world, Action::StallDisk(node));
+    until(world, 1_000_000, |world| {
+        knows_of_corruption(world, leader, node)
+    });
     release(
         world,
         Link {
@@ -67,7 +69,7 @@ pub(super) fn answer(world: &mut World) {
     // After the late response, nothing corrects the leader.
     act(
         world,
-        Intervention::Cut {
+        Action::Cut {
             from: node,
             to: leader,
         },
@@ -75,7 +77,7 @@ pub(super) fn answer(world: &mut World) {
     let (timing, network) = (world.setup().timing, world.setup().network);
     let committed = world.committed();
     let to = Some(node);
-    let taken = world.act(&Intervention::Transfer { node: leader, to });
+    let taken = world.act(&Action::Transfer { node: leader, to });
     play(world, 2 * network.delay_max);
     put(world, leader, "later");
     let timeout = timing.transfer_limit.0 / 2;
@@ -94,7 +96,7 @@ pub(super) fn timeout_now(world: &mut World) {
         return;
     };
     let to = Some(node);
-    act(world, Intervention::Transfer { node: leader, to });
+    act(world, Action::Transfer { node: leader, to });
     let is_timeout_now = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
     hold(
         world,
@@ -182,7 +184,7 @@ fn begun(world: &mut World) -> Option<(u64, u64)> {
     Some((leader, node))
 }
 
-fn knows_of_rot(world: &World, leader: u64, node: u64) -> bool {
+fn knows_of_corruption(world: &World, leader: u64, node: u64) -> bool {
     world.raft(leader).is_some_and(|raft| {
         let peers = raft.view().peers();
         let known = |peer: &raftwerk_core::Peer| peer.id == NodeId(node) && peer.suspect;
@@ -216,7 +218,7 @@ fn hold(world: &mut World, link: Link, wanted: impl Fn(&Message) -> bool) {
         !between(world, link, &wanted).is_empty()
     });
     for message in between(world, link, &wanted) {
-        act(world, Intervention::Hold(message));
+        act(world, Action::Hold(message));
     }
 }
 
@@ -227,7 +229,7 @@ fn release(world: &mut World, link: Link) {
         .filter(|(_, held, message)| *held && of_link(message, link));
     let held: Vec<u64> = held.map(|(id, ..)| id).collect();
     for message in held {
-        act(world, Intervention::Deliver(message));
+        act(world, Action::Deliver(message));
     }
 }
 

@@ -1,9 +1,9 @@
 //! Tests the leader checks: quorum contact, log bounds, backtracking and learner promotion.
 
-use super::super::leading::RefusalContext;
+use super::super::leading::RejectionContext;
 use super::super::{Check, Checks};
 use super::{name, others, run, settled};
-use crate::intervention::{Intervention, Op};
+use crate::action::{Action, Op};
 use crate::setup::Setup;
 use crate::world::World;
 use raftwerk_core::{
@@ -30,11 +30,11 @@ fn propose(raft: &mut Raft, now: Time, commands: u64) {
 }
 
 #[test]
-fn a_leader_that_hears_nobody_and_leads_on_is_seen() {
+fn an_isolated_leader_that_does_not_step_down_is_detected() {
     let (world, raft, _) = leading();
     let (own, now) = (raft.view().id(), Time(world.now()));
     let limit = raft.view().config().timing.election_max;
-    let judge = |heard: &[u64]| {
+    let verdict = |heard: &[u64]| {
         let mut checks = Checks::default();
         checks.in_touch_to_lead(&raft, now - limit);
         for node in heard {
@@ -43,29 +43,29 @@ fn a_leader_that_hears_nobody_and_leads_on_is_seen() {
         checks.in_touch_to_lead(&raft, now);
         failed_check(&checks)
     };
-    assert_eq!(judge(&[]), Some(name(Check::FitToLead)));
-    assert_eq!(judge(&[9]), Some(name(Check::FitToLead)), "no member");
+    assert_eq!(verdict(&[]), Some(name(Check::FitToLead)));
+    assert_eq!(verdict(&[9]), Some(name(Check::FitToLead)), "no member");
     let one = others(own.0).next().unwrap();
-    assert_eq!(judge(&[one]), None, "two of three are in touch");
+    assert_eq!(verdict(&[one]), None, "two of three are in touch");
 }
 
 #[test]
-fn a_leader_that_takes_on_too_much_is_seen() {
+fn a_leader_that_takes_on_too_much_is_detected() {
     let (world, mut raft, _) = leading();
-    let judge = |raft: &Raft, bound: u64| {
+    let verdict = |raft: &Raft, bound: u64| {
         let mut checks = Checks::default();
         checks.bounded(raft, bound);
         failed_check(&checks)
     };
     propose(&mut raft, Time(world.now()), 1);
-    assert_eq!(judge(&raft, 1), None, "one alone may be larger");
+    assert_eq!(verdict(&raft, 1), None, "one alone may be larger");
     propose(&mut raft, Time(world.now()), 2);
-    assert_eq!(judge(&raft, 1_000), None);
-    assert_eq!(judge(&raft, 100), Some(name(Check::BoundedLog)));
+    assert_eq!(verdict(&raft, 1_000), None);
+    assert_eq!(verdict(&raft, 100), Some(name(Check::BoundedLog)));
 }
 
 #[test]
-fn a_leader_that_looks_back_at_the_wrong_time_or_place_is_seen() {
+fn incorrect_backtracking_is_detected() {
     let (world, mut raft, peer) = leading();
     let now = Time(world.now());
     propose(&mut raft, now, 3);
@@ -76,7 +76,7 @@ fn a_leader_that_looks_back_at_the_wrong_time_or_place_is_seen() {
         membership: Index(1),
         generation: 0,
     };
-    let refusal = |probe: LogId, hint: LogId| Message {
+    let rejection = |probe: LogId, hint: LogId| Message {
         cluster: view.config().cluster,
         from: peer,
         to: view.id(),
@@ -89,44 +89,44 @@ fn a_leader_that_looks_back_at_the_wrong_time_or_place_is_seen() {
         },
     };
     // Returns the check that fails if the leader reacts to the rejection with `does`.
-    let judge = |raft: &Raft, refusal: &Message, does: &dyn Fn(&mut Raft)| {
-        let before = RefusalContext::new(raft.view(), refusal).unwrap();
+    let verdict = |raft: &Raft, rejection: &Message, does: &dyn Fn(&mut Raft)| {
+        let before = RejectionContext::new(raft.view(), rejection).unwrap();
         let (mut raft, mut checks) = (raft.clone(), Checks::default());
         does(&mut raft);
-        checks.looked_back(&raft, before);
+        checks.check_backtracking(&raft, before);
         failed_check(&checks)
     };
-    let wrong = Some(name(Check::LookingBack));
-    let right = refusal(last, at(last.index.0 - 1));
+    let wrong = Some(name(Check::Backtracking));
+    let right = rejection(last, at(last.index.0 - 1));
     let goes_back = |raft: &mut Raft| raft.receive(now, right.clone());
-    assert_eq!(judge(&raft, &right, &goes_back), None);
-    let older = refusal(last, LogId::ORIGIN);
-    assert_eq!(judge(&raft, &older, &goes_back), wrong, "too little");
-    let newer = refusal(at(last.index.0 - 1), LogId::new(last.term.0 + 1, 1));
-    assert_eq!(judge(&raft, &newer, &goes_back), wrong, "no such hint");
+    assert_eq!(verdict(&raft, &right, &goes_back), None);
+    let older = rejection(last, LogId::ORIGIN);
+    assert_eq!(verdict(&raft, &older, &goes_back), wrong, "too little");
+    let newer = rejection(at(last.index.0 - 1), LogId::new(last.term.0 + 1, 1));
+    assert_eq!(verdict(&raft, &newer, &goes_back), wrong, "no such hint");
     // While it probes, any other rejection must change nothing.
     let mut probing = raft.clone();
     probing.link(now, peer, false);
     while probing.poll().is_some() {}
     let again = |raft: &mut Raft| raft.link(now, peer, true);
-    assert_eq!(judge(&probing, &right, &again), wrong);
-    assert_eq!(judge(&probing, &right, &goes_back), None, "it does not");
+    assert_eq!(verdict(&probing, &right, &again), wrong);
+    assert_eq!(verdict(&probing, &right, &goes_back), None, "it does not");
 }
 
 #[test]
-fn a_new_voter_that_does_not_keep_up_is_seen() {
+fn a_new_voter_that_does_not_keep_up_is_detected() {
     let mut setup = Setup::playground(4, 11);
     setup.learners = 1;
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     let node = world.newest_leader().unwrap();
-    world.act(&Intervention::StallDisk(4)).unwrap();
+    world.act(&Action::StallDisk(4)).unwrap();
     let op = Op::parse("put x=1").unwrap();
     let client = 1;
-    world.act(&Intervention::Ask { client, node, op }).unwrap();
+    world.act(&Action::Ask { client, node, op }).unwrap();
     run(&mut world, 200_000);
     let (voters, learners) = (vec![1, 2, 3, 4], Vec::new());
-    let change = Intervention::Reconfigure {
+    let change = Action::Reconfigure {
         node,
         voters,
         learners,
@@ -145,22 +145,22 @@ fn a_new_voter_that_does_not_keep_up_is_seen() {
 }
 
 #[test]
-fn a_word_to_campaign_to_somebody_without_a_vote_is_seen() {
+fn timeout_now_to_a_non_voter_is_detected() {
     let (_, raft, _) = leading();
     let mut checks = Checks::default();
     checks.on_timeout_now(&raft, NodeId(9), raft.view().last());
-    assert_eq!(failed_check(&checks), Some(name(Check::Handover)));
+    assert_eq!(failed_check(&checks), Some(name(Check::LeadershipTransfer)));
 }
 
 #[test]
-fn a_log_that_loses_what_the_state_machine_is_at_is_seen() {
+fn a_log_that_loses_what_the_state_machine_is_at_is_detected() {
     let mut setup = Setup::playground(3, 11);
     (setup.limits.snapshot_entries, setup.limits.retained_entries) = (2, 0);
     let mut world = World::new(&setup);
     run(&mut world, 2_000_000);
     let node = world.newest_leader().unwrap();
     let op = Op::parse("put x=1").unwrap();
-    let ask = Intervention::Ask {
+    let ask = Action::Ask {
         client: 1,
         node,
         op,
@@ -170,11 +170,11 @@ fn a_log_that_loses_what_the_state_machine_is_at_is_seen() {
     let node = world.node(node as usize - 1);
     let raft = node.raft().cloned().unwrap();
     assert!(raft.view().first() > Index(1), "it took a snapshot");
-    let judge = |applied| {
+    let verdict = |applied| {
         let mut checks = Checks::default();
         checks.at_work_on(applied, &raft);
         failed_check(&checks)
     };
-    assert_eq!(judge(node.applied()), None);
-    assert_eq!(judge(0), Some(name(Check::Snapshots)));
+    assert_eq!(verdict(node.applied()), None);
+    assert_eq!(verdict(0), Some(name(Check::Snapshots)));
 }

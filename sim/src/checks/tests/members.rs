@@ -2,17 +2,17 @@
 
 use super::super::{Check, Checks};
 use super::{failing_checks, name, others, run, settled};
-use crate::intervention::Intervention;
+use crate::action::Action;
 use crate::setup::Setup;
 use raftwerk_core::{Durable, Entry, EntryBody, Index, Members, NodeId, Raft, Time};
 
 #[test]
-fn a_leader_that_nobody_voted_for_is_seen() {
+fn a_leader_that_nobody_voted_for_is_detected() {
     let (mut world, leader) = settled();
     let node = others(leader).next().unwrap();
     // As if no other node had voted; the leader's own vote is on disk.
-    world.act(&Intervention::Crash(leader)).unwrap();
-    world.act(&Intervention::TimeOut(node)).unwrap();
+    world.act(&Action::Crash(leader)).unwrap();
+    world.act(&Action::TimeOut(node)).unwrap();
     for _ in 0..400 {
         world.checks.votes.clear();
         world.step();
@@ -22,7 +22,7 @@ fn a_leader_that_nobody_voted_for_is_seen() {
 }
 
 #[test]
-fn who_knows_no_members_and_takes_part_in_an_election_is_seen() {
+fn an_election_participant_without_a_membership_is_detected() {
     let config = Setup::playground(3, 1).config(1, 1);
     let raft = Raft::boot(config, Durable::default(), Time(0)).unwrap();
     for part in [
@@ -37,25 +37,25 @@ fn who_knows_no_members_and_takes_part_in_an_election_is_seen() {
 }
 
 #[test]
-fn members_that_the_log_does_not_name_are_seen() {
+fn members_that_the_log_does_not_name_are_detected() {
     let (mut world, leader) = settled();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let entry = raft.entries(Index(2), Index(2)).next();
     let id = entry.expect("it is in the log").id;
     let body = EntryBody::Membership(Members::of_voters([NodeId(leader)]).into());
     world.checks.ledger.note_members(&Entry { id, body });
-    world.act(&Intervention::Crash(leader)).unwrap();
+    world.act(&Action::Crash(leader)).unwrap();
     let found = failing_checks(&mut world, 2_000_000);
     assert!(found.contains(name(Check::Members)), "{found:?}");
 }
 
 #[test]
-fn members_appended_at_the_wrong_time_are_seen() {
+fn members_appended_at_the_wrong_time_are_detected() {
     let change = |world: &mut crate::World, leader: u64| {
         let learners: Vec<u64> = others(leader).take(1).collect();
         let voters = (1..=3).filter(|node| !learners.contains(node)).collect();
         let node = leader;
-        world.act(&Intervention::Reconfigure {
+        world.act(&Action::Reconfigure {
             node,
             voters,
             learners,
@@ -63,7 +63,7 @@ fn members_appended_at_the_wrong_time_are_seen() {
     };
     let (world, leader) = settled();
     // Pretend that the commit index was lower, or the term different.
-    let judge = |commit: Option<u64>, term: u64| {
+    let verdict = |commit: Option<u64>, term: u64| {
         let mut world = world.clone();
         change(&mut world, leader).unwrap();
         assert_eq!(world.violation(), None);
@@ -78,14 +78,14 @@ fn members_appended_at_the_wrong_time_are_seen() {
         checks.on_members(&world.nodes, &raft, &was, &now);
         checks.violation().map(|violation| violation.check)
     };
-    assert_eq!(judge(None, 0), None);
-    assert_eq!(judge(Some(0), 0), Some(name(Check::Members)));
+    assert_eq!(verdict(None, 0), None);
+    assert_eq!(verdict(Some(0), 0), Some(name(Check::Members)));
     assert_eq!(
-        judge(Some(1), 0),
+        verdict(Some(1), 0),
         Some(name(Check::Members)),
         "not of its own term"
     );
-    assert_eq!(judge(None, 1), None, "somebody else appended it");
+    assert_eq!(verdict(None, 1), None, "somebody else appended it");
     let mut world = world.clone();
     change(&mut world, leader).unwrap();
     run(&mut world, 1_000_000);

@@ -25,12 +25,12 @@ fn only(check: Check) -> BTreeSet<&'static str> {
 }
 
 #[test]
-fn the_past_itself_is_fine() {
+fn a_correct_snapshot_passes() {
     assert_eq!(failing_checks(|_, _| ()), BTreeSet::new());
 }
 
 #[test]
-fn other_members_than_there_were_are_seen() {
+fn a_wrong_snapshot_membership_is_detected() {
     let found = failing_checks(|snapshot, _| {
         snapshot.meta.membership.members = Members::of_voters([NodeId(1)]);
     });
@@ -41,7 +41,7 @@ fn other_members_than_there_were_are_seen() {
 }
 
 #[test]
-fn what_is_not_committed_and_what_is_missing_is_seen() {
+fn uncommitted_or_missing_snapshot_data_is_detected() {
     let found = failing_checks(|snapshot, _| snapshot.meta.last.term.0 += 1);
     assert_eq!(found, only(Check::CommittedStays));
     let found = failing_checks(|snapshot, world| {
@@ -54,14 +54,14 @@ fn what_is_not_committed_and_what_is_missing_is_seen() {
 }
 
 #[test]
-fn bytes_that_say_nothing_are_seen() {
+fn an_undecodable_snapshot_is_detected() {
     let found = failing_checks(|snapshot, _| snapshot.bytes = snapshot.bytes[1..].into());
     assert_eq!(found, only(Check::Snapshots));
 }
 
 /// Compares a store with the oracle after a session was opened and used twice.
 #[test]
-fn a_session_that_is_left_out_or_behind_is_seen() {
+fn a_session_that_is_left_out_or_behind_is_detected() {
     let tag = |sequence| {
         Some(SessionTag {
             session: 1,

@@ -2,8 +2,8 @@
 
 use super::super::{Check, Checks, TicketKind};
 use super::{ask, failing_checks, name, others, run, settled};
+use crate::action::{Action, Op};
 use crate::heal::heal;
-use crate::intervention::{Intervention, Op};
 use raftwerk_core::{Index, LogId, Outcome, Output, Refusal, Ticket};
 use raftwerk_wire::client::ReadMode;
 
@@ -20,15 +20,15 @@ fn settles(ticket: u64, outcome: Outcome) -> Output {
 }
 
 /// The check that fails when node 1 emits `outputs` after it accepted `taken` as ticket 7.
-fn judge(taken: TicketKind, outputs: &[Output]) -> Option<&'static str> {
+fn verdict(taken: TicketKind, outputs: &[Output]) -> Option<&'static str> {
     let mut checks = Checks::default();
     for term in [0, 1, 1] {
-        let (hash, by, halves) = (0, 1, Default::default());
+        let (hash, by, quorum) = (0, 1, Default::default());
         checks.ledger.commit(super::super::ledger::CommitRecord {
             term,
             hash,
             by,
-            halves,
+            quorum,
         });
     }
     checks.on_taken(1, Ticket(7), taken);
@@ -39,7 +39,7 @@ fn judge(taken: TicketKind, outputs: &[Output]) -> Option<&'static str> {
 }
 
 #[test]
-fn an_end_that_is_the_second_or_of_the_other_kind_is_seen() {
+fn a_duplicate_or_mismatched_completion_is_detected() {
     let wrong = Some(name(Check::Tickets));
     let (ticket, index) = (Ticket(7), Index(2));
     let until = None;
@@ -53,31 +53,31 @@ fn an_end_that_is_the_second_or_of_the_other_kind_is_seen() {
     let entry = TicketKind::Entry(LogId::new(1, 2));
     let unknown = settles(7, Outcome::Unknown);
     assert_eq!(
-        judge(TicketKind::Read, std::slice::from_ref(&read_at)),
+        verdict(TicketKind::Read, std::slice::from_ref(&read_at)),
         None
     );
-    assert_eq!(judge(entry, std::slice::from_ref(&unknown)), None);
+    assert_eq!(verdict(entry, std::slice::from_ref(&unknown)), None);
     for twice in [[&read_at, &read_failed], [&read_failed, &read_at]] {
-        assert_eq!(judge(TicketKind::Read, &twice.map(Clone::clone)), wrong);
+        assert_eq!(verdict(TicketKind::Read, &twice.map(Clone::clone)), wrong);
     }
-    assert_eq!(judge(entry, &[unknown.clone(), unknown.clone()]), wrong);
-    assert_eq!(judge(entry, &[read_at]), wrong);
-    assert_eq!(judge(TicketKind::Read, &[unknown]), wrong);
-    assert_eq!(judge(entry, &[settles(8, Outcome::Unknown)]), wrong);
+    assert_eq!(verdict(entry, &[unknown.clone(), unknown.clone()]), wrong);
+    assert_eq!(verdict(entry, &[read_at]), wrong);
+    assert_eq!(verdict(TicketKind::Read, &[unknown]), wrong);
+    assert_eq!(verdict(entry, &[settles(8, Outcome::Unknown)]), wrong);
 }
 
 /// Pitfall R22: a ticket is bound to one entry.
 #[test]
-fn an_outcome_that_is_not_the_entrys_is_seen() {
+fn an_outcome_that_is_not_the_entrys_is_detected() {
     let wrong = Some(name(Check::Tickets));
     let entry = |index| TicketKind::Entry(LogId::new(1, index));
     let committed = |index| settles(7, Outcome::Committed(LogId::new(1, index)));
-    assert_eq!(judge(entry(2), &[committed(2)]), None);
-    assert_eq!(judge(entry(2), &[committed(3)]), wrong, "another entry");
-    assert_eq!(judge(entry(3), &[committed(3)]), wrong, "not handed out");
-    assert_eq!(judge(entry(4), &[committed(4)]), wrong, "not committed");
-    assert_eq!(judge(entry(3), &[settles(7, Outcome::Lost)]), wrong);
-    assert_eq!(judge(entry(4), &[settles(7, Outcome::Lost)]), None);
+    assert_eq!(verdict(entry(2), &[committed(2)]), None);
+    assert_eq!(verdict(entry(2), &[committed(3)]), wrong, "another entry");
+    assert_eq!(verdict(entry(3), &[committed(3)]), wrong, "not handed out");
+    assert_eq!(verdict(entry(4), &[committed(4)]), wrong, "not committed");
+    assert_eq!(verdict(entry(3), &[settles(7, Outcome::Lost)]), wrong);
+    assert_eq!(verdict(entry(4), &[settles(7, Outcome::Lost)]), None);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn an_entry_that_was_called_lost_must_stay_lost() {
 }
 
 #[test]
-fn a_ticket_that_is_forgotten_is_seen_in_the_next_step_of_its_node() {
+fn a_ticket_that_is_forgotten_is_detected_in_the_next_step_of_its_node() {
     let (world, leader) = settled();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let last = raft.view().last();
@@ -119,7 +119,7 @@ fn a_ticket_that_is_forgotten_is_seen_in_the_next_step_of_its_node() {
 }
 
 #[test]
-fn a_ticket_number_that_is_still_open_is_seen() {
+fn a_ticket_number_that_is_still_open_is_detected() {
     let mut checks = Checks::default();
     checks.on_taken(1, Ticket(7), TicketKind::Read);
     checks.on_taken(2, Ticket(7), TicketKind::Read);
@@ -133,19 +133,19 @@ fn a_ticket_number_that_is_still_open_is_seen() {
 
 /// Without a quorum, a write and a read may stay pending. A crash drops both silently.
 #[test]
-fn what_waits_for_a_majority_may_stay_open_and_a_crash_swallows_it() {
+fn a_ticket_may_wait_for_a_quorum_and_is_dropped_by_a_crash() {
     let (mut world, leader) = settled();
     for node in others(leader) {
-        world.act(&Intervention::Crash(node)).unwrap();
+        world.act(&Action::Crash(node)).unwrap();
     }
     ask(&mut world, leader, put());
     let (key, mode) = ("y".into(), ReadMode::Leader);
     let (client, node, op) = (2, leader, Op::Get { key, mode });
-    world.act(&Intervention::Ask { client, node, op }).unwrap();
+    world.act(&Action::Ask { client, node, op }).unwrap();
     run(&mut world, 100_000);
     assert_eq!((world.violation(), world.checks.open_tickets()), (None, 2));
     assert!(!world.is_quiet());
-    world.act(&Intervention::Crash(leader)).unwrap();
+    world.act(&Action::Crash(leader)).unwrap();
     assert_eq!(world.checks.open_tickets(), 0);
     heal(&mut world);
     assert_eq!(world.violation(), None);
@@ -153,7 +153,7 @@ fn what_waits_for_a_majority_may_stay_open_and_a_crash_swallows_it() {
 }
 
 #[test]
-fn what_is_open_when_all_is_quiet_is_seen() {
+fn an_open_ticket_in_an_idle_cluster_is_detected() {
     let (mut world, _) = settled();
     world.report_open();
     assert_eq!(world.violation(), None);

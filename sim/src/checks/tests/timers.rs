@@ -2,7 +2,7 @@
 
 use super::super::{Arrival, Check, Checks, NodeSummary};
 use super::{name, others, settled};
-use crate::intervention::Intervention;
+use crate::action::Action;
 use crate::setup::Setup;
 use crate::world::World;
 use raftwerk_core::trace::Role;
@@ -39,7 +39,7 @@ fn append(raft: &Raft, from: u64) -> Message {
 
 /// Also covers a vote for a candidate with an outdated log.
 #[test]
-fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
+fn a_spurious_or_missing_election_timer_reset_is_detected() {
     let (world, leader) = settled();
     let raft = |node: u64| world.node(node as usize - 1).raft().cloned().unwrap();
     let mut voters = others(leader).map(raft);
@@ -47,7 +47,7 @@ fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
     let before = before.unwrap();
     let now = world.now() + 1;
     // Returns the check that fails if the node reacts to the message with `does`.
-    let judge = |message: Message, does: fn(&mut Raft, raftwerk_core::Time, Message)| {
+    let verdict = |message: Message, does: fn(&mut Raft, raftwerk_core::Time, Message)| {
         let mut raft = before.clone();
         let arrival = Arrival::new(&raft, &message);
         does(&mut raft, raftwerk_core::Time(now), message);
@@ -71,16 +71,16 @@ fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
         raft.receive(now, message);
     };
     let spoken = append(&before, leader);
-    assert_eq!(judge(spoken.clone(), take), None);
-    assert_eq!(judge(spoken.clone(), nothing), wrong);
+    assert_eq!(verdict(spoken.clone(), take), None);
+    assert_eq!(verdict(spoken.clone(), nothing), wrong);
     let mut stale = spoken.clone();
     stale.term = Term(stale.term.0 - 1);
-    assert_eq!(judge(stale.clone(), take), None);
-    assert_eq!(judge(stale, put_off), wrong);
+    assert_eq!(verdict(stale.clone(), take), None);
+    assert_eq!(verdict(stale, put_off), wrong);
     let mut strange = spoken;
     strange.cluster.0 ^= 1;
-    assert_eq!(judge(strange.clone(), nothing), None);
-    assert_eq!(judge(strange, put_off), wrong);
+    assert_eq!(verdict(strange.clone(), nothing), None);
+    assert_eq!(verdict(strange, put_off), wrong);
     // The leader asks again for the vote it already has: with its current log, then with a shorter
     // one.
     let asks = |last| {
@@ -91,21 +91,21 @@ fn an_election_put_off_for_no_reason_or_not_at_all_is_seen() {
         message(&before, leader, body)
     };
     let lesser = asks(LogId::ORIGIN);
-    assert_eq!(judge(asks(before.view().last()), take), None);
-    assert_eq!(judge(lesser.clone(), take), None);
+    assert_eq!(verdict(asks(before.view().last()), take), None);
+    assert_eq!(verdict(lesser.clone(), take), None);
     let waits_anew = |raft: &mut Raft, now: raftwerk_core::Time, message: Message| {
         let spoken = append(raft, message.from.0);
         raft.receive(now, spoken);
     };
     assert_eq!(
-        judge(lesser, waits_anew),
+        verdict(lesser, waits_anew),
         Some(name(Check::CompleteLog)),
         "as if it were given"
     );
 }
 
 #[test]
-fn a_promise_of_silence_that_is_broken_is_seen() {
+fn a_violated_quiet_period_is_detected() {
     let mut setup = Setup::playground(3, 1);
     setup.switches.lease_reads = true;
     let world = World::new(&setup);
@@ -120,25 +120,25 @@ fn a_promise_of_silence_that_is_broken_is_seen() {
         role: Role::PreCandidate,
         ..was
     };
-    let judge = |now: Time, handed: bool, is: &NodeSummary| {
+    let verdict = |now: Time, handed: bool, is: &NodeSummary| {
         let mut checks = Checks::default();
-        checks.promises_silence(raft, start);
-        checks.hands_over(handed);
-        checks.keeps_silent(raft, now, &was, is);
+        checks.start_quiet_period(raft, start);
+        checks.set_transferring(handed);
+        checks.check_quiet_period(raft, now, &was, is);
         failed_check(&checks)
     };
     let last = Time(over.0 - 1);
     for is in [votes, asks] {
-        assert_eq!(judge(last, false, &is), Some(name(Check::Silence)));
-        assert_eq!(judge(last, true, &is), None, "a leader wants it");
-        assert_eq!(judge(over, false, &is), None);
+        assert_eq!(verdict(last, false, &is), Some(name(Check::QuietPeriod)));
+        assert_eq!(verdict(last, true, &is), None, "a leader wants it");
+        assert_eq!(verdict(over, false, &is), None);
     }
     let commits = NodeSummary { commit: 1, ..was };
-    assert_eq!(judge(last, false, &commits), None);
+    assert_eq!(verdict(last, false, &commits), None);
 }
 
 #[test]
-fn a_leader_that_keeps_the_crown_while_its_disk_hangs_is_seen() {
+fn a_leader_that_stays_despite_a_stalled_disk_is_detected() {
     let (world, leader) = settled();
     let raft = world.node(leader as usize - 1).raft().unwrap();
     let mut checks = Checks::default();
@@ -157,8 +157,8 @@ fn a_leader_that_keeps_the_crown_while_its_disk_hangs_is_seen() {
 }
 
 #[test]
-fn a_bad_hand_over_is_seen() {
-    let wrong = Some(name(Check::Handover));
+fn an_invalid_leadership_transfer_is_detected() {
+    let wrong = Some(name(Check::LeadershipTransfer));
     let (mut world, leader) = settled();
     let to = others(leader).next().unwrap();
     let verdicts = |world: &crate::World, behind: u64| {
@@ -173,6 +173,6 @@ fn a_bad_hand_over_is_seen() {
     assert_eq!(verdicts(&world, 0), (None, None));
     assert_eq!(verdicts(&world, 1), (wrong, None));
     let (node, to) = (leader, Some(to));
-    world.act(&Intervention::Transfer { node, to }).unwrap();
+    world.act(&Action::Transfer { node, to }).unwrap();
     assert_eq!(verdicts(&world, 0), (None, wrong));
 }

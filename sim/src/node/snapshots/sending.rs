@@ -41,7 +41,7 @@ pub(crate) enum Sending {
 pub(crate) enum StreamStart {
     Chunk(Chunk),
     /// The snapshot is corrupt, so nothing is sent.
-    Rotten,
+    Corrupt,
     /// There is no such snapshot.
     Missing,
 }
@@ -95,7 +95,7 @@ impl NodeMut<'_> {
             // To the core this looks like an unresponsive peer.
             outgoing.again = now + model.resend;
             self.input(now, Input::SnapshotDamaged);
-            StreamStart::Rotten
+            StreamStart::Corrupt
         };
         self.snapshots.outgoing.retain(|other| other.to != to.0);
         self.snapshots.outgoing.push(outgoing);
@@ -110,7 +110,7 @@ impl NodeMut<'_> {
             return Sending::Send(outgoing[place].chunk(now, model));
         }
         let lane = outgoing.swap_remove(place).lane;
-        self.struck.once(Class::FoundSnapshot);
+        self.injected.once(Class::FoundSnapshot);
         self.input(now, Input::SnapshotDamaged);
         Sending::End(lane, Streamed::Failed)
     }
@@ -166,12 +166,12 @@ impl NodeMut<'_> {
 
 impl Node {
     /// Corrupts a byte of the snapshot, including any copy being sent.
-    pub fn rot_snapshot(&mut self) {
-        self.disk.rot_snapshot();
-        let rotten = self.disk.snapshot().filter(|one| one.rotten);
+    pub fn corrupt_snapshot(&mut self) {
+        self.disk.corrupt_snapshot();
+        let corrupt = self.disk.snapshot().filter(|one| one.corrupt);
         for outgoing in &mut self.snapshots.outgoing {
-            if let Some(rotten) = rotten.filter(|one| one.meta == outgoing.snapshot.meta) {
-                outgoing.snapshot = rotten.clone();
+            if let Some(corrupt) = corrupt.filter(|one| one.meta == outgoing.snapshot.meta) {
+                outgoing.snapshot = corrupt.clone();
             }
         }
     }

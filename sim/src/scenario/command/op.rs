@@ -1,6 +1,6 @@
 //! Client operations as text in a scenario.
 
-use crate::intervention::Op;
+use crate::action::Op;
 use raftwerk_wire::client::ReadMode;
 
 impl Op {

@@ -1,10 +1,10 @@
 //! Formats actions as commands.
 
-use crate::intervention::{Intervention, Op};
+use crate::action::{Action, Op};
 use std::fmt;
 
-/// Displays an action in the syntax that [`Intervention::parse`] accepts.
-pub struct Line<'a>(pub &'a Intervention);
+/// Displays an action in the syntax that [`Action::parse`] accepts.
+pub struct Line<'a>(pub &'a Action);
 
 impl fmt::Display for Line<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -13,43 +13,43 @@ impl fmt::Display for Line<'_> {
             words.join(" ")
         };
         match self.0 {
-            Intervention::Crash(node) => write!(f, "crash {node}"),
-            Intervention::Restart(node) => write!(f, "restart {node}"),
-            Intervention::Freeze(node) => write!(f, "freeze {node}"),
-            Intervention::Thaw(node) => write!(f, "thaw {node}"),
-            Intervention::TimeOut(node) => write!(f, "time-out {node}"),
-            Intervention::Beat(node) => write!(f, "beat {node}"),
-            Intervention::CompleteWrite(node) => write!(f, "write {node}"),
-            Intervention::StallDisk(node) => write!(f, "stall {node}"),
-            Intervention::ResumeDisk(node) => write!(f, "resume {node}"),
-            Intervention::Isolate(node) => write!(f, "isolate {node}"),
-            Intervention::Reconnect(node) => write!(f, "reconnect {node}"),
-            Intervention::Cut { from, to } => write!(f, "cut {from}->{to}"),
-            Intervention::Restore { from, to } => write!(f, "restore {from}->{to}"),
-            Intervention::Partition(groups) => {
+            Action::Crash(node) => write!(f, "crash {node}"),
+            Action::Restart(node) => write!(f, "restart {node}"),
+            Action::Freeze(node) => write!(f, "freeze {node}"),
+            Action::Thaw(node) => write!(f, "thaw {node}"),
+            Action::TimeOut(node) => write!(f, "time-out {node}"),
+            Action::Heartbeat(node) => write!(f, "beat {node}"),
+            Action::CompleteWrite(node) => write!(f, "write {node}"),
+            Action::StallDisk(node) => write!(f, "stall {node}"),
+            Action::ResumeDisk(node) => write!(f, "resume {node}"),
+            Action::Isolate(node) => write!(f, "isolate {node}"),
+            Action::Reconnect(node) => write!(f, "reconnect {node}"),
+            Action::Cut { from, to } => write!(f, "cut {from}->{to}"),
+            Action::Restore { from, to } => write!(f, "restore {from}->{to}"),
+            Action::Partition(groups) => {
                 let groups: Vec<String> = groups.iter().map(|group| list(group)).collect();
                 write!(f, "partition {}", groups.join(" | "))
             }
-            Intervention::CutOff(group) => write!(f, "cut-off {}", list(group)),
-            Intervention::Rejoin(group) => write!(f, "rejoin {}", list(group)),
-            Intervention::FailDisk(node) => write!(f, "fail-disk {node}"),
-            Intervention::MendDisk(node) => write!(f, "mend-disk {node}"),
-            Intervention::Calm => f.write_str("calm"),
-            Intervention::CalmButGone => f.write_str("calm-but-gone"),
-            Intervention::RunClock { node, rate } => write!(f, "clock-rate {node} {rate}"),
-            Intervention::FillDisk { node, left } => write!(f, "fill-disk {node} {left}"),
-            Intervention::Rot { node, before } => write!(f, "rot {node} {before}"),
-            Intervention::Misdirect { node, before } => write!(f, "misdirect {node} {before}"),
-            Intervention::Clog { from, to } => write!(f, "clog {from}->{to}"),
-            Intervention::Unclog { from, to } => write!(f, "unclog {from}->{to}"),
-            Intervention::RotVote(node) => write!(f, "rot-vote {node}"),
-            Intervention::RotSnapshot(node) => write!(f, "rot-snapshot {node}"),
-            Intervention::LoseWrite(node) => write!(f, "lose-write {node}"),
-            Intervention::Wipe(node) => write!(f, "wipe {node}"),
-            Intervention::FreeDisk(node) => write!(f, "free-disk {node}"),
-            Intervention::JumpClock { node, by } => write!(f, "clock-ahead {node} {by}"),
-            Intervention::Join(node) => write!(f, "join {node}"),
-            Intervention::Link { ends, quality } => {
+            Action::CutOff(group) => write!(f, "cut-off {}", list(group)),
+            Action::Rejoin(group) => write!(f, "rejoin {}", list(group)),
+            Action::FailDisk(node) => write!(f, "fail-disk {node}"),
+            Action::RepairDisk(node) => write!(f, "mend-disk {node}"),
+            Action::StopFaults => f.write_str("calm"),
+            Action::StopTransientFaults => f.write_str("calm-but-gone"),
+            Action::RunClock { node, rate } => write!(f, "clock-rate {node} {rate}"),
+            Action::FillDisk { node, left } => write!(f, "fill-disk {node} {left}"),
+            Action::Rot { node, before } => write!(f, "rot {node} {before}"),
+            Action::Misdirect { node, before } => write!(f, "misdirect {node} {before}"),
+            Action::Clog { from, to } => write!(f, "clog {from}->{to}"),
+            Action::Unclog { from, to } => write!(f, "unclog {from}->{to}"),
+            Action::RotVote(node) => write!(f, "rot-vote {node}"),
+            Action::RotSnapshot(node) => write!(f, "rot-snapshot {node}"),
+            Action::LoseWrite(node) => write!(f, "lose-write {node}"),
+            Action::Wipe(node) => write!(f, "wipe {node}"),
+            Action::FreeDisk(node) => write!(f, "free-disk {node}"),
+            Action::JumpClock { node, by } => write!(f, "clock-ahead {node} {by}"),
+            Action::Join(node) => write!(f, "join {node}"),
+            Action::Link { ends, quality } => {
                 match ends {
                     Some((one, other)) => write!(f, "link {one}-{other}")?,
                     None => f.write_str("link all")?,
@@ -60,22 +60,22 @@ impl fmt::Display for Line<'_> {
                     write!(f, " {min} {max} {lost} {twice}")
                 })
             }
-            Intervention::Timeouts(None) => f.write_str("timeouts"),
-            Intervention::Timeouts(Some(timeouts)) => {
+            Action::Timeouts(None) => f.write_str("timeouts"),
+            Action::Timeouts(Some(timeouts)) => {
                 let (min, max) = (timeouts.election_min, timeouts.election_max);
                 write!(f, "timeouts {min} {max} {}", timeouts.heartbeat)
             }
-            Intervention::Propose { node, entry } => write!(f, "propose {node} {entry}"),
-            Intervention::Confirm(node) => write!(f, "confirm {node}"),
-            Intervention::Heal => f.write_str("heal"),
-            Intervention::Drop(id) => write!(f, "drop #{id}"),
-            Intervention::Deliver(id) => write!(f, "deliver #{id}"),
-            Intervention::Duplicate(id) => write!(f, "double #{id}"),
-            Intervention::Hold(id) => write!(f, "hold #{id}"),
-            Intervention::Release(id) => write!(f, "release #{id}"),
-            Intervention::Transfer { node, to: None } => write!(f, "transfer {node}"),
-            Intervention::Transfer { node, to: Some(to) } => write!(f, "transfer {node} to {to}"),
-            Intervention::Reconfigure {
+            Action::Propose { node, entry } => write!(f, "propose {node} {entry}"),
+            Action::Confirm(node) => write!(f, "confirm {node}"),
+            Action::Heal => f.write_str("heal"),
+            Action::Drop(id) => write!(f, "drop #{id}"),
+            Action::Deliver(id) => write!(f, "deliver #{id}"),
+            Action::Duplicate(id) => write!(f, "double #{id}"),
+            Action::Hold(id) => write!(f, "hold #{id}"),
+            Action::Release(id) => write!(f, "release #{id}"),
+            Action::Transfer { node, to: None } => write!(f, "transfer {node}"),
+            Action::Transfer { node, to: Some(to) } => write!(f, "transfer {node} to {to}"),
+            Action::Reconfigure {
                 node,
                 voters,
                 learners,
@@ -87,7 +87,7 @@ impl fmt::Display for Line<'_> {
                     write!(f, " learners {}", list(learners))
                 }
             }
-            Intervention::Ask { client, node, op } => {
+            Action::Ask { client, node, op } => {
                 write!(f, "ask {client} at {node}: ")?;
                 match op {
                     Op::Get { key, mode } => write!(f, "get {key} {}", mode.name()),

@@ -1,6 +1,6 @@
 //! Parses expressions. Precedence is `or`, `and`, `not`, comparison; names are checked at once.
 
-use super::{CLIENT, Expression, NODE, PEER, Part, ROOTS, Sign, Value, numbered};
+use super::{CLIENT, Comparison, Expression, NODE, PEER, Part, ROOTS, Value, numbered};
 
 impl Expression {
     /// Parses an expression.
@@ -72,12 +72,12 @@ impl<'a> Reader<'a> {
         }
         let left = self.value()?;
         let signs = [
-            ("!=", Sign::Unequal),
-            ("<=", Sign::AtMost),
-            (">=", Sign::AtLeast),
-            ("=", Sign::Equal),
-            ("<", Sign::Less),
-            (">", Sign::More),
+            ("!=", Comparison::Unequal),
+            ("<=", Comparison::AtMost),
+            (">=", Comparison::AtLeast),
+            ("=", Comparison::Equal),
+            ("<", Comparison::Less),
+            (">", Comparison::More),
         ];
         for (token, sign) in signs {
             if self.take(token) {

@@ -1,6 +1,6 @@
 //! Saves and restores lesson progress for links and files.
 
-use super::{Lesson, Note, Pace, Standing};
+use super::{Lesson, LessonStatus, Note, Pace};
 use crate::history::History;
 use crate::recording::Progress;
 use crate::scenario::file::File;
@@ -19,7 +19,7 @@ impl Lesson {
             lesson: self.file.id.clone(),
             ways: ways.collect::<Option<_>>()?,
             notes: self.remarks.len(),
-            over: self.standing == Standing::Over,
+            over: self.status == LessonStatus::Over,
             answers: remarks
                 .filter_map(|(at, remark)| Some((at, remark.chosen?)))
                 .collect(),
@@ -62,7 +62,7 @@ impl Lesson {
         if copy.position() > end || history.hash_at(branch, copy.position()) != copy.hash() {
             return None;
         }
-        if lesson.directive.is_none() && lesson.standing == Standing::Going {
+        if lesson.directive.is_none() && lesson.status == LessonStatus::Running {
             lesson.prepare(&copy);
         }
         for (at, choice) in &saved.answers {
@@ -80,7 +80,7 @@ impl Lesson {
 
     /// Advances without waiting for the reader. Returns false at the end.
     fn play_on(&mut self, history: &mut History) -> bool {
-        self.do_deed();
+        self.perform_task();
         matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Stop)
     }
 }

@@ -1,8 +1,8 @@
 //! The localized view of a lesson at a position in its history.
 
-use super::{Directive, Lesson, Note, Remark, Standing, Way};
+use super::{Directive, Lesson, LessonStatus, Note, Remark, Way};
+use crate::action::Action;
 use crate::history::History;
-use crate::intervention::Intervention;
 use crate::scenario::{ChallengeView, Quote};
 
 /// A question as displayed at one position.
@@ -22,11 +22,11 @@ pub struct Question {
 
 /// An action that the reader is asked to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deed {
+pub struct Task {
     /// The prompt.
     pub text: String,
     /// The action.
-    pub what: Intervention,
+    pub what: Action,
 }
 
 /// A lesson as displayed at one position.
@@ -47,9 +47,9 @@ pub struct LessonView {
     /// The last question, until the text after its answer.
     pub question: Option<Question>,
     /// The action that the lesson is waiting for.
-    pub deed: Option<Deed>,
+    pub task: Option<Task>,
     /// The status at this position.
-    pub standing: Standing,
+    pub status: LessonStatus,
     /// Whether the history is on the lesson's branch.
     pub here: bool,
     /// The forks at or before this position, as (name, label).
@@ -113,9 +113,9 @@ impl Lesson {
             let text = self.file.text(language, &way.name).unwrap_or_default();
             (way.name.clone(), text.to_string())
         };
-        let standing = match &self.standing {
-            Standing::Over if position < history.end() => Standing::Going,
-            standing => standing.clone(),
+        let status = match &self.status {
+            LessonStatus::Over if position < history.end() => LessonStatus::Running,
+            status => status.clone(),
         };
         LessonView {
             id: self.file.id.clone(),
@@ -128,21 +128,21 @@ impl Lesson {
                 .iter()
                 .any(|remark| remark.position == position),
             question: self.question(position, language),
-            deed: self.deed(history, language),
-            standing,
+            task: self.task(history, language),
+            status,
             here: self.is_challenge() || history.branch() == self.branch,
             challenge: self.attempt.as_ref().map(|it| it.view(history.position())),
             ways: ways.map(way).collect(),
         }
     }
 
-    fn deed(&self, history: &History, language: &str) -> Option<Deed> {
+    fn task(&self, history: &History, language: &str) -> Option<Task> {
         let last = self.remarks.last().map(|remark| &remark.note);
         match (last, &self.directive) {
-            (Some(Note::Deed(text)), Some(Directive::Act(_, what)))
+            (Some(Note::Task(text)), Some(Directive::Act(_, what)))
                 if self.asks && self.is_at_its_end(history) =>
             {
-                Some(Deed {
+                Some(Task {
                     text: self.file.quoted(language, text),
                     what: what.clone(),
                 })
@@ -175,7 +175,7 @@ impl Lesson {
                 Note::Say(_) => {
                     last.take_if(|question| question.right.is_some());
                 }
-                Note::Deed(_) => {}
+                Note::Task(_) => {}
             }
         }
         let mut last = last?;

@@ -1,7 +1,7 @@
 //! Scenario files and runs.
 
 use super::{Samples, json};
-use raftwerk_sim::{Act, Claim, History, Intervention, Op, Recording, Run, Setup};
+use raftwerk_sim::{Action, Claim, History, Op, Recording, Run, Setup, TimedAction};
 use raftwerk_wire::client::ReadMode;
 
 /// Scenario files.
@@ -15,7 +15,7 @@ pub fn runs() -> Samples {
     let key = || "x".to_string();
     let value = key;
     let get = |mode| Op::Get { key: key(), mode };
-    let ask = |op| Intervention::Ask {
+    let ask = |op| Action::Ask {
         client: 1,
         node: 2,
         op,
@@ -30,24 +30,24 @@ pub fn runs() -> Samples {
         value: value(),
     };
     let done = vec![
-        Intervention::Crash(1),
-        Intervention::Restart(1),
-        Intervention::Freeze(2),
-        Intervention::Thaw(2),
-        Intervention::TimeOut(3),
-        Intervention::StallDisk(3),
-        Intervention::ResumeDisk(3),
-        Intervention::Isolate(4),
-        Intervention::Reconnect(4),
-        Intervention::Cut { from: 1, to: 2 },
-        Intervention::Restore { from: 1, to: 2 },
-        Intervention::Partition(vec![vec![1, 2], vec![3, 4, 5]]),
-        Intervention::Heal,
-        Intervention::Drop(1),
-        Intervention::Deliver(2),
-        Intervention::Duplicate(3),
-        Intervention::Transfer { node: 1, to: None },
-        Intervention::Reconfigure {
+        Action::Crash(1),
+        Action::Restart(1),
+        Action::Freeze(2),
+        Action::Thaw(2),
+        Action::TimeOut(3),
+        Action::StallDisk(3),
+        Action::ResumeDisk(3),
+        Action::Isolate(4),
+        Action::Reconnect(4),
+        Action::Cut { from: 1, to: 2 },
+        Action::Restore { from: 1, to: 2 },
+        Action::Partition(vec![vec![1, 2], vec![3, 4, 5]]),
+        Action::Heal,
+        Action::Drop(1),
+        Action::Deliver(2),
+        Action::Duplicate(3),
+        Action::Transfer { node: 1, to: None },
+        Action::Reconfigure {
             node: 1,
             voters: vec![1, 2, 3],
             learners: vec![4],
@@ -57,20 +57,22 @@ pub fn runs() -> Samples {
         ask(Op::Delete { key: key() }),
         ask(cas),
     ];
-    let acts = (0u64..).zip(done).map(|(at, what)| Act { at, what });
+    let actions = (0u64..)
+        .zip(done)
+        .map(|(at, what)| TimedAction { at, what });
     let by_hand = Run {
         setup: Setup::playground(5, 1),
-        acts: acts.collect(),
+        actions: actions.collect(),
         until: 1_000,
         claim: None,
     };
-    let mut setup = Setup::storm(1);
+    let mut setup = Setup::random(1);
     setup.disk.lies = 3;
-    let storm = Run {
+    let random = Run {
         setup,
-        acts: vec![Act {
+        actions: vec![TimedAction {
             at: 7,
-            what: Intervention::Heal,
+            what: Action::Heal,
         }],
         until: 50_000,
         claim: Some(Claim {
@@ -84,9 +86,9 @@ pub fn runs() -> Samples {
     let played = History::of(&played).recording();
     vec![
         ("recording", played.to_file().into_bytes()),
-        ("word", by_hand.to_word().into_bytes()),
-        ("storm-word", storm.to_word().into_bytes()),
+        ("word", by_hand.to_token().into_bytes()),
+        ("storm-word", random.to_token().into_bytes()),
         ("file", json(&by_hand)),
-        ("storm-file", json(&storm)),
+        ("storm-file", json(&random)),
     ]
 }

@@ -4,12 +4,12 @@
 use super::visit::opened_at;
 use anyhow::{Context, Result};
 use raftwerk_lab::runner::Script;
-use raftwerk_sim::{Claim, IN_ADDRESS, Run, Setup, World};
+use raftwerk_sim::{Claim, Run, Setup, URL_FRAGMENT, World};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 
 /// A run on disks that lie, which fails.
 fn failing() -> Result<Run> {
-    let mut setup = Setup::storm(4);
+    let mut setup = Setup::random(4);
     setup.disk.lies = 8;
     let failed = Script::classic(setup).without("trace").generate(20_000);
     let shrunk = failed.shrink(300).context("the failure replays")?;
@@ -19,7 +19,7 @@ fn failing() -> Result<Run> {
 async fn opened(word: &str) -> Result<(Browser, FileServer)> {
     opened_at(
         Viewport::DESK,
-        &format!("?mode=playground{IN_ADDRESS}{word}"),
+        &format!("?mode=playground{URL_FRAGMENT}{word}"),
     )
     .await
 }
@@ -28,7 +28,7 @@ async fn opened(word: &str) -> Result<(Browser, FileServer)> {
 async fn a_failing_run_is_opened_where_it_failed() -> Result<()> {
     let run = failing()?;
     let claim = run.claim.as_ref().context("it says where it failed")?;
-    let (mut browser, _server) = opened(&run.to_word()).await?;
+    let (mut browser, _server) = opened(&run.to_token()).await?;
     let there = format!(
         "return window.raftwerk.position() === {} && window.raftwerk.hash() === '{:016x}'",
         claim.event, claim.hash
@@ -45,12 +45,12 @@ async fn a_failing_run_is_opened_where_it_failed() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn a_run_without_a_rule_is_opened_without_it() -> Result<()> {
-    let mutant = raftwerk_lab::sabotage::Mutant::named("e4-pre-vote").context("no such mutant")?;
+    let mutant = raftwerk_lab::mutation::Mutant::named("e4-pre-vote").context("no such mutant")?;
     let check = mutant.check;
     let run = (0..20).find_map(|seed| mutant.shrunk_run(seed, 20_000, 100));
     let run = run.context("it is noticed")?;
     let claim = run.claim.as_ref().context("it says where it failed")?;
-    let (mut browser, _server) = opened(&run.to_word()).await?;
+    let (mut browser, _server) = opened(&run.to_token()).await?;
     let there = format!(
         "return window.raftwerk.position() === {} && window.raftwerk.hash() === '{:016x}'",
         claim.event, claim.hash
@@ -77,7 +77,7 @@ async fn what_was_found_at_the_end_of_a_run_is_a_violation_like_any_other() -> R
         event: world.events(),
         hash: world.hash(),
     });
-    let (mut browser, _server) = opened(&run.to_word()).await?;
+    let (mut browser, _server) = opened(&run.to_token()).await?;
     let banner = "#banner-violation";
     for text in [found, "is violated. C1 was told what nobody wrote."] {
         browser.wait_for_text(banner, text).await?;

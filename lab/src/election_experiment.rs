@@ -1,0 +1,346 @@
+//! The paper's own experiment: how long a cluster has no leader after a crash (extended Raft paper,
+//! section 9.3 and figure 16).
+//!
+//! There are five servers, and a broadcast takes about 15 ms. Before each crash the logs are made
+//! as different as possible, so that two of the four remaining servers can never win. The leader
+//! crashes at a random time between two of its heartbeats, which reach all servers at about the
+//! same time and so reset all election timers together. The result is the time from the crash to
+//! the next leader. Every trial is a separate world seeded by its number, so the results are
+//! reproducible.
+
+mod reasons;
+
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Span, Switches, Timing};
+use raftwerk_sim::{
+    Action, ClientTimeouts, DiskModel, HostModel, NetworkModel, Op, Purpose, Setup, Stream, World,
+};
+pub use reasons::{REASONS, Reason};
+
+/// One series of the plot: an election timeout range, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Line {
+    /// The minimum timeout.
+    pub min: u64,
+    /// The maximum timeout.
+    pub max: u64,
+    /// The number of leader crashes to simulate.
+    pub trials: u64,
+}
+
+/// Upper panel: increasing randomness. As in the paper, the line without any has few trials.
+pub const RANDOMNESS: [Line; 6] = [
+    line(150, 150, 100),
+    line(150, 151, 1_000),
+    line(150, 155, 1_000),
+    line(150, 175, 1_000),
+    line(150, 200, 1_000),
+    line(150, 300, 1_000),
+];
+
+/// Lower panel: decreasing timeouts.
+pub const SCALE: [Line; 5] = [
+    line(12, 24, 1_000),
+    line(25, 50, 1_000),
+    line(50, 100, 1_000),
+    line(100, 200, 1_000),
+    line(150, 300, 1_000),
+];
+
+/// A trial is abandoned after this long without a leader, microseconds.
+pub const TRIAL_TIMEOUT: u64 = 100_000_000;
+
+const fn line(min: u64, max: u64, trials: u64) -> Line {
+    Line { min, max, trials }
+}
+
+/// The rules by which the servers vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rules {
+    /// As in the paper's figure 2: no pre-vote, and a vote is rejected only because of the log or
+    /// another vote.
+    Paper,
+    /// Like `Paper`, with broadcasts of about 10 ms instead of 15.
+    Quick,
+    /// Raftwerk's defaults: pre-vote (thesis 9.6), and no votes while a leader is heard (thesis
+    /// 4.2.3).
+    Shipped,
+}
+
+/// Parameters that the paper leaves open, and the voting rules. Times are in microseconds and are
+/// drawn uniformly from (minimum, maximum).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Assumptions {
+    /// Message latency.
+    pub message: (u64, u64),
+    /// Disk write latency.
+    pub write: (u64, u64),
+    /// Longest delay before a server reacts to any event.
+    pub late: u64,
+    /// All logs are equal, so each of the four remaining servers can win.
+    pub equal_logs: bool,
+    /// A candidate asks for votes before its own vote is on disk. That breaks a rule of the core
+    /// (pitfall E1), so it needs a build with the feature `sabotage`.
+    pub asks_first: bool,
+    /// Heartbeats arrive the moment they are sent, so that all timers are reset together; otherwise
+    /// each travels for its own time.
+    pub together: bool,
+    /// Pre-vote, and no votes while a leader is heard.
+    pub shipped: bool,
+}
+
+impl Rules {
+    /// The default assumptions: the candidate's write, its requests, the slowest voter's write and
+    /// the responses total about 15 ms, or 10 ms for `Quick`.
+    #[must_use]
+    pub const fn assumed(self) -> Assumptions {
+        let quick = matches!(self, Rules::Quick);
+        Assumptions {
+            message: (1_000, if quick { 2_000 } else { 4_000 }),
+            write: (2_000, if quick { 4_000 } else { 6_000 }),
+            late: 0,
+            equal_logs: false,
+            asks_first: false,
+            together: false,
+            shipped: matches!(self, Rules::Shipped),
+        }
+    }
+}
+
+/// Time without a leader in one trial, microseconds; `None` if it exceeds [`TRIAL_TIMEOUT`].
+///
+/// # Panics
+/// If a check of the simulator fails, or the logs cannot be made different: both are bugs.
+#[must_use]
+pub fn trial(line: Line, assumed: Assumptions, number: u64) -> Option<u64> {
+    let mut world = World::new(&setup(line, assumed, number));
+    lead(&mut world);
+    if !assumed.equal_logs {
+        make_logs_differ(&mut world);
+    }
+    // After some heartbeats, at any moment between two of them.
+    let heartbeat = line.min * 1_000 / 2;
+    let mut rng = Stream::new(number, Purpose::Workload, 1);
+    let until = world.now() + 4 * heartbeat + rng.below(heartbeat);
+    if assumed.together {
+        synchronize_heartbeats(&mut world, until)
+    } else {
+        run_until(&mut world, until)
+    }
+    assert_eq!(leader(&world), Some(1), "the first leader leads to its end");
+    let crash = world.act_at(&Action::Crash(1), until);
+    crash.expect("a running node can crash");
+    let crashed = world.now();
+    while leader(&world).is_none() {
+        let goes_on = world.step();
+        if !goes_on || world.now() > crashed + TRIAL_TIMEOUT {
+            return None;
+        }
+    }
+    let violation = world.violation().filter(|_| !assumed.asks_first);
+    assert!(violation.is_none(), "trial {number}: {violation:?}");
+    Some(world.now() - crashed)
+}
+
+/// Five servers.
+fn setup(line: Line, assumed: Assumptions, number: u64) -> Setup {
+    let base = Setup::playground(5, number);
+    let mut limits = base.limits;
+    // After one unanswered append, a peer gets only heartbeats and no more entries.
+    limits.window_messages = 1;
+    Setup {
+        clients: 4,
+        network: NetworkModel {
+            delay_min: assumed.message.0,
+            delay_max: assumed.message.1,
+            ..base.network
+        },
+        disk: DiskModel {
+            sync_min: assumed.write.0,
+            sync_max: assumed.write.1,
+            ..base.disk
+        },
+        host: HostModel {
+            busy_per_million: if assumed.late > 0 { 1_000_000 } else { 0 },
+            busy_max: assumed.late,
+            ..base.host
+        },
+        client_timeouts: ClientTimeouts {
+            attempt: 3_000_000_000,
+            operation: 3_000_000_000,
+            ..base.client_timeouts
+        },
+        timing: Timing {
+            election_min: Span::millis(line.min),
+            // The range excludes its end.
+            election_max: Span(line.max * 1_000 + 1),
+            heartbeat: Span(line.min * 1_000 / 2),
+            ..base.timing
+        },
+        limits,
+        switches: Switches {
+            pre_vote: assumed.shipped,
+            stickiness: assumed.shipped,
+            // The crashed leader must not step down, or the logs could not be made different.
+            check_quorum: false,
+            ..base.switches
+        },
+        #[cfg(feature = "sabotage")]
+        core_mutant: assumed.asks_first.then_some(raftwerk_sim::CoreMutant {
+            rule: raftwerk_core::Rule::E1OwnVote,
+            nodes: u16::MAX,
+        }),
+        ..base
+    }
+}
+
+/// Elects S1 and opens every client's session.
+fn lead(world: &mut World) {
+    let (mut tries, mut since) = (0, None);
+    while since.is_none_or(|since| world.now() < since + 100_000) {
+        if leader(world) == Some(1) {
+            since = since.or(Some(world.now()));
+        } else {
+            since = None;
+            tries += 1;
+            assert!(tries < 1_000, "S1 can win an election");
+            // It may lose the first elections to another server.
+            let _ = world.act(&Action::TimeOut(1));
+            run_until(world, world.now() + 40_000);
+        }
+        world.step();
+    }
+    for client in 1..=4 {
+        put(world, client);
+        settle(world, client);
+    }
+    rest(world);
+}
+
+/// Drops the responses of one server after another, so that each gets one entry more than the one
+/// before and then no others. S2 has the shortest log, S5 has everything the leader has; S2 and S3
+/// cannot get three votes.
+fn make_logs_differ(world: &mut World) {
+    for silent in 2..=4 {
+        let cut = Action::Cut {
+            from: silent,
+            to: 1,
+        };
+        world.act(&cut).expect("links can be cut");
+        let client = silent - 1;
+        put(world, client);
+        if silent < 4 {
+            // The others still form a majority.
+            settle(world, client);
+        }
+        rest(world);
+    }
+    put(world, 4);
+    rest(world);
+    let last = |node| world.raft(node).map(|raft| raft.view().last());
+    let lengths: Vec<_> = (2..=world.setup().nodes).map(last).collect();
+    let rises = lengths.windows(2).all(|pair| pair[0] < pair[1]);
+    assert!(rises, "each log is longer than the one before: {lengths:?}");
+}
+
+fn put(world: &mut World, client: u64) {
+    let op = Op::Put {
+        key: "x".to_owned(),
+        value: client.to_string(),
+    };
+    let ask = Action::Ask {
+        client,
+        node: 1,
+        op,
+    };
+    world.act(&ask).expect("an idle client can ask");
+}
+
+fn settle(world: &mut World, client: u64) {
+    let until = world.now() + 10_000_000;
+    while !world.is_idle(client) && world.now() < until && world.step() {}
+    assert!(world.is_idle(client), "the client got a response");
+}
+
+/// Runs long enough for in-flight messages and their responses to arrive.
+fn rest(world: &mut World) {
+    run_until(world, world.now() + 40_000);
+}
+
+fn run_until(world: &mut World, until: u64) {
+    while world.next_time().is_some_and(|next| next <= until) && world.step() {}
+}
+
+/// Runs up to `until`, delivering the leader's messages immediately.
+fn synchronize_heartbeats(world: &mut World, until: u64) {
+    while world.next_time().is_some_and(|next| next <= until) && world.step() {
+        for flight in world.peer_flights() {
+            if flight.from == 1 {
+                let arrives = world.act(&Action::Deliver(flight.id));
+                arrives.expect("it is on the way");
+            }
+        }
+    }
+}
+
+/// The running leader of the newest term.
+fn leader(world: &World) -> Option<u64> {
+    let leads = |node: &u64| {
+        let seen = world.node_status(*node);
+        seen.is_some_and(|(role, _, condition)| {
+            role == Role::Leader && condition == raftwerk_wire::view::NodeCondition::Up
+        })
+    };
+    let term = |node: &u64| world.node_status(*node).map(|(_, term, _)| term);
+    (1..=5).filter(leads).max_by_key(term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_same_trials_give_the_same_times() {
+        let times = |rules| -> Vec<Option<u64>> {
+            let wide = SCALE[4];
+            let times = (0..6).map(|number| trial(wide, Rules::assumed(rules), number));
+            times.collect()
+        };
+        assert_eq!(times(Rules::Paper), times(Rules::Paper));
+        assert_ne!(times(Rules::Paper), times(Rules::Shipped));
+        for time in times(Rules::Paper).into_iter().flatten() {
+            assert!(time >= 75_000, "no timer ends before the shortest: {time}");
+        }
+    }
+
+    /// All timers of the other servers are reset at one moment with this assumption, and not
+    /// without it.
+    #[test]
+    fn heartbeats_may_set_all_timers_together() {
+        let moments = |together| {
+            let assumed = Assumptions {
+                together,
+                ..Rules::Paper.assumed()
+            };
+            let mut world = World::new(&setup(SCALE[4], assumed, 1));
+            lead(&mut world);
+            let until = world.now() + 300_000;
+            if together {
+                synchronize_heartbeats(&mut world, until)
+            } else {
+                run_until(&mut world, until)
+            }
+            let set = |node| Some(world.raft(node)?.view().election()?.set);
+            let set = (2..=world.setup().nodes).map(set);
+            set.collect::<std::collections::BTreeSet<_>>().len()
+        };
+        assert_eq!((moments(true), moments(false)), (1, 4));
+    }
+
+    #[test]
+    fn short_timeouts_elect_too() {
+        let assumed = Rules::Paper.assumed();
+        let found = (0..20).filter_map(|number| trial(SCALE[0], assumed, number));
+        assert_eq!(found.count(), 20);
+    }
+}

@@ -1,0 +1,168 @@
+//! Snapshots in the model checker (paper 7).
+//!
+//! The state machine is the list of applied entries, so a snapshot is a list of entries and the
+//! checks can look inside it: to them a log always reaches back to its first position.
+//!
+//! The host takes a snapshot as soon as the core asks for one. All bytes travel in one message that
+//! no core sends: an append of round [`BYTES`] with all entries from the start. It is lost, delayed
+//! or duplicated like any other; when it has arrived, the snapshot is staged on disk. The sender's
+//! host reports at once that everything was delivered. A restart drops staged snapshots.
+
+use super::host::{Finding, Host};
+use raftwerk_core::{
+    Body, Entry, EntryBody, Index, Lane, LogId, Membership, Message, NodeId, Round, SnapshotMeta,
+    Streamed,
+};
+use std::borrow::Cow;
+
+/// The round of an append that carries a snapshot; no leader reaches it.
+pub(crate) const BYTES: Round = Round(u64::MAX);
+
+/// The snapshots of a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct SnapshotState {
+    /// The contents of the active snapshot.
+    pub past: Vec<Entry>,
+    /// Received and staged on disk.
+    pub staged: Vec<(SnapshotMeta, Vec<Entry>)>,
+    /// Whether the core has requested a snapshot; false between steps.
+    pub asked: bool,
+    /// Sent, but not reported to the core yet; `None` between two steps.
+    pub sent: Option<(NodeId, Lane)>,
+}
+
+/// Whether a message carries a snapshot.
+pub(crate) fn is_snapshot(message: &Message) -> bool {
+    matches!(message.body, Body::Append { round: BYTES, .. })
+}
+
+impl Host {
+    /// The in-memory log, including its compacted prefix.
+    pub fn log(&self) -> Vec<Entry> {
+        let view = self.raft.view();
+        let (base, kept) = (view.base().index.0 as usize, view.tail(usize::MAX));
+        if base == 0 {
+            return kept;
+        }
+        // A snapshot that is about to replace the log on disk is still staged.
+        let mut staged = self.snapshot_state.staged.iter();
+        let staged = staged.find(|(meta, _)| Some(meta) == view.snapshot());
+        let past = staged.map_or(&self.snapshot_state.past, |(_, past)| past);
+        let dropped = past.get(..base).unwrap_or(past);
+        [dropped, &kept].concat()
+    }
+
+    /// The on-disk log, preceded by the active snapshot's entries.
+    pub fn disk_log(&self) -> Cow<'_, [Entry]> {
+        let (past, kept) = (&self.snapshot_state.past, &self.disk.entries);
+        if past.is_empty() {
+            return Cow::Borrowed(kept);
+        }
+        let first = kept.first().map_or(u64::MAX, |first| first.id.index.0);
+        let before = past.iter().take_while(|entry| entry.id.index.0 < first);
+        Cow::Owned(before.chain(kept).cloned().collect())
+    }
+
+    /// Handles requests and reports about snapshots after the core was drained. True if there were
+    /// any.
+    pub fn serve_snapshots(&mut self) -> bool {
+        if let Some((to, lane)) = self.snapshot_state.sent.take() {
+            self.raft.streamed(self.now, to, lane, Streamed::Delivered);
+            return true;
+        }
+        if !std::mem::take(&mut self.snapshot_state.asked) {
+            return false;
+        }
+        if let Some(meta) = self.raft.snapshot_meta(self.applied) {
+            self.snapshot_state.past = self.log()[..self.applied.0 as usize].to_vec();
+            self.disk.snapshot = Some(meta.clone());
+            self.raft.snapshotted(self.now, meta);
+        }
+        true
+    }
+
+    /// The core wants a snapshot sent: returns the message that carries it.
+    pub fn stream(
+        &mut self,
+        to: NodeId,
+        meta: &SnapshotMeta,
+        lane: Lane,
+    ) -> Result<Message, Finding> {
+        let view = self.raft.view();
+        if self.disk.snapshot.as_ref() != Some(meta) {
+            let detail = format!("{} is to send a snapshot up to {}", view.id(), meta.last);
+            return Err(Finding::new("SendsWhatItHas", detail));
+        }
+        self.snapshot_state.sent = Some((to, lane));
+        Ok(Message {
+            cluster: view.config().cluster,
+            from: view.id(),
+            to,
+            term: lane.term,
+            body: Body::Append {
+                lane,
+                round: BYTES,
+                prev: LogId::ORIGIN,
+                entries: self.snapshot_state.past.clone().into(),
+                commit: Index(0),
+                standing: raftwerk_core::Standing::default(),
+            },
+        })
+    }
+
+    /// A snapshot has arrived and is staged on disk.
+    pub fn stage(&mut self, message: &Message) {
+        let Body::Append { lane, entries, .. } = &message.body else {
+            return;
+        };
+        let named = entries.iter().rev().find_map(|entry| match &entry.body {
+            EntryBody::Membership(members) => Some(Membership {
+                id: entry.id,
+                members: (**members).clone(),
+            }),
+            _ => None,
+        });
+        let meta = SnapshotMeta {
+            last: entries.last().map_or(LogId::ORIGIN, |last| last.id),
+            membership: named.unwrap_or_default(),
+            ..SnapshotMeta::default()
+        };
+        if !self
+            .snapshot_state
+            .staged
+            .iter()
+            .any(|(other, _)| *other == meta)
+        {
+            self.snapshot_state
+                .staged
+                .push((meta.clone(), entries.to_vec()));
+        }
+        self.raft.staged(self.now, *lane, meta);
+    }
+
+    /// Loads a snapshot into the state machine. It must be the active snapshot.
+    pub fn load(&mut self, meta: &SnapshotMeta) -> Result<(), Finding> {
+        let in_force = self.disk.snapshot.as_ref() == Some(meta);
+        if !in_force || meta.last.index <= self.applied {
+            let detail = format!(
+                "{} is to load a snapshot up to {} having applied {}; active: {in_force}",
+                self.raft.view().id(),
+                meta.last,
+                self.applied
+            );
+            return Err(Finding::new("LoadsWhatIsInForce", detail));
+        }
+        self.applied = meta.last.index;
+        Ok(())
+    }
+
+    /// Activates a staged snapshot. Returns false if it is missing, which implies a faulty host.
+    pub fn take_staged(&mut self, meta: &SnapshotMeta) -> bool {
+        let staged = &mut self.snapshot_state.staged;
+        let place = staged.iter().position(|(other, _)| other == meta);
+        if let Some(place) = place {
+            self.snapshot_state.past = staged.remove(place).1;
+        }
+        place.is_some()
+    }
+}

@@ -1,0 +1,261 @@
+//! Mutation testing: injects one bug at a time, and requires a named check to fail (trap X6).
+//!
+//! Mutants are diffs in the `sabotage` directory of each crate. The [`manifest`] says which profile
+//! catches each one, and [`page`] renders it as `lab/SABOTAGE.md`.
+
+mod lessons;
+pub mod manifest;
+pub mod page;
+
+use crate::profiles::Profile;
+use crate::runner::{Outcome, Script, catch_panic};
+pub use lessons::{Lesson, lessons};
+use raftwerk_core::Rule;
+use raftwerk_kv::sabotage::{Guard, Patch, activate};
+use raftwerk_sim::{CoreMutant, HostMutant, Purpose, Run, SAFETY_CHECKS, Setup, Stream, World};
+
+/// A row of the manifest: a bug, and how it is caught.
+#[derive(Clone, Copy, Debug)]
+pub struct Mutant {
+    /// The name in the diff.
+    pub name: &'static str,
+    /// What the mutant changes.
+    pub target: Target,
+    /// Whether every node is mutated. Otherwise the seed picks one, which only the core supports.
+    pub on_all_nodes: bool,
+    /// The simulation profile that catches it.
+    pub profile: &'static str,
+    /// The check that must fail, or part of its message. Empty if only the model checker catches it.
+    pub check: &'static str,
+    /// The seed to try first.
+    pub seed: Option<u64>,
+    /// The guarantee that is violated if every node is mutated and the run continues, with a seed.
+    pub consequence: Option<(&'static str, u64)>,
+    /// The model checker's result.
+    pub explored: Option<Counterexample>,
+    /// A unit test of the rule, or empty.
+    pub test: &'static str,
+}
+
+/// What a mutant changes.
+#[derive(Clone, Copy, Debug)]
+pub enum Target {
+    /// The core, by a diff.
+    Core(Rule),
+    /// The crates above the core, by a diff.
+    Patch(&'static Patch),
+}
+
+/// Former mutant names, and the mutants that now inject their bugs.
+const ALIASES: [(&str, &str); 3] = [
+    ("d9-old-id", "join-new-disk"),
+    ("move-ends-leases", "lease-from-snapshot"),
+    ("move-wakes-no-watch", "watch-misses-snapshot"),
+];
+
+/// A violation that the model checker finds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counterexample {
+    /// The scope that is searched.
+    pub scope: &'static str,
+    /// The check that fails.
+    pub check: &'static str,
+    /// The length of the shortest path.
+    pub steps: usize,
+}
+
+fn patches() -> impl Iterator<Item = &'static Patch> {
+    [
+        raftwerk_kv::MUTANTS,
+        raftwerk_wire::MUTANTS,
+        raftwerk_node::MUTANTS,
+        raftwerk_disk::MUTANTS,
+    ]
+    .into_iter()
+    .flatten()
+}
+
+/// Everything that can be injected, by name.
+fn targets() -> impl Iterator<Item = (&'static str, Target)> {
+    let core = Rule::ALL
+        .iter()
+        .map(|rule| (rule.name(), Target::Core(*rule)));
+    core.chain(patches().map(|patch| (patch.name, Target::Patch(patch))))
+}
+
+impl Mutant {
+    /// The manifest's first row with this name or alias.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Mutant> {
+        let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
+        let name = alias.map_or(name, |(_, current)| current);
+        manifest::rows().iter().find(|it| it.name == name).copied()
+    }
+
+    /// The rule's source in the paper or thesis, or empty.
+    #[must_use]
+    pub fn section(&self) -> &'static str {
+        match self.target {
+            Target::Core(rule) => rule.section(),
+            Target::Patch(patch) => patch.section,
+        }
+    }
+
+    /// The bug, in one sentence.
+    #[must_use]
+    pub fn behavior(&self) -> &'static str {
+        match self.target {
+            Target::Core(rule) => rule.what(),
+            Target::Patch(patch) => patch.behavior,
+        }
+    }
+
+    /// The change to the source.
+    #[must_use]
+    pub fn diff(&self) -> String {
+        if let Target::Core(rule) = self.target {
+            let edits = rule.edits().iter();
+            return edits
+                .map(|it| format!("--- core/src/{}\n{}\n", it.file, it.lines.join("\n")))
+                .collect();
+        }
+        patches()
+            .filter(|it| it.name == self.name)
+            .map(|it| it.diff)
+            .collect()
+    }
+
+    /// Whether it changes the core.
+    #[must_use]
+    pub fn is_in_core(&self) -> bool {
+        matches!(self.target, Target::Core(_))
+    }
+
+    /// Whether [`Mutant::setup`] holds the mutant, so that a link can carry it.
+    #[must_use]
+    pub fn is_in_setup(&self) -> bool {
+        self.is_in_core() || HostMutant::named(self.name).is_some()
+    }
+
+    /// Activates the mutant on this thread, unless its setup does that.
+    #[must_use]
+    pub fn activate(&self) -> Option<Guard> {
+        (!self.is_in_setup()).then(|| activate(self.name))
+    }
+
+    /// The profile and a seed's setup, if the profile simulates a single group.
+    #[must_use]
+    pub fn setup(&self, seed: u64) -> Option<(&'static Profile, Setup)> {
+        let profile = Profile::named(self.profile).filter(|it| !it.is_cluster())?;
+        let mut setup = (profile.setup)(seed);
+        let nodes = match self.on_all_nodes {
+            true => (1 << (setup.nodes + 1)) - 2,
+            false => 1 << Stream::new(seed, Purpose::Profile, 0).within(1, setup.nodes),
+        };
+        match self.target {
+            Target::Core(rule) => setup.core_mutant = Some(CoreMutant { rule, nodes }),
+            Target::Patch(_) => setup.host_mutant = HostMutant::named(self.name),
+        }
+        Some((profile, setup))
+    }
+
+    /// Runs a seed with the mutant. Returns the first violation or panic.
+    #[must_use]
+    pub fn failure(&self, seed: u64, steps: u64) -> Option<String> {
+        self.run(seed, steps)?.failure()
+    }
+
+    /// Omits the costly checkers, which could preempt the check that the manifest names.
+    fn run(&self, seed: u64, steps: u64) -> Option<Outcome> {
+        let _active = self.activate();
+        let script = match self.setup(seed) {
+            Some((profile, setup)) => Script::new(profile, setup),
+            None => Profile::named(self.profile)?.script(seed),
+        };
+        Some(
+            script
+                .without("linearizability")
+                .without("trace")
+                .generate(steps),
+        )
+    }
+
+    /// Mutates every node, and continues a seed until one of Raft's guarantees is violated.
+    #[must_use]
+    pub fn consequence_of(&self, seed: u64, steps: u64) -> Option<&'static str> {
+        let (_, setup) = Mutant {
+            on_all_nodes: true,
+            ..*self
+        }
+        .setup(seed)?;
+        let mut world = None;
+        // The violations before a panic still count.
+        let _ = catch_panic(|| {
+            let world = world.insert(World::new(&setup));
+            while world.events() < steps && world.step() {}
+            world.check_everything();
+        });
+        world?
+            .broken_checks()
+            .into_iter()
+            .find(|check| SAFETY_CHECKS.contains(check))
+    }
+
+    /// A failing seed as a run for the web UI, shrunk in at most `tries` attempts.
+    ///
+    /// Returns `None` if a link cannot reproduce the failure, for example because the profile forges messages.
+    #[must_use]
+    pub fn shrunk_run(&self, seed: u64, steps: u64, tries: u64) -> Option<Run> {
+        self.setup(seed).filter(|_| self.is_in_setup())?;
+        self.run(seed, steps)?.shrink(tries)?.playground_run()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn former_names_select_existing_mutants() {
+        for (alias, name) in ALIASES {
+            assert_eq!(Mutant::named(alias).unwrap().name, name);
+        }
+    }
+
+    #[test]
+    fn every_guarantee_is_a_check() {
+        for guarantee in SAFETY_CHECKS {
+            assert!(
+                raftwerk_sim::statements().any(|(check, _)| check == guarantee),
+                "{guarantee}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_core_mutant_applies_to_one_node_or_to_all() {
+        for on_all_nodes in [false, true] {
+            let mutant = Mutant {
+                on_all_nodes,
+                ..Mutant::named("e1-vote").unwrap()
+            };
+            let (_, setup) = mutant.setup(3).unwrap();
+            let mutated =
+                (1..=setup.nodes).filter(|node| setup.config(*node, 0).sabotage.0.is_some());
+            assert_eq!(
+                mutated.count() as u64,
+                if on_all_nodes { setup.nodes } else { 1 }
+            );
+        }
+    }
+
+    #[test]
+    fn a_patch_applies_only_to_its_thread_and_while_it_is_active() {
+        let is_stale = || raftwerk_node::backup::Rounds::read_path().is_none();
+        let active = Mutant::named("backup-stale").unwrap().activate();
+        assert!(is_stale());
+        assert!(!std::thread::spawn(is_stale).join().unwrap());
+        drop(active);
+        assert!(!is_stale());
+    }
+}

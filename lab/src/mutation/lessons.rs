@@ -1,0 +1,209 @@
+//! The rules that a learner can switch off in the web UI. Each has a scenario in `static/rules`, a target
+//! check, and the event at which that check fails.
+//!
+//! A scenario is scripted message by message, so all of its failing checks are known. Checks other than the
+//! target may fail too, because they detect the cause earlier or the same safety violation in another form.
+//! With the rule in force, no check fails, and most scenarios cannot reach their end.
+//!
+//! All per-event checks run, followed by a linearizability check. Trace validation is not used.
+
+mod rows;
+
+use super::{Mutant, SAFETY_CHECKS};
+use crate::linear::{self, Limit, Recorder, Verdict};
+use raftwerk_sim::World;
+use raftwerk_sim::scenario::{Directive, File, Player};
+use rows::{ROWS, Row};
+use std::sync::Arc;
+
+/// The check of the clients' history when a run has ended.
+const LINEAR: &str = "Linearizable history";
+
+/// How a rule is switched off, and which checks must fail.
+#[derive(Clone, Copy, Debug)]
+pub struct Lesson {
+    /// Its number in the list of the playground.
+    pub number: u32,
+    /// The mutant, which a lesson applies to every node.
+    pub mutant: Mutant,
+    /// The target checks, in the order in which they fail.
+    pub about: &'static [&'static str],
+    /// Every check that fails, with its event, in order.
+    pub fails: &'static [(&'static str, u64)],
+    /// Why the others fail too; empty if there are none.
+    pub why: &'static str,
+    scenario: &'static str,
+}
+
+/// The result of a scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Run {
+    /// The checks that failed, with their events, in order.
+    pub failed: Vec<(&'static str, u64)>,
+    /// The step that was not reached, if the scenario did not finish.
+    pub stopped: Option<String>,
+}
+
+/// All lessons.
+///
+/// # Panics
+/// If a row names an unknown rule; a test checks every row.
+#[must_use]
+pub fn lessons() -> Vec<Lesson> {
+    let lesson = |row: &Row| Lesson {
+        number: row.number,
+        mutant: Mutant::named(row.rule).expect("the mutant exists"),
+        about: row.about,
+        fails: row.fails,
+        why: row.why,
+        scenario: row.scenario,
+    };
+    ROWS.iter().map(lesson).collect()
+}
+
+impl Lesson {
+    /// The target checks, with their events.
+    #[must_use]
+    pub fn main_checks(&self) -> Vec<(&'static str, u64)> {
+        self.failures(|check| self.about.contains(&check))
+    }
+
+    /// The checks that detect the cause.
+    #[must_use]
+    pub fn earlier_checks(&self) -> Vec<(&'static str, u64)> {
+        self.failures(|check| !self.about.contains(&check) && !is_guarantee(check))
+    }
+
+    /// The checks that see the same safety violation in another form.
+    #[must_use]
+    pub fn related_checks(&self) -> Vec<(&'static str, u64)> {
+        self.failures(|check| !self.about.contains(&check) && is_guarantee(check))
+    }
+
+    fn failures(&self, wanted: impl Fn(&'static str) -> bool) -> Vec<(&'static str, u64)> {
+        let fails = self.fails.iter().copied();
+        fails.filter(|(check, _)| wanted(check)).collect()
+    }
+
+    /// Plays the scenario, with the rule broken or kept.
+    ///
+    /// # Panics
+    /// If the scenario is invalid; a test plays every one.
+    #[must_use]
+    pub fn play(&self, broken: bool) -> Run {
+        let name = format!("{}.json", self.mutant.name);
+        let mut file = File::read(&name, self.scenario).expect("it is a scenario");
+        file.broken = file.broken.filter(|_| broken);
+        let mut setup = file.setup().expect("a world can have it");
+        setup.only_safety = false;
+        let mut world = World::traced(&setup);
+        let (mut recorder, mut failed) = (Recorder::default(), Vec::new());
+        let stopped = follow(&mut world, Player::new(Arc::new(file)), |world| {
+            recorder.after_event(world);
+            let known = failed.len();
+            let new = world.broken_checks().into_iter().skip(known);
+            failed.extend(new.map(|check| (check, world.events())));
+        });
+        let verdict = linear::check(&recorder.history(&world), Limit::default());
+        if matches!(verdict, Verdict::Impossible(_)) {
+            failed.push((LINEAR, world.events()));
+        }
+        Run {
+            failed,
+            stopped: stopped.err(),
+        }
+    }
+
+    /// How the lesson differs from its description when it is played both ways.
+    #[must_use]
+    pub fn mismatch(&self) -> Option<String> {
+        let name = self.mutant.name;
+        let (with, without) = (self.play(false), self.play(true));
+        if without.failed != self.fails || without.stopped.is_some() {
+            return Some(format!(
+                "{name}: other checks fail than expected: {without:?}"
+            ));
+        }
+        (!with.failed.is_empty())
+            .then(|| format!("{name}: checks fail although the rule is kept: {with:?}"))
+    }
+}
+
+/// Whether the check is about a guarantee of Raft, or about something that a client sees.
+fn is_guarantee(check: &str) -> bool {
+    check == LINEAR || SAFETY_CHECKS.contains(&check)
+}
+
+/// Plays a scenario to its end, and checks the world after every event.
+fn follow(
+    world: &mut World,
+    mut player: Player,
+    mut after_event: impl FnMut(&World),
+) -> Result<(), String> {
+    after_event(world);
+    loop {
+        match player.next(world)? {
+            Directive::Act(at, what) => world.act_at(&what, at)?,
+            Directive::Step if world.step() => {}
+            Directive::Step => return Err("there are no more events".to_string()),
+            Directive::Fork(fork) => return Err(format!("no branch is played: {}", fork.name)),
+            Directive::End => return Ok(()),
+        }
+        after_event(world);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lessons_are_numbered_in_order_and_name_existing_checks() {
+        let lessons = lessons();
+        assert!(lessons.iter().map(|lesson| lesson.number).eq(1..=14));
+        for lesson in lessons {
+            for (check, _) in lesson.fails {
+                assert!(
+                    raftwerk_sim::statements().any(|(one, _)| one == *check),
+                    "{check}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn every_lesson_fails_its_listed_checks_only_with_the_mutant() {
+        let wrong: Vec<String> = lessons().iter().filter_map(Lesson::mismatch).collect();
+        assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+    }
+
+    /// A lesson is about harm. (A term that falls is the exception: it is a promise of a single
+    /// node, and the harm follows.) Checks of how a promise is kept fail earlier, or at the same
+    /// event.
+    #[test]
+    fn lessons_show_safety_violations_and_stricter_checks_fail_earlier() {
+        for lesson in lessons() {
+            let name = lesson.mutant.name;
+            let Some((safety, event)) = lesson.main_checks().pop() else {
+                panic!("{name} is about nothing");
+            };
+            assert!(is_guarantee(safety), "{name}: {safety}");
+            for (check, earlier) in lesson.earlier_checks() {
+                assert!(earlier <= event, "{name}: {check}");
+            }
+        }
+    }
+
+    /// The checks that a lesson is about are among those that fail, in that order, and any other
+    /// failure has a reason.
+    #[test]
+    fn a_lesson_reaches_its_violation() {
+        for lesson in lessons() {
+            let fails = lesson.fails.iter().map(|(check, _)| *check);
+            let about: Vec<&str> = fails.filter(|check| lesson.about.contains(check)).collect();
+            assert_eq!(about, lesson.about, "{}", lesson.mutant.name);
+            let others = lesson.fails.len() - about.len();
+            assert_eq!(others == 0, lesson.why.is_empty(), "{}", lesson.mutant.name);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The mutation test binary: its output, its exit status, and that a surviving mutant fails it.
+
+#![cfg(feature = "sabotage")]
+
+use crate::late_pre_vote;
+use raftwerk_core::Rule;
+use raftwerk_lab::explore::{Scope, explore, scopes};
+use raftwerk_lab::runner::Script;
+use raftwerk_sim::{CoreMutant, Run};
+use std::process::{Command, Output};
+
+fn run_binary(args: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_sabotage"))
+        .args(args)
+        .output()
+        .expect("the binary runs")
+}
+
+fn last(output: &Output) -> serde_json::Value {
+    let text = String::from_utf8_lossy(&output.stdout);
+    let line = text.lines().last().expect("it says something");
+    serde_json::from_str(line).expect("one object")
+}
+
+#[test]
+fn a_mutant_is_caught_and_the_last_line_is_json() {
+    let output = run_binary(&["--only", "e4-pre-vote", "--json"]);
+    assert!(output.status.success());
+    let last = last(&output);
+    assert_eq!((&last["switches"], &last["killed"]), (&1.into(), &1.into()));
+    assert_eq!(last["survivors"], 0);
+    assert_eq!(last["rules"][0]["caught_by"], "Elected by a majority");
+}
+
+/// The printed link includes the mutant, so it reproduces the failure.
+#[test]
+fn a_link_opens_the_run_with_its_mutant() {
+    let output = run_binary(&["--only", "e4-pre-vote"]);
+    let text = String::from_utf8(output.stdout).unwrap();
+    let line = "  +        if granted && matches!(self.state, State::Candidate { .. }) {";
+    assert!(text.lines().any(|one| one == line), "{text}");
+    let link = text
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("see it: "));
+    let run = Run::from_token(link.expect("there is a link")).unwrap();
+    let off = run.setup.switched_off().expect("it says which");
+    assert!(off.starts_with("A rule is switched off on S"), "{off}");
+    let claim = run.claim.clone().expect("it says what it comes to");
+    assert_eq!(claim.check, "Elected by a majority");
+    let replayed = Script::of_run(&run)
+        .without("trace")
+        .run()
+        .playground_run()
+        .unwrap();
+    assert_eq!(replayed.claim, Some(claim));
+    // The same actions pass without the mutant.
+    let mut kept = run.clone();
+    kept.setup.core_mutant = None;
+    assert_eq!(Script::of_run(&kept).run().failure(), None);
+}
+
+#[test]
+fn an_uncaught_mutant_fails_unless_the_model_checker_catches_it() {
+    let seeds = ["--max-seeds", "1", "--json", "--only"];
+    let output = run_binary(&[&seeds[..], &["r8-too-large"]].concat());
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(last(&output)["survivors"], 1);
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(text.contains("r8-too-large: not caught by"));
+    let output = run_binary(&[&seeds[..], &["m10-speaks"]].concat());
+    assert!(output.status.success());
+    let last = last(&output);
+    assert_eq!(
+        (&last["killed"], &last["survivors"]),
+        (&1.into(), &0.into())
+    );
+    let row = &last["rules"][0];
+    assert_eq!(row["caught_by"], "explore, lost-disk: ElectionSafety");
+    assert_eq!(
+        (&row["scope"], &row["scope_check"]),
+        (&"lost-disk".into(), &"ElectionSafety".into())
+    );
+    assert!(row["scope_steps"].as_u64().unwrap() > 0 && row["seed"].is_null());
+}
+
+#[test]
+fn the_control_run_finds_nothing() {
+    let output = run_binary(&["--control", "--max-seeds", "2", "--steps", "2000", "--json"]);
+    assert!(output.status.success());
+    assert_eq!(last(&output)["violations"], 0);
+}
+
+#[test]
+fn invalid_arguments_are_reported() {
+    for (args, text) in [
+        (vec!["--only", "e99"], "no such mutant"),
+        (
+            vec!["--max-seeds", "0"],
+            "invalid value '0' for '--max-seeds",
+        ),
+        (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
+        (vec!["--profile", "none"], "no mutant has this profile"),
+        (vec!["--check", "--mend"], "cannot be used with"),
+    ] {
+        let output = run_binary(&args);
+        assert_eq!(output.status.code(), Some(2));
+        assert!(String::from_utf8(output.stderr).unwrap().contains(text));
+    }
+}
+
+/// With the mutant, the `late_yes` run violates both the quiet period and lease exclusivity.
+#[test]
+fn voting_and_then_campaigning_creates_two_leases() {
+    let mut setup = late_pre_vote::setup();
+    let rule = Rule::L9Campaigns;
+    setup.core_mutant = Some(CoreMutant { rule, nodes: !0 });
+    let broken = late_pre_vote::play(&setup).broken_checks();
+    for check in ["Silence kept", "One lease at a time"] {
+        assert!(broken.contains(&check), "{check} holds; broken: {broken:?}");
+    }
+}
+
+/// Trace validation on a random walk finds a bug beyond the search limit: a leader that commits too
+/// early (paper 5.4.2). `--check` covers the mutants that the search itself finds.
+#[test]
+fn trace_validation_catches_a_mutant_on_a_random_walk() {
+    let scope = scopes().into_iter().find(|scope| scope.name == "old-terms");
+    let scope = Scope {
+        walks: 500,
+        ..scope.expect("a scope").without(Rule::R13OldTerm)
+    };
+    let violation = explore(&scope, 10, &mut |_| true).violation;
+    let violation = violation.expect("a walk shows it");
+    assert_eq!(violation.finding.check, "Refinement");
+    assert!(violation.rejected.is_some());
+}

@@ -1,0 +1,401 @@
+//! Actions that change a run: faults, message manipulation and client operations. Each counts as
+//! one event.
+//!
+//! A run is its setup plus its actions, so actions are plain data that can be stored in a file or
+//! URL and mean the same everywhere. Node, client and message IDs are validated when an action is
+//! applied. An invalid action returns an error and changes nothing.
+
+mod describe;
+pub(crate) mod entry;
+
+use raftwerk_kv::{Command, Expect};
+use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::view::{LinkQuality, Timeouts};
+use serde::{Deserialize, Serialize};
+
+/// A client operation.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Op {
+    /// Set a key.
+    Put {
+        /// The key.
+        key: String,
+        /// The value.
+        value: String,
+    },
+    /// Read a key.
+    Get {
+        /// The key.
+        key: String,
+        /// The consistency mode.
+        mode: ReadMode,
+    },
+    /// Remove a key.
+    Delete {
+        /// The key.
+        key: String,
+    },
+    /// Set a key if it is as expected.
+    CompareAndSet {
+        /// The key.
+        key: String,
+        /// The expected value; `None`: the key must be absent.
+        expect: Option<String>,
+        /// The new value.
+        value: String,
+    },
+}
+
+/// An external action on a run.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Action {
+    /// Crash a node, losing its unsynced writes.
+    Crash(u64),
+    /// Start a crashed node from its disk.
+    Restart(u64),
+    /// Pause a node without losing any state.
+    Freeze(u64),
+    /// Resume a frozen node.
+    Thaw(u64),
+    /// Fire a node's election timer now.
+    TimeOut(u64),
+    /// Fire a leader's heartbeat timer now.
+    #[serde(rename = "Beat", alias = "Heartbeat")]
+    Heartbeat(u64),
+    /// Complete a node's pending write now, even if its disk is stalled.
+    CompleteWrite(u64),
+    /// Stall a node's disk, so that no write completes (pitfall D8).
+    StallDisk(u64),
+    /// Resume a stalled disk.
+    ResumeDisk(u64),
+    /// Cut both directions of every link of a node.
+    Isolate(u64),
+    /// Restore both directions of every link of a node.
+    Reconnect(u64),
+    /// Cut one direction between two nodes.
+    Cut {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// Undo a cut of one direction.
+    Restore {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// Cut all links between groups; the remaining nodes form another group.
+    Partition(Vec<Vec<u64>>),
+    /// Undo every cut; clogged links release their messages.
+    Heal,
+    /// Drop an in-flight message.
+    Drop(u64),
+    /// Deliver an in-flight message now.
+    Deliver(u64),
+    /// Duplicate an in-flight message.
+    Duplicate(u64),
+    /// Hold an in-flight message until it is released.
+    Hold(u64),
+    /// Release a held message; it arrives after the shortest delay.
+    Release(u64),
+    /// Ask a node to transfer leadership.
+    Transfer {
+        /// The node asked, which must lead.
+        node: u64,
+        /// The new leader; `None`: the node chooses.
+        to: Option<u64>,
+    },
+    /// Ask a node to change the members.
+    Reconfigure {
+        /// The node asked, which must lead.
+        node: u64,
+        /// The voters.
+        voters: Vec<u64>,
+        /// The learners, which receive the log without a vote.
+        learners: Vec<u64>,
+    },
+    /// Let a client send an operation to a node.
+    Ask {
+        /// The client.
+        client: u64,
+        /// The node it asks first.
+        node: u64,
+        /// The operation.
+        op: Op,
+    },
+    /// Cut all links between these nodes and all others; other cuts stay.
+    CutOff(Vec<u64>),
+    /// Undo [`Action::CutOff`].
+    Rejoin(Vec<u64>),
+    /// Fail a node's next write, which fences the node (pitfall D2).
+    FailDisk(u64),
+    /// Cancel [`Action::FailDisk`].
+    #[serde(rename = "MendDisk", alias = "RepairDisk")]
+    RepairDisk(u64),
+    /// End every fault and every random operation, and start no new ones: nodes run, disks and
+    /// links work, no message is lost.
+    #[serde(rename = "Calm", alias = "StopFaults")]
+    StopFaults,
+    /// Like `StopFaults`, but a permanently failed node stays down.
+    #[serde(rename = "CalmButGone", alias = "StopTransientFaults")]
+    StopTransientFaults,
+    /// Set a node's clock `rate`. The nominal rate is 1,000,000.
+    RunClock {
+        /// The node.
+        node: u64,
+        /// Parts per million.
+        rate: u32,
+    },
+    /// Move a node's clock forward.
+    JumpClock {
+        /// The node.
+        node: u64,
+        /// Microseconds.
+        by: u64,
+    },
+    /// Limit the free space for a node's log. A write that needs more fails and fences the node
+    /// (pitfalls D2, D7).
+    FillDisk {
+        /// The node.
+        node: u64,
+        /// Bytes.
+        left: u64,
+    },
+    /// Remove a disk's space limit.
+    FreeDisk(u64),
+    /// Wipe a node's disk. The node never returns; its machine returns as the next newcomer, with
+    /// an empty disk (pitfall D9).
+    Wipe(u64),
+    /// Corrupt a log record. The node detects it at its next start (pitfall D3).
+    Rot {
+        /// The node.
+        node: u64,
+        /// Its distance before the last record.
+        before: u64,
+    },
+    /// Misdirect the last entry of a node's next write, so that it overwrites an earlier record.
+    Misdirect {
+        /// The node.
+        node: u64,
+        /// The number of records between the intended and the overwritten position.
+        before: u64,
+    },
+    /// Drop the last entry of a node's next write, while the disk reports success.
+    LoseWrite(u64),
+    /// Hold back all messages from one node to another.
+    Clog {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// Release all messages of a clogged direction at once.
+    Unclog {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// Corrupt a node's currentTerm and votedFor. The node cannot restart safely, so its machine
+    /// returns as the next newcomer (pitfall D9).
+    RotVote(u64),
+    /// Corrupt a byte of a node's snapshot. The node detects it on startup or when sending it.
+    RotSnapshot(u64),
+    /// Start a node with the next ID and an empty disk. It is not a member until a leader adds it.
+    Join(u64),
+    /// Set the delay, loss and duplication between nodes, in both directions.
+    Link {
+        /// The ends of one link; `None`: every link that has no quality of its own.
+        ends: Option<(u64, u64)>,
+        /// `None` removes this link's override or, without `ends`, all overrides.
+        quality: Option<LinkQuality>,
+    },
+    /// Restart all running nodes with these timeouts. `None` restores the initial timeouts.
+    Timeouts(Option<Timeouts>),
+    /// Replay a node's proposal of a range map or a key migration step.
+    Propose {
+        /// The node.
+        node: u64,
+        /// The entry, encoded as a delta against the node's settings.
+        entry: String,
+    },
+    /// Make a node confirm with the leader that its range map is current.
+    Confirm(u64),
+}
+
+impl Op {
+    /// The command for the log; `None` for reads, which do not go through it.
+    #[must_use]
+    pub fn command(&self) -> Option<Command> {
+        let bytes = |text: &str| text.as_bytes().into();
+        match self {
+            Op::Put { key, value } => Some(Command::put(key, value)),
+            Op::Delete { key } => Some(Command::delete(key)),
+            Op::CompareAndSet { key, expect, value } => Some(Command::CompareAndSet {
+                key: bytes(key),
+                expect: match expect {
+                    Some(value) => Expect::Value(bytes(value)),
+                    None => Expect::Absent,
+                },
+                value: Some(bytes(value)),
+            }),
+            Op::Get { .. } => None,
+        }
+    }
+
+    /// The key.
+    #[must_use]
+    pub fn key(&self) -> &str {
+        match self {
+            Op::Put { key, .. }
+            | Op::Get { key, .. }
+            | Op::Delete { key }
+            | Op::CompareAndSet { key, .. } => key,
+        }
+    }
+
+    /// Checks that the store would accept the operation.
+    ///
+    /// # Errors
+    /// Returns a one-sentence reason if it is invalid.
+    pub fn validate(&self) -> Result<(), String> {
+        let command = self
+            .command()
+            .unwrap_or_else(|| Command::delete(self.key()));
+        command
+            .validate()
+            .map_err(|wrong| format!("This cannot be asked: {wrong}."))
+    }
+}
+
+impl Action {
+    /// Whether it ends all random faults.
+    #[must_use]
+    pub fn stops_faults(&self) -> bool {
+        matches!(self, Action::StopFaults | Action::StopTransientFaults)
+    }
+
+    pub(crate) fn changes_links(&self) -> bool {
+        use Action as It;
+        self.stops_faults()
+            || matches!(
+                self,
+                It::Isolate(_)
+                    | It::Reconnect(_)
+                    | It::Cut { .. }
+                    | It::Restore { .. }
+                    | It::Partition(_)
+                    | It::Heal
+                    | It::CutOff(_)
+                    | It::Rejoin(_)
+            )
+    }
+
+    /// Whether this action undoes `other`.
+    #[must_use]
+    pub fn ends(&self, other: &Action) -> bool {
+        use Action as It;
+        match (other, self) {
+            (It::Crash(one), It::Restart(two))
+            | (It::FailDisk(one), It::Restart(two) | It::RepairDisk(two))
+            | (It::FillDisk { node: one, .. }, It::FreeDisk(two))
+            | (It::Freeze(one), It::Thaw(two))
+            | (It::StallDisk(one), It::ResumeDisk(two))
+            | (It::Isolate(one), It::Reconnect(two)) => one == two,
+            (It::CutOff(one), It::Rejoin(two)) => one == two,
+            (It::Cut { from, to }, It::Restore { from: a, to: b }) => (from, to) == (a, b),
+            (It::Clog { from, to }, It::Unclog { from: a, to: b }) => (from, to) == (a, b),
+            (It::Link { ends: one, .. }, It::Link { ends: two, .. }) => one == two,
+            (It::Partition(_), It::Heal) | (It::Timeouts(_), It::Timeouts(_)) => true,
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn actions_round_trip_through_json() {
+        let op = Op::CompareAndSet {
+            key: "x".into(),
+            expect: None,
+            value: "1".into(),
+        };
+        for what in [
+            Action::Partition(vec![vec![1, 2], vec![3]]),
+            Action::Cut { from: 1, to: 2 },
+            Action::StallDisk(3),
+            Action::CutOff(vec![1, 2]),
+            Action::StopFaults,
+            Action::Transfer { node: 1, to: None },
+            Action::Join(6),
+            Action::Link {
+                ends: Some((1, 2)),
+                quality: Some(LinkQuality::default()),
+            },
+            Action::Timeouts(None),
+            Action::Reconfigure {
+                node: 1,
+                voters: vec![1, 2],
+                learners: vec![3],
+            },
+            Action::Ask {
+                client: 1,
+                node: 2,
+                op,
+            },
+        ] {
+            let text = serde_json::to_string(&what).unwrap();
+            assert_eq!(serde_json::from_str::<Action>(&text).unwrap(), what);
+        }
+    }
+
+    #[test]
+    fn actions_display_as_sentences() {
+        let split = Action::Partition(vec![vec![1, 2], vec![3]]);
+        assert_eq!(split.to_string(), "the network is split: S1 S2 | S3");
+        let op = Op::Put {
+            key: "x".into(),
+            value: "1".into(),
+        };
+        let ask = Action::Ask {
+            client: 1,
+            node: 2,
+            op,
+        };
+        assert_eq!(ask.to_string(), "C1 asks S2: put x=1");
+        let (node, voters) = (1, vec![1, 2]);
+        let change = |learners| Action::Reconfigure {
+            node,
+            voters: voters.clone(),
+            learners,
+        };
+        assert_eq!(
+            change(vec![]).to_string(),
+            "S1 is asked to change the voters to S1 S2"
+        );
+        assert_eq!(
+            change(vec![3]).to_string(),
+            "S1 is asked to change the voters to S1 S2, the learners to S3"
+        );
+        let transfer = |to| Action::Transfer { node, to }.to_string();
+        assert_eq!(transfer(None), "S1 is asked to transfer leadership");
+        assert_eq!(
+            transfer(Some(2)),
+            "S1 is asked to transfer leadership to S2"
+        );
+    }
+
+    #[test]
+    fn an_empty_key_is_rejected_for_reads_too() {
+        let get = Op::Get {
+            key: String::new(),
+            mode: ReadMode::Leader,
+        };
+        assert!(get.validate().unwrap_err().contains("key is empty"));
+    }
+}

@@ -1,0 +1,115 @@
+//! The part of the plain state machine that only a laboratory uses: leases, compaction, and the changes
+//! that watches must return.
+
+use super::Oracle;
+use crate::checks::Checks;
+use raftwerk_kv::{Answer, Command, KeyValue, Operation, StoreError};
+
+/// A change of one key in the plain state machine.
+#[derive(Clone, Copy, Debug)]
+pub struct ModelChange<'a> {
+    /// The entry that made it.
+    pub index: u64,
+    /// The revision of the store afterwards.
+    pub revision: u64,
+    /// The key has left or arrived in a hand-over, which is no event for watches.
+    pub is_migrated: bool,
+    /// The key before it; `None` if it did not exist.
+    pub before: Option<&'a KeyValue>,
+    /// The key after it; `None` if it was deleted.
+    pub after: Option<&'a KeyValue>,
+}
+
+impl Checks {
+    /// The change that came after so many others.
+    pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
+        let changes = &self.oracle.changes;
+        let change = changes.get(number)?;
+        Some(ModelChange {
+            index: change.index,
+            revision: change.revision,
+            is_migrated: change.is_migrated,
+            before: change.before.and_then(|at| changes.get(at)?.item.as_ref()),
+            after: change.item.as_ref(),
+        })
+    }
+}
+
+impl Oracle {
+    /// The past begins with the first command that needs one, even if that is not executed.
+    pub(super) fn begin_versions(&mut self, command: &Command) {
+        if let Command::Transaction(_)
+        | Command::Compact { .. }
+        | Command::GrantLease { .. }
+        | Command::RevokeLeases { .. }
+        | Command::SharedLeases { .. }
+        | Command::SetSettings { .. }
+        | Command::HandOver { .. } = command
+        {
+            self.keep_versions();
+        }
+    }
+
+    /// Starts the version history, unless it has started.
+    pub fn keep_versions(&mut self) {
+        let oldest = if self.revision == 1 { 0 } else { self.revision };
+        self.compacted.get_or_insert(oldest);
+    }
+
+    pub(super) fn compact(&mut self, at: u64) -> Answer {
+        let revision = self.revision;
+        if at > revision {
+            return Answer::Refused(StoreError::Future { revision });
+        }
+        if let Some(revision) = self.compacted.filter(|oldest| *oldest >= at.max(1)) {
+            return Answer::Refused(StoreError::Compacted { revision });
+        }
+        self.compacted = Some(at);
+        Answer::Compacted { revision }
+    }
+
+    pub(super) fn grant(&mut self, lease: i64) -> Answer {
+        assert_ne!(lease, 0, "clients of the simulator name their leases");
+        if self.leases.contains(&lease) {
+            return Answer::Refused(StoreError::LeaseExists);
+        }
+        self.leases.push(lease);
+        let revision = self.revision;
+        Answer::LeaseGranted { lease, revision }
+    }
+
+    pub(super) fn revoke(&mut self, index: u64, leases: &[i64]) -> Answer {
+        let (next, before) = (self.revision + 1, self.leases.len());
+        self.leases.retain(|lease| !leases.contains(lease));
+        for lease in leases {
+            self.remove(index, next, |item| item.lease == *lease);
+        }
+        Answer::LeasesRevoked {
+            count: (before - self.leases.len()) as u64,
+            revision: self.revision,
+        }
+    }
+
+    /// Whether a put names a lease that does not exist.
+    pub(super) fn lacks_lease(&self, operations: &[Operation]) -> bool {
+        let is_missing = |lease| lease != 0 && !self.leases.contains(&lease);
+        operations
+            .iter()
+            .any(|one| matches!(one, Operation::Put(put) if put.lease.is_some_and(is_missing)))
+    }
+
+    /// Deletes the chosen keys in their order, and returns them.
+    pub(super) fn remove(
+        &mut self,
+        index: u64,
+        revision: u64,
+        chosen: impl Fn(&KeyValue) -> bool,
+    ) -> Vec<KeyValue> {
+        let items = self.newest.keys().filter_map(|key| self.item(key));
+        let gone: Vec<KeyValue> = items.filter(|item| chosen(item)).cloned().collect();
+        for item in &gone {
+            self.change(index, revision, &item.key, None, 0);
+        }
+        gone
+    }
+}

@@ -1,0 +1,70 @@
+//! Checks the quiet period that leader leases rely on (thesis 6.4.1, pitfalls L8 and L9). A voter
+//! that has responded to its leader must not vote or campaign for an election timeout. Doing so is
+//! a violation even if no two leases overlap.
+//!
+//! The quiet period is derived from a node's inputs, independently of its own timers.
+
+use super::node::NodeSummary;
+use super::{Check, Checks};
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Body, Message, NodeId, Raft, Time};
+
+/// Each node's quiet period.
+#[derive(Clone, Debug, Default)]
+pub(super) struct QuietPeriod {
+    /// By node: the local time until which it must not support another candidate.
+    until: Vec<Time>,
+    /// Whether the current message is part of a leadership transfer (thesis 3.10).
+    handed: bool,
+}
+
+/// Whether a message is TimeoutNow, or a RequestVote for a leadership transfer.
+pub(super) fn is_transfer(message: &Message) -> bool {
+    matches!(
+        message.body,
+        Body::TimeoutNow { .. } | Body::Vote { transfer: true, .. }
+    )
+}
+
+impl Checks {
+    /// Called before and after a message is processed.
+    pub(super) fn set_transferring(&mut self, handed: bool) {
+        self.quiet_period.handed = handed;
+    }
+
+    /// Starts a quiet period at local time `now`: the node heard its leader, voted or booted.
+    pub(super) fn start_quiet_period(&mut self, raft: &Raft, now: Time) {
+        let view = raft.view();
+        if !view.config().switches.lease_reads {
+            return;
+        }
+        let (until, at) = (&mut self.quiet_period.until, view.id().0 as usize - 1);
+        until.resize(until.len().max(at + 1), Time(0));
+        until[at] = now + view.config().timing.election_min;
+    }
+
+    /// Checks that an input at local time `now` caused no vote or campaign in the quiet period.
+    pub(super) fn check_quiet_period(
+        &mut self,
+        raft: &Raft,
+        now: Time,
+        was: &NodeSummary,
+        is: &NodeSummary,
+    ) {
+        let (own, at) = (raft.view().id(), raft.view().id().0 as usize - 1);
+        let until = self.quiet_period.until.get(at).copied().unwrap_or_default();
+        if self.quiet_period.handed || now >= until {
+            return;
+        }
+        let gave = |vote: &NodeId| *vote != own && (is.term, is.vote) != (was.term, was.vote);
+        let asks = |role| matches!(role, Role::PreCandidate | Role::Candidate);
+        let campaigns = asks(is.role) && (was.role, was.term) != (is.role, is.term);
+        let does = match is.vote.filter(gave) {
+            Some(to) => format!("votes for {to} in term {}", is.term),
+            None if campaigns => format!("campaigns as {:?} in term {}", is.role, is.term),
+            None => return,
+        };
+        let detail = format!("{own} {does} at {}, silent until {}", now.0, until.0);
+        self.fail(Check::QuietPeriod, detail);
+    }
+}

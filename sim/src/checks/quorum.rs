@@ -1,0 +1,78 @@
+//! Voter sets as bit masks, small enough to store with every committed entry.
+
+use raftwerk_core::{Members, NodeId};
+use std::fmt;
+
+/// A membership's voters. Joint consensus needs a majority of both sets (paper 6, thesis 4.3).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Quorum {
+    voters: u32,
+    outgoing: u32,
+}
+
+impl Quorum {
+    /// The voters of these members. Node ids in the simulator are small.
+    pub fn of(members: &Members) -> Quorum {
+        let bits = |nodes: &[NodeId]| nodes.iter().fold(0, |bits, node| bits | 1 << node.0);
+        Quorum {
+            voters: bits(&members.voters),
+            outgoing: bits(&members.outgoing),
+        }
+    }
+
+    /// Whether the nodes for which `has` holds are a majority of each voter set.
+    pub fn majority(self, has: impl Fn(NodeId) -> bool) -> bool {
+        let set = ids(self.voters | self.outgoing)
+            .filter(|node| has(NodeId(*node)))
+            .fold(0, |bits, node| bits | 1 << node);
+        let more = |half: u32| 2 * (half & set).count_ones() > half.count_ones();
+        more(self.voters) && (self.outgoing == 0 || more(self.outgoing))
+    }
+}
+
+fn ids(set: u32) -> impl Iterator<Item = u64> {
+    (1..u64::from(u32::BITS - set.leading_zeros())).filter(move |node| set & (1 << node) != 0)
+}
+
+/// `S1 S2 S3`, or for a joint membership `S1 S2 S3 and S3 S4`.
+impl fmt::Display for Quorum {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = |half: u32| {
+            let names: Vec<String> = ids(half).map(|node| format!("S{node}")).collect();
+            names.join(" ")
+        };
+        f.write_str(&names(self.voters))?;
+        match self.outgoing {
+            0 => Ok(()),
+            outgoing => write!(f, " and {}", names(outgoing)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_joint_quorum_needs_both_majorities() {
+        let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<Vec<_>>();
+        let plain = Members::of_voters(nodes(&[1, 2, 3, 4]));
+        let joint = Members {
+            outgoing: nodes(&[4, 5, 6]),
+            ..Members::of_voters(nodes(&[1, 2, 3]))
+        };
+        let decided = |members: &Members, yes: &[u64]| {
+            Quorum::of(members).majority(|node| yes.contains(&node.0))
+        };
+        assert_eq!(Quorum::of(&joint).to_string(), "S1 S2 S3 and S4 S5 S6");
+        assert!(!decided(&plain, &[1, 2]));
+        assert!(decided(&plain, &[1, 2, 4]));
+        assert!(!decided(&joint, &[1, 2, 3, 4]));
+        assert!(!decided(&joint, &[1, 4, 5, 6]));
+        assert!(decided(&joint, &[1, 2, 4, 5]));
+        assert!(
+            !decided(&Members::default(), &[1]),
+            "no voters, no majority"
+        );
+    }
+}

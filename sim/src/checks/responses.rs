@@ -1,0 +1,228 @@
+//! Checks client responses against the committed log, the reference model and real-time order.
+
+use super::oracle::ExpectedResponse;
+use super::{Check, Checks, is_rejected_as_sealed};
+use crate::text::t;
+use raftwerk_core::LogId;
+use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
+use raftwerk_wire::view::show_bytes;
+
+/// A write and the response that its client received.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriteResponse<'a> {
+    /// The entry named in the response.
+    pub id: LogId,
+    pub answer: &'a Answer,
+    /// `None` while the session is being opened.
+    pub tag: Option<SessionTag>,
+    pub command: &'a Command,
+    /// The highest completed index when the operation began.
+    pub floor: u64,
+}
+
+/// A read and the response that its client received.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadResponse<'a> {
+    pub node: u64,
+    pub key: &'a str,
+    pub item: Option<&'a KeyValue>,
+    /// The core's read index. Freshness is checked against it, because a higher applied index could
+    /// hide a bug in the core.
+    pub point: u64,
+    /// The applied index of the state that served the read.
+    pub applied: u64,
+    /// The highest completed index when the operation began, or `None` for a stale read.
+    pub floor: Option<u64>,
+}
+
+impl Checks {
+    /// Checks that an applied command yields the same state on every node, and the correct
+    /// response.
+    pub fn on_apply(&mut self, node: u64, index: u64, digest: u64, entry: &[u8], answer: &Answer) {
+        match self.ledger.digest(index) {
+            None => {
+                self.ledger.set_digest(index, digest);
+                self.execute(node, index, entry, answer);
+            }
+            Some(known) if known != digest => self.fail(
+                Check::SameState,
+                t!(
+                    "violation.digest",
+                    node,
+                    index,
+                    digest = format!("{digest:x}"),
+                    known = format!("{known:x}")
+                ),
+            ),
+            Some(_) => {}
+        }
+    }
+
+    /// Runs once per index, since equal digests imply equal responses.
+    fn execute(&mut self, node: u64, index: u64, entry: &[u8], answer: &Answer) {
+        let Ok(request) = Request::decode(entry) else {
+            if *answer != Answer::Malformed {
+                let detail = format!("S{node} returns {answer:?} for malformed entry {index}");
+                self.fail(Check::Linearizable, detail);
+            }
+            return;
+        };
+        // A leader may raise any command to a format that starts the version history.
+        if Request::version_of(entry) >= raftwerk_kv::TRANSACTION_VERSION {
+            self.oracle.keep_versions();
+        }
+        let tag = request.session;
+        let (check, right) = match self.oracle.execute(index, request, answer) {
+            ExpectedResponse::First(right) => {
+                if tag.is_some_and(|tag| self.failed.contains(&(tag.session, tag.sequence))) {
+                    let detail =
+                        format!("index {index} executes a request that was reported as failed");
+                    self.fail(Check::Linearizable, detail);
+                }
+                (Check::Linearizable, right)
+            }
+            ExpectedResponse::Again(right) => (Check::SessionResponses, right),
+        };
+        if right != *answer {
+            let (said, right) = (said(answer), said(&right));
+            let detail = t!("violation.response", node, index, said, right);
+            self.fail(check, detail);
+        }
+    }
+
+    /// A client was told that its write is done.
+    pub fn on_acknowledged(&mut self, write: WriteResponse) {
+        let (id, index) = (write.id, write.id.index.0);
+        let found = self.ledger.committed_term(index);
+        if found != Some(id.term.0) {
+            self.fail(
+                Check::Acknowledged,
+                t!("violation.acknowledged", id, found = format!("{found:?}")),
+            );
+        }
+        match write.tag {
+            None => self.on_opened(&write),
+            // `execute` has checked that it was not executed before. A later copy may have been.
+            Some(_) if is_rejected_as_sealed(write.command, write.answer) => {}
+            Some(tag) => self.on_executed(&write, tag),
+        }
+        self.finish(index);
+    }
+
+    /// A node committed a conflicting entry. Fails if a client response depended on that index.
+    pub(super) fn on_undone(&mut self, node: u64, id: LogId) {
+        let reported = self.floor;
+        if id.index.0 <= reported {
+            let detail = format!(
+                "S{node} commits {id}, but responses up to index {reported} were already sent"
+            );
+            self.fail(Check::Acknowledged, detail);
+        }
+    }
+
+    fn on_opened(&mut self, write: &WriteResponse) {
+        let index = write.id.index.0;
+        let opened = match *write.answer {
+            Answer::SessionOpened { session } => self.oracle.opened_at(session),
+            _ => None,
+        };
+        if opened != Some(index) || index <= write.floor {
+            let detail = format!(
+                "a client opened a session as {}, after index {}, and got the response {:?}",
+                write.id, write.floor, write.answer
+            );
+            self.fail(Check::Linearizable, detail);
+        }
+    }
+
+    fn on_executed(&mut self, write: &WriteResponse, tag: SessionTag) {
+        let SessionTag { session, sequence } = tag;
+        let gone = *write.answer == Answer::UnknownSession && !self.oracle.is_open(session);
+        let wrong = match self.oracle.executed(tag) {
+            Some(done) if done.answer != *write.answer => {
+                let (right, reported) = (&done.answer, write.answer);
+                let detail =
+                    format!("request {sequence} of session {session}: {right:?}, {reported:?}");
+                return self.fail(Check::SessionResponses, detail);
+            }
+            Some(done) if done.command != *write.command => {
+                format!("does {:?}, not {:?}", done.command, write.command)
+            }
+            Some(done) if done.index <= write.floor || done.index > write.id.index.0 => format!(
+                "took effect at index {}, after {} was finished and before {}",
+                done.index, write.floor, write.id
+            ),
+            None if !gone => format!("was never executed; its client got {:?}", write.answer),
+            Some(_) | None => return,
+        };
+        let detail = format!("request {sequence} of session {session} {wrong}");
+        self.fail(Check::Linearizable, detail);
+    }
+
+    /// A client was told that its write has certainly failed.
+    pub fn on_failed(&mut self, tag: SessionTag) {
+        if let Some(done) = self.oracle.executed(tag) {
+            let detail = format!(
+                "the request executed at index {} was reported as failed",
+                done.index
+            );
+            self.fail(Check::Linearizable, detail);
+        }
+        self.failed.insert((tag.session, tag.sequence));
+    }
+
+    /// A client received the result of a read.
+    pub fn on_read(&mut self, read: ReadResponse) {
+        let ReadResponse {
+            node,
+            key,
+            point,
+            applied,
+            ..
+        } = read;
+        let right = self.oracle.item_at(key.as_bytes(), applied);
+        if read.item != right {
+            let detail = format!(
+                "S{node} read {key} after index {applied} as {:?}, it was {right:?}",
+                read.item
+            );
+            self.fail(Check::Linearizable, detail);
+        }
+        let Some(floor) = read.floor else {
+            return;
+        };
+        if point < floor {
+            let detail = t!("violation.stale_read", node, point, applied, floor);
+            self.fail(Check::FreshReads, detail);
+        }
+        self.finish(applied);
+    }
+
+    /// Checks that a core releases a read at `index` only after emitting the entries up to it.
+    /// `given` is the last emitted index.
+    pub fn on_serve(&mut self, node: u64, given: u64, index: u64) {
+        if given < index {
+            self.fail(
+                Check::FreshReads,
+                format!("S{node} serves a read of index {index}, emitted so far: {given}"),
+            );
+        }
+    }
+}
+
+/// Formats a write response for a violation message.
+fn said(answer: &Answer) -> String {
+    let before = |previous: &Option<KeyValue>| match previous {
+        Some(item) => format!("\"{}\" before", show_bytes(&item.value)),
+        None => "nothing before".to_string(),
+    };
+    match answer {
+        Answer::Put { revision, previous } => {
+            format!("revision {revision}, {}", before(previous))
+        }
+        Answer::Deleted { revision, previous } => {
+            format!("deleted as revision {revision}, {}", before(previous))
+        }
+        other => format!("{other:?}"),
+    }
+}

@@ -1,0 +1,40 @@
+//! Disks that are low on space for a while, and may run out of it (pitfall D7).
+//!
+//! These faults use their own random stream, so they do not shift other faults.
+
+use super::{Fault, State};
+use crate::rng::{Purpose, Stream};
+use crate::setup::{FaultPlan, Setup};
+
+/// The schedule of low-space faults.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct DiskFullInjector {
+    pub next: u64,
+    stream: Stream,
+}
+
+impl DiskFullInjector {
+    pub fn new(setup: &Setup) -> DiskFullInjector {
+        let plan = &setup.faults;
+        let mut stream = Stream::new(setup.seed, Purpose::Full, 0);
+        let next = super::first(
+            &mut stream,
+            plan.fill_pause_max > 0,
+            plan.fill_pause_min,
+            plan.fill_pause_max,
+        );
+        DiskFullInjector { next, stream }
+    }
+
+    /// Draws a low-space fault and its duration. `None` if too many nodes are down.
+    pub fn draw(&mut self, now: u64, plan: &FaultPlan, state: State) -> Option<(Fault, u64)> {
+        let draw = &mut self.stream;
+        self.next = now + draw.within(plan.fill_pause_min.max(1), plan.fill_pause_max);
+        let lasts = draw.within(plan.lasts_min, plan.lasts_max);
+        let aimed = draw.chance(plan.aim_per_million);
+        let random = draw.within(1, state.nodes);
+        let left = draw.within(0, plan.fill_left_max);
+        let node = state.leader.filter(|_| aimed).unwrap_or(random);
+        (state.down < plan.max_down).then_some((Fault::Fill(node, left), lasts))
+    }
+}

@@ -1,0 +1,90 @@
+//! Autopilot liveness (thesis 4.4): it replaces a permanently failed voter if there is a spare, and reaches
+//! its target number of voters.
+
+use super::{run_until, stuck};
+use crate::action::Action;
+use crate::world::World;
+use raftwerk_core::autopilot::Policy;
+use raftwerk_core::{Members, NodeId};
+use raftwerk_wire::view::NodeCondition;
+
+/// Ends all faults except a node's permanent failure, and waits for the target number of running voters.
+/// Returns true if there is nothing to check.
+pub(super) fn replaces(world: &mut World) -> bool {
+    let Some(policy) = world.setup().autopilot else {
+        return true;
+    };
+    // Membership requests may have left the dead node as the only voter.
+    if world.faults.gone().is_none() || world.setup().faults.churn.changes() {
+        return true;
+    }
+    let _ = world.act(&Action::StopTransientFaults);
+    let all_run = |world: &World, members: &Members| {
+        let mut voters = members.voters.iter();
+        voters.all(|node| matches!(world.node_status(node.0), Some((_, _, NodeCondition::Up))))
+    };
+    let done = run_until(world, |world| {
+        let members = world.members();
+        is_full(&policy, &members) && all_run(world, &members)
+    });
+    if !done {
+        let message = format!(
+            "a permanently failed node is still a voter: {:?}",
+            world.members()
+        );
+        stuck(world, &message);
+    }
+    done
+}
+
+/// Waits for the target number of voters. A removed node first returns as a learner, because without leader
+/// stickiness it would disrupt every leader (thesis 4.2.3).
+pub(super) fn reaches_target(world: &mut World) -> bool {
+    let Some(policy) = world.setup().autopilot else {
+        return true;
+    };
+    let mut again = world.now();
+    let done = run_until(world, |world| {
+        let left_out = left_out(world);
+        let leader = world.leaders().next().filter(|_| world.now() >= again);
+        if let Some(NodeId(node)) = leader.filter(|_| !left_out.is_empty()) {
+            again = world.now() + world.setup().timing.heartbeat.0;
+            let members = world.members();
+            let ids = |list: &[NodeId]| list.iter().map(|node| node.0).collect::<Vec<u64>>();
+            let learners = [ids(&members.learners), left_out.clone()].concat();
+            let voters = ids(&members.voters);
+            let change = Action::Reconfigure {
+                node,
+                voters,
+                learners,
+            };
+            // Rejected during another change.
+            let _ = world.act(&change);
+        }
+        let members = world.members();
+        let voter_is_here = |node: &NodeId| world.present().any(|here| here == node.0);
+        let all_here = members.voters.iter().all(voter_is_here);
+        left_out.is_empty() && all_here && is_full(&policy, &members)
+    });
+    if !done {
+        let (members, wanted) = (world.members(), policy.target);
+        stuck(
+            world,
+            &format!("{wanted} voters are wanted, but the members are {members:?}"),
+        );
+    }
+    done
+}
+
+/// Nodes that are not members; empty before anything is committed.
+fn left_out(world: &World) -> Vec<u64> {
+    let members = world.members();
+    let all = world.present().filter(|_| !members.is_empty());
+    all.filter(|node| !members.contains(NodeId(*node)))
+        .collect()
+}
+
+fn is_full(policy: &Policy, members: &Members) -> bool {
+    let wanted = usize::try_from(policy.target).unwrap_or(usize::MAX);
+    !members.is_joint() && members.voters.len() == wanted
+}

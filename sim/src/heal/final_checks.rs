@@ -1,0 +1,114 @@
+//! Final checks: every node serves every key, and acknowledged writes survive a restart of all nodes.
+
+use super::{becomes_idle, run_until, stuck};
+use crate::action::{Action, Op};
+use crate::world::World;
+use raftwerk_core::NodeId;
+use raftwerk_wire::client::ReadMode;
+use std::collections::VecDeque;
+
+/// The maximum number of keys to read through each node.
+const MAX_KEYS: usize = 16;
+
+/// Through each node, reads every key, reads one key in every other enabled mode, and writes one. The
+/// invariants verify the responses. This check requires that they arrive, and from that node unless only
+/// the leader can respond.
+pub(super) fn every_node_serves(world: &mut World) -> bool {
+    let keys = world.keys(MAX_KEYS);
+    let nodes: Vec<u64> = world.present().collect();
+    for node in nodes {
+        let read = |key: &String, mode| Op::Get {
+            key: key.clone(),
+            mode,
+        };
+        let every = keys.iter().map(|key| read(key, ReadMode::Follower));
+        let mut ops: VecDeque<Op> = every.collect();
+        if let Some(key) = keys.get(node as usize % keys.len().max(1)).cloned() {
+            let modes = other_read_modes(world, node).into_iter();
+            ops.extend(modes.map(|mode| read(&key, mode)));
+            let value = format!("through S{node}");
+            ops.push_back(Op::Put { key, value });
+        }
+        if !serves(world, node, ops) {
+            stuck(world, &format!("not every key was served through S{node}"));
+            return false;
+        }
+    }
+    true
+}
+
+/// The other enabled read modes. A spare is not a member, so it cannot serve quorum reads.
+fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
+    let switches = world.setup().switches;
+    let member = world.members().contains(NodeId(node));
+    [
+        (ReadMode::Leader, true),
+        (ReadMode::Quorum, switches.quorum_reads && member),
+        (ReadMode::Lease, switches.lease_reads),
+    ]
+    .into_iter()
+    .filter_map(|(mode, on)| on.then_some(mode))
+    .collect()
+}
+
+/// Sends all these operations to one node, with as many clients as there are.
+fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
+    let clients = world.setup().clients;
+    let mut asked: Vec<Option<Op>> = vec![None; clients as usize + 1];
+    run_until(world, |world| {
+        // At most one request is sent per event. Links depend on this order.
+        for client in 1..=clients {
+            if !world.is_idle(client) {
+                continue;
+            }
+            if let Some(op) = asked[client as usize].take() {
+                let here = matches!(
+                    op,
+                    Op::Get {
+                        mode: ReadMode::Follower | ReadMode::Quorum,
+                        ..
+                    }
+                );
+                let by = world.responder(client);
+                if by.is_none() || (here && by != Some(node)) {
+                    ops.push_back(op);
+                }
+            }
+            if let Some(op) = ops.pop_front() {
+                asked[client as usize] = Some(op.clone());
+                let _ = world.act(&Action::Ask { client, node, op });
+                return false;
+            }
+        }
+        ops.is_empty() && asked.iter().all(Option::is_none)
+    })
+}
+
+/// Crashes all nodes at once. Their disks alone must restore every committed entry.
+pub(super) fn survives_restart(world: &mut World) -> bool {
+    each_node(world, Action::Crash);
+    world.check_everything();
+    each_node(world, Action::Restart);
+    world.violation().is_none() && becomes_idle(world)
+}
+
+/// A node whose log was damaged has recovered everything it promised, and is trusted (trap D3).
+pub(super) fn logs_are_trusted(world: &mut World) -> bool {
+    let trusted = |world: &World| world.suspects().next().is_none();
+    if trusted(world) {
+        return true;
+    }
+    let done = run_until(world, |world| trusted(world));
+    if !done {
+        let suspects: Vec<String> = world.suspects().map(|node| format!("S{node}")).collect();
+        let message = format!("the logs of {} were not trusted again", suspects.join(" "));
+        stuck(world, &message);
+    }
+    done
+}
+
+fn each_node(world: &mut World, what: fn(u64) -> Action) {
+    for node in 1..=world.setup().nodes {
+        let _ = world.act(&what(node));
+    }
+}

@@ -1,0 +1,240 @@
+//! Queries on a recorded run: events and their causes, landmarks, views and the timeline.
+
+use super::branch::Branch;
+use super::{History, Simulation};
+use crate::setup::Setup;
+use crate::timeline::{Landmark, Timeline};
+use crate::world::World;
+use raftwerk_wire::view::{ClusterView, EntryView, EventView};
+
+/// How far [`History::next_landmark`] plays beyond the end: events, and microseconds.
+const LOOK_AHEAD: (u64, u64) = (20_000, 10_000_000);
+
+impl History {
+    /// Seeks to the next landmark, extending the run by up to 10 simulated seconds. Returns false
+    /// if there is none.
+    pub fn next_landmark(&mut self) -> bool {
+        let position = self.position();
+        if let Some(found) = self.landmark_after(position) {
+            self.seek(found);
+            return true;
+        }
+        self.seek(self.end());
+        let until = self.now().saturating_add(LOOK_AHEAD.1);
+        for _ in 0..LOOK_AHEAD.0 {
+            if self.next_time().is_none_or(|next| next > until) || !self.forward() {
+                break;
+            }
+            if self
+                .world
+                .fresh
+                .iter()
+                .any(|event| event.event.kind.is_landmark())
+            {
+                return true;
+            }
+        }
+        self.seek(position);
+        false
+    }
+
+    fn landmark_after(&self, position: u64) -> Option<u64> {
+        let line: Vec<(&Branch, u64)> = self.line().collect();
+        let mut oldest_first = line.into_iter().rev();
+        oldest_first.find_map(|(branch, last)| branch.events.landmark_after(position, last))
+    }
+
+    /// The positions and times of the landmarks and actions after a position, in order.
+    #[must_use]
+    pub fn landmarks(&self, after: u64) -> Vec<(u64, u64)> {
+        let line: Vec<(&Branch, u64)> = self.line().collect();
+        let mut all = Vec::new();
+        for (branch, last) in line.into_iter().rev() {
+            let from = after.max(branch.fork);
+            if from >= last {
+                continue;
+            }
+            let actions = branch.actions.range(from..last);
+            let actions = actions.map(|(position, _)| position + 1);
+            let mut here: Vec<u64> = branch.events.landmarks(from, last).chain(actions).collect();
+            here.sort_unstable();
+            here.dedup();
+            let time = |position: u64| branch.times.at((position - branch.fork) as usize - 1);
+            all.extend(here.into_iter().map(|position| (position, time(position))));
+        }
+        all
+    }
+
+    /// Number of the last event on this branch, for [`History::event`].
+    #[must_use]
+    pub fn last_event(&self) -> u64 {
+        let branch = &self.branches[self.current];
+        branch.events.last_id().unwrap_or(branch.fork_event)
+    }
+
+    /// Describes a log entry, such as `put x=1`, if the node has it now or at the end of the
+    /// branch.
+    #[must_use]
+    pub fn entry_text(&self, node: u64, index: u64) -> Option<String> {
+        let read = |world: &World| {
+            let node = world
+                .nodes
+                .get(usize::try_from(node.checked_sub(1)?).ok()?)?;
+            let device = node.disk.device();
+            let at = usize::try_from(index.checked_sub(device.base + 1)?).ok()?;
+            Some(EntryView::from(device.entries.get(at)?).text)
+        };
+        read(&self.world).or_else(|| self.nearest(self.end()).and_then(read))
+    }
+
+    /// The setup of the run.
+    #[must_use]
+    pub fn setup(&self) -> &Setup {
+        self.world.first.as_ref()
+    }
+
+    /// The full view for the UI. `playhead` is a time between now and the next event.
+    #[must_use]
+    pub fn view(&self, playhead: u64) -> ClusterView {
+        let mut view = self.world.view(playhead);
+        let writes = &self.branches[self.current].timeline.writes;
+        view.lost = writes.lost(&view, self.position());
+        for (card, node) in view.nodes.iter_mut().zip(&self.world.nodes) {
+            card.last_event = self.event(node.last_event);
+        }
+        view
+    }
+
+    /// A reduced view that is cheap enough for every frame. Only `message` includes its fields.
+    #[must_use]
+    pub fn stage(&self, playhead: u64, message: Option<u64>) -> ClusterView {
+        self.world.stage(playhead, message)
+    }
+}
+
+impl<S: Simulation> History<S> {
+    /// Seeks to the previous landmark. Returns false if there is none.
+    pub fn previous_landmark(&mut self) -> bool {
+        let position = self.position();
+        let found = self.line().find_map(|(branch, last)| {
+            branch
+                .events
+                .landmark_before(position.min(last.saturating_add(1)))
+        });
+        let note = || self.note_until(position.checked_sub(1)?);
+        let found = found.or_else(|| Some(note()?.position));
+        if let Some(found) = found {
+            self.seek(found);
+        }
+        found.is_some()
+    }
+
+    /// The last events before this position, newest last.
+    #[must_use]
+    pub fn recent_events(&self, count: usize) -> Vec<EventView> {
+        let last = self.world.as_world().map_or(0, |world| world.traced);
+        let first = (last + 1).saturating_sub(count as u64).max(1);
+        (first..=last).filter_map(|id| self.event(id)).collect()
+    }
+
+    /// An event by number, for following a chain of causes. `None` if it never happened on this
+    /// branch or is no longer stored.
+    #[must_use]
+    pub fn event(&self, id: u64) -> Option<EventView> {
+        let (branch, _) = self.line().find(|(branch, _)| id > branch.fork_event)?;
+        branch.events.get(id)
+    }
+
+    /// Position of the last event at or before a time.
+    #[must_use]
+    pub fn position_of_time(&self, time: u64) -> u64 {
+        for (branch, last) in self.line() {
+            let within = branch.times.until(time);
+            if within > 0 {
+                return (branch.fork + within).min(last);
+            }
+        }
+        0
+    }
+
+    /// The world at the current position.
+    #[must_use]
+    pub fn world(&self) -> &S {
+        &self.world
+    }
+
+    /// The number of events played so far.
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        self.world.events()
+    }
+
+    /// The last recorded position of this branch.
+    #[must_use]
+    pub fn end(&self) -> u64 {
+        self.branches[self.current].end
+    }
+
+    /// Time of the last event played, microseconds.
+    #[must_use]
+    pub fn now(&self) -> u64 {
+        self.world.now()
+    }
+
+    /// When the next event happens, microseconds: the recorded time, if there is one.
+    #[must_use]
+    pub fn next_time(&self) -> Option<u64> {
+        let position = self.position();
+        if position < self.end()
+            && let Some((at, _)) = self.act_at(position)
+        {
+            return Some(at);
+        }
+        self.world.next_time()
+    }
+
+    /// The state hash at the current position.
+    #[must_use]
+    pub fn hash(&self) -> u64 {
+        self.world.hash()
+    }
+
+    /// State hash after an event of a branch.
+    pub fn hash_at(&mut self, branch: usize, event: u64) -> u64 {
+        let here = (self.branch(), self.position());
+        self.switch(branch);
+        self.seek(event);
+        let hash = self.hash();
+        self.switch(here.0);
+        self.seek(here.1);
+        hash
+    }
+
+    /// A summary of the current branch.
+    #[must_use]
+    pub fn timeline(&self) -> Timeline {
+        self.branches[self.current].timeline.to_timeline()
+    }
+
+    /// The last faults that began or ended before this position, oldest first.
+    #[must_use]
+    pub fn recent_faults(&self, count: usize) -> Vec<Landmark> {
+        let (here, timeline) = (self.position(), &self.branches[self.current].timeline);
+        let mut faults = timeline.faults_until(here, count);
+        faults.reverse();
+        faults
+    }
+
+    /// Approximate bytes of memory held.
+    #[must_use]
+    pub fn memory_estimate(&self) -> u64 {
+        let branches: u64 = self.branches.iter().map(Branch::memory).sum();
+        branches + self.world.memory_estimate()
+    }
+
+    /// The last [`Note`](crate::Note) at or before a position.
+    #[must_use]
+    pub fn note_until(&self, position: u64) -> Option<Landmark> {
+        self.branches[self.current].timeline.note_until(position)
+    }
+}

@@ -1,0 +1,77 @@
+//! Limits the work per loop iteration as the server does, and checks that the limit holds.
+//!
+//! An iteration applies one batch. A command executed in the background takes its own batch.
+
+use raftwerk_kv::{Answer, DecodedEntry, Store};
+use raftwerk_node::apply_budget::{ApplyBudget, Execution};
+
+/// Low enough that the simulator's small commands can fill or exceed an iteration's budget.
+const KEYS_PER_ITERATION: u64 = 8;
+
+/// The apply budget and the work measured against it.
+#[derive(Clone, Debug)]
+pub(crate) struct ApplyLimiter {
+    budget: ApplyBudget,
+    /// The entry being executed in the background.
+    aside: Option<u64>,
+    /// The number of changes made or compacted in this iteration.
+    work: u64,
+}
+
+impl ApplyLimiter {
+    /// Enabled for one seed in sixteen, since measuring is slow.
+    pub fn of(setup: &crate::Setup) -> Option<ApplyLimiter> {
+        let budget = ApplyBudget::new(KEYS_PER_ITERATION);
+        (setup.seed % 16 == 6).then_some(ApplyLimiter {
+            budget,
+            aside: None,
+            work: 0,
+        })
+    }
+
+    pub fn begin(&mut self) {
+        self.budget.begin();
+        self.work = 0;
+    }
+
+    pub fn can_execute(&mut self, store: &Store, index: u64, entry: &DecodedEntry) -> bool {
+        if self.aside == Some(index) {
+            return true;
+        }
+        let place = self.budget.place(store, entry);
+        self.aside = (place == Execution::Background).then_some(index);
+        place == Execution::Now
+    }
+
+    pub fn is_executing(&self) -> bool {
+        self.aside.is_some() || self.budget.is_over()
+    }
+
+    /// Drops the background entry after a snapshot has superseded it.
+    pub fn forget(&mut self) {
+        self.aside = None;
+    }
+
+    /// Executes an entry. Work is measured from the MVCC history, not from the store's estimate.
+    pub fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+        let before = kept_changes(store);
+        let answer = store.apply_decoded(index, 0, entry);
+        if self.aside.take().is_none()
+            && let (Some(before), Some(after)) = (before, kept_changes(store))
+        {
+            self.work += before.abs_diff(after);
+        }
+        answer
+    }
+
+    /// This iteration's work, if it exceeds the budget.
+    pub fn excess(&self) -> Option<u64> {
+        (self.work > KEYS_PER_ITERATION).then_some(self.work)
+    }
+}
+
+fn kept_changes(store: &Store) -> Option<u64> {
+    let kept = store.changes_after(store.compacted_revision(), usize::MAX / 2);
+    let kept = kept.ok().filter(|_| store.keeps_versions())?;
+    Some(kept.items.len() as u64)
+}

@@ -1,0 +1,37 @@
+//! Describes a run's active mutant for the web UI.
+
+use super::Setup;
+
+impl Setup {
+    /// The rule that is switched off, and on which nodes, in two sentences. `None` if all rules are
+    /// kept, as in every build without the feature `sabotage`.
+    #[must_use]
+    pub fn switched_off(&self) -> Option<String> {
+        #[cfg(feature = "sabotage")]
+        {
+            use crate::text::{CATALOG, t};
+            let (name, effect) = match self.core_mutant {
+                Some(off) => (off.rule.name(), off.rule.what()),
+                None => self.host_mutant?.name_and_effect(),
+            };
+            // Only the mutants of "Break a rule" are in the catalog.
+            let effect = CATALOG.find(&format!("mutant.{name}")).unwrap_or(effect);
+            let breaks = |node: &u64| {
+                self.core_mutant
+                    .is_none_or(|off| off.nodes & (1 << node) != 0)
+            };
+            let nodes = Vec::from_iter(
+                (1..=self.nodes)
+                    .filter(breaks)
+                    .map(|node| format!("S{node}")),
+            );
+            Some(if nodes.len() as u64 == self.nodes {
+                t!("action.rule_off_everywhere", effect)
+            } else {
+                t!("action.rule_off", effect, nodes = nodes.join(", "))
+            })
+        }
+        #[cfg(not(feature = "sabotage"))]
+        None
+    }
+}

@@ -1,0 +1,167 @@
+//! Draws the setup of a random simulation run from its seed.
+//!
+//! | file      | what it draws                                                           |
+//! |-----------|-------------------------------------------------------------------------|
+//! | `basics`  | sizes, network, disks, clients, basic faults, limits, optional rules    |
+//! | `hosts`   | crash behavior, disk stalls, apply latency, snapshots                   |
+//! | `members` | admin requests, the autopilot, a permanent node failure                 |
+//! | `classes` | the fault classes with their own schedules                              |
+
+mod basics;
+mod classes;
+mod hosts;
+mod members;
+
+use super::Setup;
+use crate::rng::{Purpose, Stream};
+
+/// The random streams for drawing a setup. Give each new feature the next stream number, so that
+/// existing seeds keep their meaning. Features that share a stream draw in the order listed.
+struct Streams {
+    /// Everything in `basics`, from network delays to optional rules.
+    basics: Stream,
+    /// What a crash leaves, hanging disks, state machines and busy hosts.
+    hosts: Stream,
+    /// Requests to leaders, then failing disks and messages of other clusters.
+    requests: Stream,
+    /// Quorum reads, lease reads, and whether there are leases.
+    reads: Stream,
+    /// The autopilot and the permanent node failure.
+    pilot: Stream,
+    /// How clocks run.
+    clocks: Stream,
+    /// Many restarts or transfers in a row, then full disks.
+    bursts: Stream,
+    /// The node whose disk is wiped.
+    wipe: Stream,
+    /// Log corruption.
+    corruption: Stream,
+    /// Links that clog.
+    clogs: Stream,
+    /// Whether a crash leaves later writes without earlier ones.
+    holes: Stream,
+    /// Hard state and snapshot corruption.
+    other_corruption: Stream,
+    /// How often snapshots are taken, and how they are sent.
+    snapshots: Stream,
+}
+
+impl Streams {
+    fn of(seed: u64) -> Streams {
+        let setup = |place| Stream::new(seed, Purpose::Setup, place);
+        Streams {
+            basics: setup(0),
+            hosts: setup(1),
+            requests: setup(2),
+            reads: setup(7),
+            pilot: setup(8),
+            clocks: setup(9),
+            bursts: setup(10),
+            wipe: setup(11),
+            corruption: setup(12),
+            clogs: setup(13),
+            holes: setup(14),
+            other_corruption: setup(15),
+            snapshots: Stream::new(seed, Purpose::Snapshot, 0),
+        }
+    }
+}
+
+impl Setup {
+    /// A random setup. The seed selects the cluster size, the enabled fault classes, their rates
+    /// and the workload. This is swarm testing: a run with few fault classes explores each more
+    /// deeply than a run with all of them.
+    #[must_use]
+    pub fn random(seed: u64) -> Setup {
+        let mut from = Streams::of(seed);
+        let mut setup = Setup::playground(1, seed);
+        basics::draw(&mut from.basics, &mut setup);
+        basics::reads(&mut from.reads, &mut setup);
+        hosts::disks(&mut from.hosts, &mut from.holes, &mut setup);
+        hosts::state_machines(&mut from.hosts, &mut setup);
+        hosts::snapshots(&mut from.snapshots, &mut setup);
+        members::requests(&mut from.requests, &mut setup);
+        members::autopilot(&mut from.pilot, &mut setup);
+        classes::corruption(
+            &mut from.corruption,
+            &mut from.other_corruption,
+            &mut setup.faults,
+        );
+        classes::wipe(&mut from.wipe, &mut setup);
+        classes::bursts(&mut from.bursts, &mut setup.faults);
+        setup.faults.clogs = classes::clogs(&mut from.clogs);
+        classes::clocks(&mut from.clocks, &mut setup);
+        members::newcomers(&mut setup);
+        setup
+    }
+}
+
+/// A rate per million, up to `most`; above 0 only in one of `one_in` runs.
+fn rate(draw: &mut Stream, one_in: u64, most: u32) -> u32 {
+    let rate = draw.between(1, u64::from(most) + 1);
+    if draw.below(one_in) == 0 {
+        rate as u32
+    } else {
+        0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn random_setups_cover_sizes_and_fault_classes() {
+        let setups: Vec<Setup> = (0..100).map(Setup::random).collect();
+        for nodes in [3, 5, 7] {
+            assert!(setups.iter().any(|setup| setup.nodes == nodes));
+        }
+        assert!(
+            setups
+                .iter()
+                .any(|setup| setup.network.loss_per_million == 0)
+        );
+        assert!(
+            setups
+                .iter()
+                .any(|setup| setup.network.loss_per_million > 0)
+        );
+        assert!(setups.iter().any(|setup| setup.faults.freeze == 0));
+        let take = setups.iter().filter(|setup| setup.switches.snapshots);
+        assert!((50..90).contains(&take.count()));
+        let piloted = setups.iter().filter(|setup| setup.autopilot.is_some());
+        assert!((5..50).contains(&piloted.clone().count()));
+        assert!(piloted.clone().any(|setup| setup.faults.gone > 0));
+        assert!(piloted.clone().any(|setup| setup.faults.churn.changes()));
+        let drift = setups.iter().filter(|setup| setup.faults.clocks.is_on());
+        assert!((15..50).contains(&drift.clone().count()));
+        assert!(drift.clone().any(|setup| setup.faults.clocks.jump_max > 0));
+        let among = |setup: &&Setup| setup.faults.churn.changes() || setup.faults.gone > 0;
+        let corruption = setups
+            .iter()
+            .filter(|setup| setup.faults.corruption.is_on());
+        assert!(
+            corruption.clone().filter(among).count() > 5,
+            "also where members change"
+        );
+        assert!(
+            corruption
+                .clone()
+                .any(|setup| setup.faults.corruption.vote > 0)
+        );
+        assert!(
+            corruption
+                .clone()
+                .any(|setup| setup.faults.corruption.snapshot > 0)
+        );
+        let wipes = setups.iter().filter(|setup| setup.faults.wiped > 0);
+        assert!(wipes.filter(among).count() > 5, "also where members change");
+        let clog = setups.iter().filter(|setup| setup.faults.clogs.is_on());
+        assert!((20..50).contains(&clog.count()));
+        for setup in drift.filter(|setup| setup.switches.lease_reads) {
+            let clocks = &setup.faults.clocks;
+            assert_eq!(u64::from(clocks.drift_ppm), setup.timing.drift_ppm);
+            assert_eq!(clocks.jump_max, 0);
+        }
+    }
+}

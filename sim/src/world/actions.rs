@@ -1,0 +1,280 @@
+//! Applies external actions to the world.
+//!
+//! An action is fully validated before anything changes (`preconditions`), so a rejected action has no
+//! effect. Each action counts as an event, between the last event and the next. Random faults have
+//! the same effects but follow a plan (`inject`).
+
+use super::World;
+
+use crate::action::{self, Action};
+use crate::disk::NextWrite;
+use crate::faults::Fault;
+use crate::node::Caller;
+use crate::setup::MILLION;
+use raftwerk_core::trace::Timer;
+use raftwerk_core::{Members, NodeId, ReadPath};
+use raftwerk_node::{Input, Request, Subject};
+use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
+
+impl World {
+    /// Applies an action now.
+    ///
+    /// # Errors
+    /// Returns a one-sentence reason if the action is not possible. The world is then unchanged.
+    pub fn act(&mut self, what: &Action) -> Result<(), String> {
+        self.act_at(what, self.now)
+    }
+
+    /// Applies an action at time `at`, clamped between now and the next event.
+    ///
+    /// # Errors
+    /// Returns a one-sentence reason if the action is not possible. The world is then unchanged.
+    pub fn act_at(&mut self, what: &Action, at: u64) -> Result<(), String> {
+        self.may(what)?;
+        self.begin_at(at);
+        self.note(what.clone());
+        self.carry_out(what);
+        if what.changes_links() {
+            self.record_cuts();
+        }
+        self.settle();
+        Ok(())
+    }
+
+    /// Tells a running node that a peer has stopped, which may be false. This is for tests: simulated
+    /// crashes are silent, and recordings do not contain hints.
+    pub fn hint_stopped(&mut self, node: u64, peer: u64) {
+        let at = node as usize - 1;
+        if self.nodes[at].condition == Up {
+            self.begin_at(self.now);
+            self.feed(at, 0, Input::PeerStopped(NodeId(peer)));
+            self.settle();
+        }
+    }
+
+    /// Starts an external event at time `at`, clamped between now and the next event.
+    pub(super) fn begin_at(&mut self, at: u64) {
+        let latest = self.next_time().unwrap_or(u64::MAX - 1);
+        self.begin(at.clamp(self.now, latest.max(self.now)));
+    }
+
+    /// Ends all faults and stops injecting new ones: nodes run and are never busy for long, disks
+    /// and links work, no message is lost, and clocks do not drift.
+    fn stop_faults(&mut self) {
+        self.faults.allow_restart();
+        self.stop_transient_faults();
+    }
+
+    /// Like `calm`, but a permanently failed node stays down.
+    fn stop_transient_faults(&mut self) {
+        self.faults.stop();
+        self.arrange_faults();
+        // A leader that is busy for an election timeout cannot stay leader (paper 5.6).
+        self.host.busy_max = self
+            .host
+            .busy_max
+            .min(self.setup.timing.election_min.0 / 10);
+        let model = &mut self.network.model;
+        model.loss_per_million = 0;
+        model.reorder_per_million = 0;
+        model.strangers_per_million = 0;
+        self.network.qualities.set(None, None);
+        self.network.heal();
+        self.network.unclog_all(&mut self.queue, self.now);
+        for node in 1..=self.setup.nodes {
+            self.nodes[node as usize - 1].failing = false;
+            self.nodes[node as usize - 1].disk.room = None;
+            self.nodes[node as usize - 1].disk.damage.next = None;
+            self.stall(node, false);
+            self.bring_back(node);
+            self.run_clock(node, MILLION);
+        }
+        (0..self.clients.len()).for_each(|at| {
+            self.clients[at].rest();
+            self.arrange_client(at);
+        });
+    }
+
+    fn carry_out(&mut self, what: &Action) {
+        let nodes = self.setup.nodes;
+        match what {
+            Action::Crash(node) => self.crash(*node),
+            Action::Restart(node) => self.boot(*node as usize - 1),
+            Action::Freeze(node) => self.freeze(*node),
+            Action::Thaw(node) => self.thaw(*node),
+            Action::TimeOut(node) => self.time_out(*node),
+            Action::Heartbeat(node) => {
+                self.feed(*node as usize - 1, 0, Input::Fire(Timer::Heartbeat))
+            }
+            Action::CompleteWrite(node) => self.complete_write(*node as usize - 1),
+            Action::StallDisk(node) => self.stall(*node, true),
+            Action::ResumeDisk(node) => self.stall(*node, false),
+            Action::Isolate(node) => self.cut(&Fault::Isolate(*node).pairs(nodes), true),
+            Action::Reconnect(node) => self.cut(&Fault::Isolate(*node).pairs(nodes), false),
+            Action::Cut { from, to } => self.cut(&[(*from, *to)], true),
+            Action::Restore { from, to } => self.cut(&[(*from, *to)], false),
+            Action::Partition(groups) => self.split(groups),
+            Action::Heal => {
+                self.network.heal();
+                self.network.unclog_all(&mut self.queue, self.now);
+            }
+            Action::Clog { from, to } => self.network.clog(*from, *to),
+            Action::Unclog { from, to } => self.unclog(*from, *to),
+            Action::Drop(id) => self.network.lose(*id),
+            Action::Deliver(id) => self.network.deliver_now(&mut self.queue, self.now, *id),
+            Action::Duplicate(id) => self.network.double(&mut self.queue, self.now, *id),
+            Action::Hold(id) => self.network.hold(*id),
+            Action::Release(id) => self.network.release(&mut self.queue, self.now, *id),
+            Action::Transfer { node, to } => self.ask_transfer(*node, *to),
+            Action::Reconfigure {
+                node,
+                voters,
+                learners,
+            } => self.ask_change(*node, members(voters, learners)),
+            Action::CutOff(group) => self.cut(&Fault::of_group(group).pairs(nodes), true),
+            Action::Rejoin(group) => self.cut(&Fault::of_group(group).pairs(nodes), false),
+            Action::FailDisk(node) => self.nodes[*node as usize - 1].failing = true,
+            Action::RepairDisk(node) => self.nodes[*node as usize - 1].failing = false,
+            Action::StopFaults => self.stop_faults(),
+            Action::StopTransientFaults => self.stop_transient_faults(),
+            Action::FillDisk { node, left } => {
+                self.nodes[*node as usize - 1].disk.room = Some(*left);
+            }
+            Action::FreeDisk(node) => self.nodes[*node as usize - 1].disk.room = None,
+            Action::Wipe(node) => self.wipe(*node),
+            Action::Rot { node, before } => self.rot(*node, *before),
+            Action::Misdirect { node, before } => {
+                self.corrupt_next_write(*node, NextWrite::Misdirected(*before));
+            }
+            Action::LoseWrite(node) => self.corrupt_next_write(*node, NextWrite::Lost),
+            Action::RotVote(node) => self.corrupt_vote(*node),
+            Action::RotSnapshot(node) => self.corrupt_snapshot(*node),
+            Action::RunClock { node, rate } => self.run_clock(*node, *rate),
+            Action::Join(node) => self.join(*node),
+            Action::Link { ends, quality } => self.network.qualities.set(*ends, *quality),
+            Action::Timeouts(timeouts) => self.wait(timeouts.as_ref()),
+            Action::JumpClock { node, by } => self.jump_clock(*node, *by),
+            Action::Propose { node, entry } => {
+                let entry = self
+                    .store(*node)
+                    .and_then(|store| action::entry::from_token(entry, store));
+                let entry = entry.expect("it was validated");
+                self.request(*node, Request::Write(entry), Caller::Nobody);
+            }
+            Action::Confirm(node) => {
+                let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+                self.request(*node, Request::Read { path, subject }, Caller::Nobody);
+            }
+            Action::Ask { client, node, op } => {
+                let at = *client as usize - 1;
+                let (client, mut env) = self.group.client_at(at, self.now);
+                if let Some((node, asked)) = client.start(&mut env, *node, op.clone()) {
+                    self.send_request(at, node, asked);
+                }
+                self.arrange_client(at);
+            }
+        }
+    }
+
+    pub(super) fn crash(&mut self, node: u64) {
+        let at = node as usize - 1;
+        if self.index == 0 {
+            self.end_process(node);
+        }
+        let (now, model) = (self.now, self.setup.disk);
+        self.node_mut(at).crash(now, &model);
+        self.checks.on_crash(node);
+        self.arrange_node(at);
+    }
+
+    pub(super) fn freeze(&mut self, node: u64) {
+        let at = node as usize - 1;
+        self.nodes[at].condition = Frozen;
+        self.spread(node, Action::Freeze);
+        self.arrange_node(at);
+    }
+
+    /// Resumes a frozen node. Its queued messages are delivered one per event, before its timer.
+    fn thaw(&mut self, node: u64) {
+        let at = node as usize - 1;
+        self.nodes[at].condition = Up;
+        self.spread(node, Action::Thaw);
+        for flight in std::mem::take(&mut self.nodes[at].inbox) {
+            self.network.put_back(&mut self.queue, self.now, flight);
+        }
+        self.arrange_node(at);
+    }
+
+    pub(super) fn time_out(&mut self, node: u64) {
+        self.feed(node as usize - 1, 0, Input::Fire(Timer::Election));
+    }
+
+    /// A stalled disk completes no writes. The pending write completes soon after it resumes.
+    pub(super) fn stall(&mut self, node: u64, stalled: bool) {
+        let at = node as usize - 1;
+        self.nodes[at].stalled = stalled;
+        self.spread(
+            node,
+            if stalled {
+                Action::StallDisk
+            } else {
+                Action::ResumeDisk
+            },
+        );
+        self.arrange_node(at);
+    }
+
+    pub(super) fn run_clock(&mut self, node: u64, rate: u32) {
+        let at = node as usize - 1;
+        self.group.nodes[at].clock.run_at(self.now, rate);
+        self.spread(node, |node| Action::RunClock { node, rate });
+        self.arrange_node(at);
+    }
+
+    pub(super) fn jump_clock(&mut self, node: u64, by: u64) {
+        let at = node as usize - 1;
+        self.group.nodes[at].clock.jump(self.now, by);
+        self.spread(node, |node| Action::JumpClock { node, by });
+        self.arrange_node(at);
+    }
+
+    pub(super) fn cut(&mut self, pairs: &[(u64, u64)], cut: bool) {
+        pairs
+            .iter()
+            .for_each(|(from, to)| self.network.set_cut(*from, *to, cut));
+    }
+
+    /// Releases all messages queued in one direction of a link.
+    pub(super) fn unclog(&mut self, from: u64, to: u64) {
+        self.network.unclog(&mut self.queue, self.now, from, to);
+    }
+
+    fn split(&mut self, groups: &[Vec<u64>]) {
+        self.network.heal();
+        let group = |node: u64| groups.iter().position(|group| group.contains(&node));
+        for from in 1..=self.setup.nodes {
+            for to in 1..=self.setup.nodes {
+                self.network.set_cut(from, to, group(from) != group(to));
+            }
+        }
+    }
+
+    pub(super) fn bring_back(&mut self, node: u64) {
+        if self.faults.gone() == Some(node) || !self.nodes[node as usize - 1].is_here() {
+            return;
+        }
+        match self.nodes[node as usize - 1].condition {
+            Crashed => self.boot(node as usize - 1),
+            Frozen => self.thaw(node),
+            Up | NodeCondition::Unknown => {}
+        }
+    }
+}
+
+pub(super) fn members(voters: &[u64], learners: &[u64]) -> Members {
+    let learners = Members::of_voters(learners.iter().copied().map(NodeId)).voters;
+    Members {
+        learners,
+        ..Members::of_voters(voters.iter().copied().map(NodeId))
+    }
+}

@@ -1,0 +1,127 @@
+//! Test hooks that the web UI does not expose: inspecting cores, messages and responses, forging
+//! messages, faking fsyncs, and reporting violations from external checkers.
+
+use super::World;
+use crate::action::Op;
+use crate::checks::Check;
+use crate::network::{Content, Place};
+
+use crate::node_events::{HostState, NodeEvent};
+use raftwerk_core::{Message, Raft};
+use raftwerk_kv::{Command, Store};
+use raftwerk_node::settings::Settings;
+
+impl World {
+    /// A running node's Raft core.
+    #[must_use]
+    pub fn raft(&self, node: u64) -> Option<&Raft> {
+        self.selected().raft(node)
+    }
+
+    /// A running node's store.
+    #[must_use]
+    pub fn store(&self, node: u64) -> Option<&Store> {
+        self.selected().store(node)
+    }
+
+    /// Sends a command that no [`Op`] represents, with the usual session, retries and checks. The
+    /// client's history shows it as a put of `label`. The journal does not record it.
+    ///
+    /// # Panics
+    /// If the client does not exist or is not idle.
+    pub fn submit(&mut self, client: u64, node: u64, label: &str, command: Command) {
+        let at = client as usize - 1;
+        let op = Op::Put {
+            key: label.to_string(),
+            value: String::new(),
+        };
+        let (client, mut env) = self.group.client_at(at, self.now);
+        if let Some((node, request)) = client.start_with(&mut env, node, op, Some(command)) {
+            self.send_request(at, node, request);
+        }
+        self.arrange_client(at);
+    }
+
+    /// Whether a message from one node would get through to another now.
+    #[must_use]
+    pub fn reaches(&self, from: u64, to: u64) -> bool {
+        let [from, to] = [from, to].map(|id| self.nodes[id as usize - 1].machine);
+        !self.network.is_cut(Place::Node(from), Place::Node(to))
+            && !self.network.is_clogged(from, to)
+    }
+
+    /// Takes the replica events since the last call, in order, as (node, event, store after the
+    /// event). Empty unless [`Setup::as_server`](crate::Setup::as_server) is set.
+    pub fn take_node_events(&mut self) -> Vec<(u64, NodeEvent, Store)> {
+        self.checks.node_events.take()
+    }
+
+    /// The settings that a running node has applied, if it runs [`as_server`](crate::Setup::as_server).
+    #[must_use]
+    pub fn settings_of(&self, node: u64) -> Option<&Settings> {
+        Some(self.selected().replica(node)?.replica()?.settings()?)
+    }
+
+    /// The watches of a node; `None` until it has started
+    /// [`as_server`](crate::Setup::as_server). After a crash they stay until the next start.
+    pub fn host_state(&mut self, node: u64) -> Option<&mut HostState> {
+        let place = usize::try_from(node.checked_sub(1)?).ok()?;
+        self.nodes.get_mut(place)?.host_state.as_deref_mut()
+    }
+
+    /// In-flight Raft messages, oldest first, as (ID, is held, message).
+    pub fn messages(&self) -> impl Iterator<Item = (u64, bool, &Message)> {
+        let flights = self.network.flights(self.index).into_iter();
+        flights.filter_map(|flight| match &flight.content {
+            Content::Peer(message) => Some((flight.id, flight.is_held(), message)),
+            _ => None,
+        })
+    }
+
+    /// The IDs of in-flight snapshot chunks that are not held.
+    #[must_use]
+    pub fn chunks(&self) -> Vec<u64> {
+        let flights = self.network.flights(self.index).into_iter();
+        let chunks = flights.filter(|flight| matches!(flight.content, Content::Chunk(_)));
+        let moving = chunks.filter(|flight| !flight.is_held());
+        moving.map(|flight| flight.id).collect()
+    }
+
+    /// Modifies in-flight messages, which checksums rule out on a real network.
+    pub fn forge(&mut self, mut change: impl FnMut(&mut Message)) {
+        self.network.forge(|content| {
+            if let Content::Peer(message) = content {
+                change(message);
+            }
+        });
+    }
+
+    /// Makes a node's disk keep its last `syncs` acknowledged fsyncs in a volatile cache.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    pub fn let_disk_lie(&mut self, node: u64, syncs: u32) {
+        let disk = &mut self.nodes[node as usize - 1].disk;
+        *disk = std::mem::take(disk).lying(syncs);
+    }
+
+    /// Mutes the built-in checks, so that only external checkers report violations.
+    pub fn mute_checks(&mut self) {
+        self.checks.muted = true;
+    }
+
+    /// Reports that a fault-free cluster has no leader, or the wrong leader.
+    pub fn report_unavailable(&mut self, detail: String) {
+        self.checks.fail(Check::Availability, detail);
+    }
+
+    /// Reports an inconsistent client history.
+    pub fn report_history(&mut self, detail: String) {
+        self.checks.fail(Check::History, detail);
+    }
+
+    /// Reports a trace event that the Raft paper does not allow.
+    pub fn report_refinement(&mut self, detail: String) {
+        self.checks.fail(Check::Refinement, detail);
+    }
+}
