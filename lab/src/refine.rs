@@ -134,6 +134,7 @@ impl Machine {
     /// Declares that a node has just started from the server's WAL, which does two things without a trace
     /// event: it restores a commit index (`Raft::recall`), and takes unrequested snapshots on a full disk.
     pub(crate) fn started_from_wal(&mut self, node: NodeId, commit: Index) {
+        // The world's own checks reject a recalled index that was never committed.
         let committed = Index(self.state.committed.len() as u64);
         let node = self.state.node_mut(node);
         (node.commit, node.asked) = (commit.min(committed), true);

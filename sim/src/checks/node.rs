@@ -64,7 +64,17 @@ impl Checks {
         if let Some(snapshot) = node.disk.snapshot() {
             self.on_snapshot(node.id, snapshot);
         }
-        now
+        // A recovered range may recall the bootstrap entry, which has the same ID in its lost group.
+        let covered = now.snapshot.index.0;
+        if now.commit > self.ledger.committed().max(covered).max(1) {
+            let detail = format!("S{} recalls the uncommitted index {}", node.id, now.commit);
+            self.fail(Check::CommitRule, detail);
+        }
+        // The first drain then checks recalled entries like any other commit.
+        NodeSummary {
+            commit: now.commit.min(covered),
+            ..now
+        }
     }
 
     /// Checks the invariants that must hold after a drain.

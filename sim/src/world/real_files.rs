@@ -83,3 +83,42 @@ impl World {
         self.checks.fail(Check::Files, detail);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Action, Setup};
+    use raftwerk_core::{Entry, EntryBody, Term};
+
+    /// Runs a new single-node group that has a second entry, and whose disk says that `applied` was applied.
+    fn run_after_recalling(applied: LogId) -> World {
+        let mut world = World::new(&Setup::playground(1, 0));
+        world.act(&Action::Crash(1)).unwrap();
+        let mut durable = world.synced(1);
+        durable.hard_state.term = Term(1);
+        durable.entries.push(Entry {
+            id: LogId::new(1, 2),
+            body: EntryBody::Noop,
+        });
+        world.restore_disk(1, durable, &Store::new(), Some(applied));
+        world.act(&Action::Restart(1)).unwrap();
+        for _ in 0..50 {
+            world.step();
+        }
+        world
+    }
+
+    #[test]
+    fn a_recalled_bootstrap_entry_counts_as_committed() {
+        let world = run_after_recalling(LogId::new(0, 1));
+        assert_eq!(world.violation(), None);
+        assert_eq!(world.counts().commits, 3);
+    }
+
+    #[test]
+    fn recalling_an_uncommitted_entry_is_a_violation() {
+        let world = run_after_recalling(LogId::new(1, 2));
+        let detail = &world.violation().unwrap().detail;
+        assert_eq!(detail, "S1 recalls the uncommitted index 2");
+    }
+}
