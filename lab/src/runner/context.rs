@@ -1,13 +1,13 @@
 //! The state that plug-ins share, including the coverage counters.
 
 use crate::plugins::{backups::Backup, clients::Clients, ledger::Ledger};
-use raftwerk_sim::World;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Action, HostAction, World};
 use raftwerk_wire::view::NodeCondition::{Crashed, Up};
 use std::collections::BTreeMap;
 
 /// How often runs reached named situations, such as `backups.during_migration`. A name without a prefix
-/// is a single group's fault class.
+/// is a fault class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters(BTreeMap<&'static str, u64>);
 
@@ -115,7 +115,11 @@ impl Context {
             _ => {}
         }
         let is_crash = matches!(action, Event::Crash(_));
+        let class = fault_class(&action);
         let is_done = self.cluster.act(action).is_ok();
+        if let Some(class) = class {
+            self.count(class, is_done.into());
+        }
         if is_done && is_crash {
             let map = self.cluster.map();
             let is_moving = map.ranges.iter().any(|range| range.moving > 0);
@@ -172,4 +176,19 @@ impl Context {
             self.count("snapshots.installed", counts.installs);
         }
     }
+}
+
+/// The name under which [`World::injected`] counts the same fault in a single group.
+fn fault_class(action: &Event) -> Option<&'static str> {
+    Some(match action {
+        Event::Crash(_) => "crash",
+        Event::Freeze(_) => "freeze",
+        Event::CutOff(nodes) if !nodes.is_empty() => "partition",
+        Event::Machine(Action::Cut { .. }) => "cut link",
+        Event::Machine(Action::Clog { .. }) => "clogged link",
+        Event::Machine(Action::StallDisk(_)) => "disk hangs",
+        Event::Machine(Action::RunClock { .. }) => "clock at another rate",
+        Event::Host(_, HostAction::FillDisk(_)) => "disk low on space",
+        _ => return None,
+    })
 }

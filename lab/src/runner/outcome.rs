@@ -53,9 +53,9 @@ impl Outcome {
         let run = (!script.profile.is_cluster()).then(|| cx.cluster.run_of(0));
         if let Some(run) = &run {
             script.load(run);
-            for (class, count) in cx.cluster.in_world(0, |it| it.injected()).each() {
-                cx.count(class, count);
-            }
+        }
+        for (class, count) in cx.cluster.in_world(0, |it| it.injected()).each() {
+            cx.count(class, count);
         }
         Outcome {
             script,

@@ -38,7 +38,7 @@ pub struct Options {
     /// The directory for the scripts of failing runs
     #[arg(long, value_name = "DIR", default_value = "target/sim")]
     pub out: PathBuf,
-    /// Events in the fault phase of a single-group profile
+    /// Events in the fault phase of a single-group profile; in a cluster profile, the seed sets the length
     #[arg(long, value_name = "N", default_value_t = DEFAULT_STEPS, value_parser = value_parser!(u64).range(1..))]
     pub steps: u64,
     /// Validate the trace of one seed in N; 0 disables this

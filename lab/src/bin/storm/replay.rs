@@ -36,6 +36,7 @@ fn read(file: &Path) -> Result<Script, String> {
 pub fn link(text: &str) -> Result<ExitCode, String> {
     let run = match fs::read(text) {
         Ok(file) => Recording::from_file(&file)?.run(),
+        Err(why) if text.ends_with(".json") => return Err(format!("cannot read {text}: {why}")),
         Err(_) => Run::from_token(text)?,
     };
     let outcome = Script::of_run(&run).run();

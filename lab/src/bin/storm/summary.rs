@@ -138,7 +138,8 @@ impl Total {
 /// Formats the counters, with one line per prefix.
 pub fn coverage(counters: &Counters) -> impl Iterator<Item = String> {
     let mut areas: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for (name, count) in counters.iter() {
+    // Most profiles inject only some of the fault classes.
+    for (name, count) in counters.iter().filter(|it| it.1 > 0 || it.0.contains('.')) {
         let (area, name) = name.split_once('.').unwrap_or(("faults", name));
         areas
             .entry(area)

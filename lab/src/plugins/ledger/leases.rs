@@ -233,10 +233,7 @@ fn stale_copy(cluster: &Cluster, range: &KeyRange) -> Option<(StaleCopy, u64)> {
         return None;
     }
     let log = main.store(node)?.lease_log()?;
-    let has_ended = |lease: &Lease| {
-        log.after(0)
-            .any(|it| it.has_ended && Some(it.lease) == lease.shared())
-    };
+    let has_ended = |lease: &Lease| lease.shared().is_some_and(|it| log.has_ended(it));
     let copy = StaleCopy {
         term: raft.view().term().0,
         lease: store
