@@ -1,7 +1,9 @@
 //! The profiles pass, and reach the situations that they exist for.
 
-use raftwerk_lab::profiles::{GROUP_PROFILES, run};
+use raftwerk_lab::profiles::{GROUP_PROFILES, Profile, run};
 use raftwerk_lab::runner::Counters;
+use raftwerk_sim::Action;
+use raftwerk_sim::ranges::Event;
 
 fn counters(profile: &str, seed: u64) -> Counters {
     run(profile, seed).unwrap_or_else(|why| panic!("{profile}, seed {seed}: {why}"))
@@ -88,13 +90,31 @@ fn clients_meet_failovers_expiry_compaction_and_permission_changes() {
         "calls.forwarded calls.rejected calls.unknown calls.stale_settings hints.true hints.false
         transfers.requested leases.renewed leases.ended leases.not_found locks.granted reads.lists
         watches.events_in_main watches.fragments watches.resumed watches.compacted_in_main
-        watches.auto_compactions watches.denied users.written users.denied snapshots.installed";
+        watches.auto_compactions watches.denied users.written users.denied snapshots.installed
+        watches.isolation_reported locks.cleanups_deleted locks.cleanups_missed wal.batches_on_reserve";
     assert_reaches("service", 10, names);
     assert_reaches(
         "mixed",
         1,
         &format!("{names} leases.renewed_after_recovery"),
     );
+}
+
+#[test]
+fn clients_meet_freezes_and_disk_stalls() {
+    let (mut freezes, mut stalls) = (0, 0);
+    for seed in 0..200 {
+        let outcome = Profile::named("service").unwrap().run(seed);
+        assert_eq!(outcome.failure(), None, "seed {seed}");
+        for (_, action) in outcome.script.actions {
+            freezes += u64::from(matches!(action, Event::Freeze(_)));
+            stalls += u64::from(matches!(action, Event::Machine(Action::StallDisk(_))));
+        }
+        if freezes.min(stalls) >= 10 {
+            return;
+        }
+    }
+    panic!("only {freezes} freezes and {stalls} disk stalls");
 }
 
 #[test]

@@ -10,13 +10,15 @@ use super::clients::{Response, write};
 use super::ledger::{Incarnation, items_at};
 use crate::runner::{Context, Plugin};
 use handler::{Handler, Job, Outcome};
-use raftwerk_kv::{Answer, Command, KeyValue};
-use raftwerk_node::locks::{KeyUpdate, Waiter, first_of};
+use raftwerk_kv::{Answer, Command, KeyValue, Keys, Operation, Request};
+use raftwerk_node::locks::{KeyUpdate, Waiter, first_of, revision_of};
 use raftwerk_sim::{Purpose, Stream};
 
 pub struct Locks {
     /// Empty until the cluster has a place for the lock.
     name: Vec<u8>,
+    /// The groups that may have had the lock's keys in the previous tick.
+    groups: Vec<u32>,
     clients: [Client; 3],
     /// Includes the handlers whose clients have left.
     handlers: Vec<Handler>,
@@ -57,11 +59,8 @@ impl Plugin for Locks {
             };
             self.name = format!("{prefix}-lock").into_bytes();
         }
-        // A recovery may lose the holder's key, or restore an older one.
-        if !cx.recovered.is_empty() {
-            (self.clients, self.last_grant) = Default::default();
-            (0..self.clients.len()).for_each(|at| self.disconnect(cx, at));
-        }
+        self.follow_recoveries(cx);
+        self.count_cleanups(cx);
         for mut handler in std::mem::take(&mut self.handlers) {
             if let Some((at, outcome)) = handler.tick(cx, &mut self.rng) {
                 self.on_outcome(cx, at, outcome)?;
@@ -80,11 +79,49 @@ impl Locks {
     pub fn new(seed: u64) -> Locks {
         Locks {
             name: Vec::new(),
+            groups: Vec::new(),
             clients: Default::default(),
             handlers: Vec::new(),
             last_grant: (0, 0),
             rng: Stream::new(seed, Purpose::Ranges, 210),
         }
+    }
+
+    /// A recovery may lose a client's key or lease, or restore an older key. Fencing tokens must still increase.
+    fn follow_recoveries(&mut self, cx: &Context) {
+        let map = cx.cluster.map();
+        let owner = map.group_of(&self.name);
+        let groups = match map.hand_over.as_ref().map(|it| [it.source, it.target]) {
+            Some(pair) if pair.contains(&owner) => pair.to_vec(),
+            _ => vec![owner],
+        };
+        let mut all = self.groups.iter().chain(&groups);
+        let is_recovered = all.any(|it| cx.recovered.contains(it));
+        self.groups = groups;
+        for at in 0..self.clients.len() {
+            if is_recovered || cx.recovered.contains(&self.clients[at].home) {
+                self.clients[at] = Client::default();
+                self.disconnect(cx, at);
+            }
+        }
+    }
+
+    /// Only the cleanup of an abandoned call deletes a lock key on a single condition.
+    fn count_cleanups(&self, cx: &mut Context) {
+        let (mut deleted, mut missed) = (0, 0);
+        for (_, entry, answer) in cx.clients.applied() {
+            if let Ok(Command::Transaction(it)) = Request::decode(entry).map(|it| it.command)
+                && let ([_], [Operation::Delete { keys, .. }]) = (&it.compares[..], &it.success[..])
+                && matches!(keys, Keys::One(key) if key.starts_with(&self.name))
+            {
+                match revision_of(answer) {
+                    Some(_) => deleted += 1,
+                    None => missed += 1,
+                }
+            }
+        }
+        cx.count("locks.cleanups_deleted", deleted);
+        cx.count("locks.cleanups_missed", missed);
     }
 
     fn advance(&mut self, cx: &mut Context, at: usize) -> Result<(), String> {

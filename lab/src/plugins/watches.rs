@@ -5,11 +5,12 @@
 mod model;
 mod watchers;
 
+use super::clients::Observation;
 use super::users::AccessHistory;
 use crate::runner::{Context, Plugin};
 use raftwerk_sim::{NodeEvent, World};
 use raftwerk_wire::view::NodeCondition::Up;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use watchers::Watchers;
 
 /// A leader steps down within two election timeouts. The rest is for slow hosts and clocks.
@@ -23,6 +24,8 @@ struct GroupWatches {
     access: AccessHistory,
     /// For each replica that claims to know a leader, the last time at which that was plausible.
     last_contact: BTreeMap<u64, u64>,
+    /// The replicas that the last check expected to report the loss of their leader.
+    isolated: BTreeSet<u64>,
 }
 
 impl Plugin for Watches {
@@ -36,6 +39,7 @@ impl Plugin for Watches {
                 watchers: Watchers::new(cx.cluster.world(group).setup().seed),
                 access: AccessHistory::default(),
                 last_contact: BTreeMap::new(),
+                isolated: BTreeSet::new(),
             });
             for seen in cx
                 .clients
@@ -45,15 +49,7 @@ impl Plugin for Watches {
             {
                 state.watchers.observe(seen.replica, &seen.event);
                 state.access.observe(seen);
-                match seen.event {
-                    NodeEvent::KnowsLeader(true) => {
-                        state.last_contact.insert(seen.replica, cx.cluster.now())
-                    }
-                    NodeEvent::KnowsLeader(false) | NodeEvent::Started => {
-                        state.last_contact.remove(&seen.replica)
-                    }
-                    _ => None,
-                };
+                state.observe_leader(seen, cx.cluster.now());
             }
             cx.cluster.in_world(group, |world| {
                 state.check_isolated(world)?;
@@ -72,9 +68,25 @@ impl Plugin for Watches {
 }
 
 impl GroupWatches {
+    fn observe_leader(&mut self, seen: &Observation, now: u64) {
+        match seen.event {
+            NodeEvent::KnowsLeader(true) => self.last_contact.insert(seen.replica, now),
+            NodeEvent::KnowsLeader(false) => {
+                let count = self.isolated.remove(&seen.replica).into();
+                self.watchers
+                    .counters
+                    .add("watches.isolation_reported", count);
+                self.last_contact.remove(&seen.replica)
+            }
+            NodeEvent::Started => self.last_contact.remove(&seen.replica),
+            _ => None,
+        };
+    }
+
     fn check_isolated(&mut self, world: &World) -> Result<(), String> {
         let setup = world.setup();
         let timeout = ELECTION_TIMEOUTS * setup.timing.election_max.0 + 2 * setup.host.apply_max;
+        self.isolated.clear();
         for (&replica, since) in &mut self.last_contact {
             let needs_peers = world.raft(replica).is_some_and(|raft| {
                 raft.view()
@@ -96,6 +108,8 @@ impl GroupWatches {
                     "a watch stays open at an isolated replica: S{replica} of group {}",
                     setup.group
                 ));
+            } else {
+                self.isolated.insert(replica);
             }
         }
         Ok(())

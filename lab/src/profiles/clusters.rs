@@ -71,8 +71,9 @@ pub fn service(seed: u64) -> Setup {
     (setup.limits, setup.snapshots) = (classic.limits, classic.snapshots);
     setup.timing.drift_ppm = DRIFT_PPM.into();
     setup.switches.lease_reads = classic.switches.lease_reads;
-    // Without CheckQuorum, a deposed leader keeps accepting requests. Nodes then cannot change members.
-    setup.switches.check_quorum = classic.switches.check_quorum;
+    // Without CheckQuorum, a deposed leader keeps accepting requests. Nodes then cannot change members,
+    // so four voters, which placement reduces to three, need it. The server always enables it.
+    setup.switches.check_quorum = classic.switches.check_quorum || setup.nodes == 4;
     // These settings outlast the fault phase, so they must allow a stable leader.
     setup.network.strangers_per_million = 0;
     setup.host = classic.host;

@@ -48,6 +48,11 @@ impl Cluster {
     /// Whether every group has a leader, and no leader will change anything unless something happens.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
+        self.busy_reason().is_none()
+    }
+
+    /// The first unmet condition of [`is_at_rest`](Self::is_at_rest).
+    fn busy_reason(&self) -> Option<&'static str> {
         let view = self.view();
         let is_known = |machine: &Member| {
             let health = if self.is_up(machine.id) {
@@ -64,16 +69,46 @@ impl Cluster {
             let report = view.report(range.group).filter(|report| report.settled);
             range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
         };
-        self.requests.is_empty()
-            && view.map.hand_over.is_none()
-            && !self.world.is_forwarding()
-            && view
-                .leader
-                .is_some_and(|leader| self.is_free_leader(leader))
-            && view.map.generation == self.map().generation
-            && self.machines.iter().all(is_known)
-            && view.map.ranges.iter().all(rests)
-            && view.decide(Some(FLOOR)).is_none()
+        Some(if view.leader.is_none() {
+            "`main` has no leader"
+        } else if !self.requests.is_empty() {
+            "a range change stays queued"
+        } else if view.map.hand_over.is_some() {
+            "a key migration does not end"
+        } else if self.world.is_forwarding() {
+            "a forwarded call does not end"
+        } else if view.map.generation != self.map().generation {
+            "the leader of `main` has a stale range map"
+        } else if !view.map.ranges.iter().all(rests) {
+            "the members of a range do not converge"
+        } else if view.decide(Some(FLOOR)).is_some() {
+            "placement does not complete its next step"
+        } else if !view.leader.is_some_and(|it| self.is_free_leader(it)) {
+            "the leader of `main` stays busy"
+        } else if !self.machines.iter().all(is_known) {
+            "a node stays busy, or its reported health is wrong"
+        } else {
+            return None;
+        })
+    }
+
+    /// Waits until the cluster is idle and has converged. The error names the unmet condition.
+    fn wait_until_settled(&mut self) -> Result<(), String> {
+        let unmet = |it: &Cluster| {
+            if let Some(reason) = it.busy_reason() {
+                Some(reason)
+            } else if it.writers.waiting.iter().any(Option::is_some) {
+                Some("a write gets no response")
+            } else if !it.has_all_writes() {
+                Some("an acknowledged write is lost")
+            } else if !it.has_retired_all() {
+                Some("a node misses a key migration, or keeps a retired replica")
+            } else {
+                None
+            }
+        };
+        self.run_until(&|it| unmet(it).is_none());
+        self.wait_result(unmet(self))
     }
 
     /// Heals the cluster, waits until it is idle, writes to every range, and checks everything.
@@ -90,21 +125,12 @@ impl Cluster {
             })?;
             self.heal();
         }
-        let is_settled = |it: &Cluster| {
-            it.writers.waiting.iter().all(Option::is_none)
-                && it.is_at_rest()
-                && it.has_all_writes()
-                && it.has_retired_all()
-        };
-        self.wait(
-            "a write is lost, or placement or a key migration does not end",
-            &is_settled,
-        )?;
+        self.wait_until_settled()?;
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
             let (node, key) = (range.replicas[0].node, format!("{}0", range.from));
             self.act(Event::Write { node, key })?;
-            self.wait("a write after healing is lost", &is_settled)?;
+            self.wait_until_settled()?;
             if self.totals.written == before {
                 return Err(format!("range {} accepts no write", range.name));
             }
@@ -125,11 +151,15 @@ impl Cluster {
         holds: &dyn Fn(&Cluster) -> bool,
     ) -> Result<(), String> {
         let held = self.run_until(holds);
-        match &self.violation {
-            Some(violation) => Err(violation.clone()),
-            None if held => Ok(()),
-            None if self.is_out_of_ids() => Err("a range has used all its ids".to_string()),
-            None => Err(format!("{otherwise}: {:?}", self.view())),
+        self.wait_result((!held).then_some(otherwise))
+    }
+
+    fn wait_result(&self, unmet: Option<&str>) -> Result<(), String> {
+        match (&self.violation, unmet) {
+            (Some(violation), _) => Err(violation.clone()),
+            (None, None) => Ok(()),
+            _ if self.is_out_of_ids() => Err("a range has used all its ids".to_string()),
+            (None, Some(unmet)) => Err(format!("{unmet}: {:?}", self.view())),
         }
     }
 
