@@ -1,6 +1,6 @@
 //! The profiles pass, and reach the situations that they exist for.
 
-use raftwerk_lab::profiles::{GROUP_PROFILES, Profile, run};
+use raftwerk_lab::profiles::{DEFAULT_STEPS, GROUP_PROFILES, Profile, run};
 use raftwerk_lab::runner::Counters;
 use raftwerk_sim::Action;
 use raftwerk_sim::ranges::Event;
@@ -115,6 +115,16 @@ fn clients_meet_freezes_and_disk_stalls() {
         }
     }
     panic!("only {freezes} freezes and {stalls} disk stalls");
+}
+
+/// Applying a batch takes longer than a session client's first timeout.
+#[test]
+fn a_slow_store_grants_the_last_leases() {
+    let mut script = Profile::named("service").unwrap().script(12);
+    assert!(script.plugins.contains(&"lease-failovers"));
+    (script.setup.host.apply_min, script.setup.host.apply_max) = (400_000, 400_000);
+    script.setup.client_timeouts.attempt = 200_000;
+    assert_eq!(script.generate(DEFAULT_STEPS).failure(), None);
 }
 
 #[test]

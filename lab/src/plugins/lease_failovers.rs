@@ -121,17 +121,17 @@ fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
             .store(next)
             .is_some_and(|it| it.applied() >= applied)
     })?;
-    if restarts && !can_pass_on_ttls(cx, applied) {
+    if !leader_knows_ttls(cx, applied) {
         cx.count("transfers.delayed_by_apply", 1);
-        run_until(cx, |cx| can_pass_on_ttls(cx, applied))?;
+        run_until(cx, |cx| leader_knows_ttls(cx, applied))?;
     }
     request_transfer(cx, Some(next));
     sleep(cx, PAUSE)
 }
 
-/// A restarted successor resets the TTLs unless the leader logs them. The leader knows them only after it
-/// has applied an entry of its own term, and the successor ignores TTLs that predate its snapshot.
-fn can_pass_on_ttls(cx: &Context, applied: u64) -> bool {
+/// A leader neither expires leases nor logs their TTLs until it has applied an entry of its own term.
+/// It must also reach `applied`, because a restarted successor ignores TTLs that predate its snapshot.
+fn leader_knows_ttls(cx: &Context, applied: u64) -> bool {
     cx.cluster.world(0).raft(leader(cx)).is_some_and(|raft| {
         let view = raft.view();
         view.applied().0 >= applied && view.term_at(view.applied()) == Some(view.term())
