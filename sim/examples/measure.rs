@@ -1,6 +1,6 @@
 //! Measures a long history: its memory, and the time to seek to random positions.
 //!
-//! `measure [events] [storm seed]`; without a seed it plays a playground with a client that writes
+//! `measure [events] [seed]`; without a seed it plays a playground with a client that writes
 //! now and then.
 
 use raftwerk_sim::{History, Setup, Workload};

@@ -29,7 +29,7 @@ fn random_run(seed: u64, steps: u64) -> World {
     assert_eq!(
         world.violation(),
         None,
-        "storm --seed {seed} --steps {steps}"
+        "cargo xtask sim --profile classic --seed {seed} --steps {steps}"
     );
     world
 }

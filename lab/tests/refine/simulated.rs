@@ -66,7 +66,7 @@ fn random_traces_are_accepted() {
     let seen: Vec<usize> = seen.into_iter().chain(of_snapshots).collect();
     let least = [100_000, 400, 60, 100, 20, 1_000, 500, 40];
     let enough = seen.iter().zip(least).all(|(seen, least)| *seen >= least);
-    assert!(enough, "too little happened to be judged: {seen:?}");
+    assert!(enough, "too few events to validate: {seen:?}");
 }
 
 /// With leases on, and nodes that restart and transfer leadership all the time.

@@ -1,15 +1,15 @@
-//! A second, plain state machine: the expected result of executing the committed log entry by
+//! The reference store: the expected result of executing the committed log entry by
 //! entry.
 //!
 //! The log is the witness of linearizability. Each write takes effect at the entry that first
 //! carries it, and each read right after the last entry that was applied to the state it was served
-//! from. Then it suffices that every answer is right at its position, and that positions respect
+//! from. Then it suffices that every response is correct at its position, and that positions respect
 //! real time, which the checks compare with a floor. That costs one lookup per operation, so it is
-//! always on. Operations that ended without an answer are unknown, not absent (trap X2): they may
+//! always on. Operations that ended without a response are unknown, not absent (pitfall X2): they may
 //! be in the log or not, now or later.
 //!
-//! Written independently of `raftwerk_kv` on purpose; only the types of requests and answers are
-//! shared. The past is kept, so that a read can be compared with the state it was served from.
+//! Written independently of `raftwerk_kv` on purpose; only the request and response types are
+//! shared. The history is kept, so that a read can be compared with the state it was served from.
 
 mod migration;
 mod mvcc;
@@ -30,7 +30,7 @@ use std::collections::BTreeMap;
 struct Change {
     index: u64,
     revision: u64,
-    /// The key has left or arrived in a hand-over.
+    /// The key has left or arrived in a migration.
     is_migrated: bool,
     /// Number of the previous change of the same key.
     before: Option<usize>,
@@ -42,7 +42,7 @@ struct Change {
 #[derive(Clone, Debug)]
 pub(super) struct ExecutedRequest {
     pub sequence: u64,
-    /// The entry that executed it; later ones that carry it only repeat the answer.
+    /// The entry that executed it. Later duplicates only repeat the response.
     pub index: u64,
     pub command: Command,
     pub answer: Answer,
@@ -57,16 +57,16 @@ struct Session {
     newest: Option<ExecutedRequest>,
 }
 
-/// The answer that an entry must produce.
+/// The response that an entry must produce.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ExpectedResponse {
     /// The request was executed now.
     First(Answer),
-    /// The request was executed earlier, or cannot be: this answer is repeated.
+    /// The request was executed earlier, or cannot be: this response is repeated.
     Again(Answer),
 }
 
-/// The plain state machine with its past.
+/// The reference store and its history.
 #[derive(Clone, Debug)]
 pub(super) struct Oracle {
     revision: u64,
@@ -77,11 +77,11 @@ pub(super) struct Oracle {
     leases: Vec<i64>,
     /// The oldest revision that can be read; `None` until the store keeps past versions.
     compacted: Option<u64>,
-    /// Each revision of the settings, behind the index of its entry.
+    /// Each settings revision, with the index of its entry.
     settings: Vec<(u64, Payload)>,
-    /// Index of the last step of a hand-over; 0 if there was none.
+    /// Index of the last migration step; 0 if there was none.
     last_step: u64,
-    /// The id of the newest hand-over, and the index of its first step.
+    /// The ID of the newest migration, and the index of its first step.
     migration: (u64, u64),
     after_steps: Vec<Store>,
 }
@@ -104,8 +104,8 @@ impl Default for Oracle {
 }
 
 impl Oracle {
-    /// Executes the next command of the committed log. The answer that a store has `given` counts only
-    /// where it depends on a hand-over.
+    /// Executes the next committed command. The response that a store has `given` is used only
+    /// where it depends on a migration.
     pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedResponse {
         self.begin_versions(&request.command);
         let is_refused = self.last_step > 0 && is_rejected_as_sealed(&request.command, given);
@@ -193,7 +193,7 @@ impl Oracle {
                 step: LeaseStep::Release,
                 leases,
             } => self.revoke(index, &Vec::from_iter(leases.iter().map(|lease| lease.id))),
-            // The laboratory checks the lease log against the keys of all groups.
+            // The `ledger` plug-in checks the lease log against the keys of all groups.
             Command::SharedLeases { .. } => given.clone(),
             Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),
         }
@@ -210,7 +210,7 @@ impl Oracle {
         }
     }
 
-    /// Each revision of the settings, behind the index of its entry.
+    /// Each settings revision, with the index of its entry.
     pub fn settings(&self) -> &[(u64, Payload)] {
         &self.settings
     }
@@ -300,7 +300,7 @@ impl Oracle {
                 self.sessions.remove(&oldest);
             }
         }
-        // After a hand-over, a store may choose any id that is free.
+        // After a migration, a store may choose any free ID.
         let session = match *given {
             Answer::SessionOpened { session } if self.last_step > 0 && !self.is_open(session) => {
                 session
@@ -470,7 +470,7 @@ mod tests {
     }
 
     proptest! {
-            /// Two independently written machines give the same answers, and the past does not change.
+            /// Both stores give the same responses, and the history does not change.
             #[test]
             fn the_model_matches_the_store(
                 entries in prop::collection::vec(

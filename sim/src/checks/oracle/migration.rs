@@ -1,14 +1,14 @@
-//! Hand-overs and imports of keys, in which the plain state machine follows the store.
+//! Key migrations and imports, during which the reference store follows the real one.
 //!
-//! Whether the right keys have left or arrived cannot be judged within one group. So they are only noted
-//! here, as changes of their own kind, and the laboratory compares those of all groups.
+//! One group cannot tell whether the right keys have left or arrived. They are only recorded here, and
+//! the `ledger` plug-in compares the records of all groups.
 
 use super::Oracle;
 use crate::checks::Checks;
 use raftwerk_kv::{Answer, Command, Keys, Operation, Payload, Store, StoreError, Transaction};
 
-/// Whether a request was refused because a hand-over has sealed its keys, or an import all. Its session
-/// forgets such an answer.
+/// Whether a request was rejected because a migration or an import has sealed its keys. Sessions do not
+/// cache such a response.
 pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &Answer) -> bool {
     match answer {
         Answer::Refused(StoreError::Sealed) => true,
@@ -25,19 +25,19 @@ pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
 }
 
 impl Checks {
-    /// A node has taken a step of a hand-over, and has this store now.
+    /// Records a node's store after a migration step.
     pub fn on_migration(&mut self, store: &Store) {
         if store.applied() > self.oracle.last_step {
             self.oracle.follow(store);
         }
     }
 
-    /// The index of the first step of the newest hand-over; 0 if there was none.
+    /// The index of the newest migration's first step; 0 if there was none.
     pub fn migration_began(&self) -> u64 {
         self.oracle.migration.1
     }
 
-    /// The store after the last step of a hand-over up to an index.
+    /// The store after the last migration step up to an index.
     pub fn store_after_step(&self, index: u64) -> Option<&Store> {
         let stores = &self.oracle.after_steps;
         stores.iter().rfind(|store| store.applied() <= index)

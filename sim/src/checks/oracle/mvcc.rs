@@ -1,18 +1,18 @@
-//! The part of the plain state machine that only a laboratory uses: leases, compaction, and the changes
+//! The parts of the reference store that the playground does not use: leases, compaction, and the changes
 //! that watches must return.
 
 use super::Oracle;
 use crate::checks::Checks;
 use raftwerk_kv::{Answer, Command, KeyValue, Operation, StoreError};
 
-/// A change of one key in the plain state machine.
+/// A change of one key in the reference store.
 #[derive(Clone, Copy, Debug)]
 pub struct ModelChange<'a> {
     /// The entry that made it.
     pub index: u64,
     /// The revision of the store afterwards.
     pub revision: u64,
-    /// The key has left or arrived in a hand-over, which is no event for watches.
+    /// The key has left or arrived in a migration, which watches do not report.
     pub is_migrated: bool,
     /// The key before it; `None` if it did not exist.
     pub before: Option<&'a KeyValue>,
@@ -21,7 +21,7 @@ pub struct ModelChange<'a> {
 }
 
 impl Checks {
-    /// The change that came after so many others.
+    /// The change at this position in the history.
     pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
         let changes = &self.oracle.changes;
         let change = changes.get(number)?;
@@ -36,7 +36,7 @@ impl Checks {
 }
 
 impl Oracle {
-    /// The past begins with the first command that needs one, even if that is not executed.
+    /// The history starts at the first command that needs it, even if that command is not executed.
     pub(super) fn begin_versions(&mut self, command: &Command) {
         if let Command::Transaction(_)
         | Command::Compact { .. }
