@@ -64,6 +64,12 @@ impl Checks {
         if let Some(snapshot) = node.disk.snapshot() {
             self.on_snapshot(node.id, snapshot);
         }
+        now
+    }
+
+    /// A starting node has restored its commit index from the applied-index file.
+    pub fn on_recall(&mut self, node: &mut Node) {
+        let now = node.summary;
         // A recovered range may recall the bootstrap entry, which has the same ID in its lost group.
         let covered = now.snapshot.index.0;
         if now.commit > self.ledger.committed().max(covered).max(1) {
@@ -71,10 +77,7 @@ impl Checks {
             self.fail(Check::CommitRule, detail);
         }
         // The first drain then checks recalled entries like any other commit.
-        NodeSummary {
-            commit: now.commit.min(covered),
-            ..now
-        }
+        node.summary.commit = now.commit.min(covered);
     }
 
     /// Checks the invariants that must hold after a drain.

@@ -25,6 +25,7 @@ impl World {
             return;
         }
         let (setup, now, listening) = (self.setup.clone(), self.now, self.listening);
+        let recalls = self.nodes[at].disk.applied.is_some();
         let started = self.node_mut(at).start(&setup, now, listening);
         if let Err(why) = started {
             self.checks.fail(Check::Node, why);
@@ -39,6 +40,9 @@ impl World {
                 .add(node.id, store, || NodeEvent::Started);
         }
         group.nodes[at].summary = group.checks.on_boot(node);
+        if recalls {
+            group.checks.on_recall(&mut group.nodes[at]);
+        }
         self.drain(at, 0);
     }
 
