@@ -92,7 +92,7 @@ fn healing_detects_a_failed_node_that_is_still_a_voter() {
     heal(&mut world);
     let detail = &world.violation().expect("it is noticed").detail;
     assert!(
-        detail.contains("died for good is still a voter"),
+        detail.contains("permanently failed node is still a voter"),
         "{detail}"
     );
 }
