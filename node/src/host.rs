@@ -134,11 +134,6 @@ pub trait Host {
         true
     }
 
-    /// Whether the replica waits for such a command.
-    fn is_executing(&self) -> bool {
-        false
-    }
-
     /// Executes a command, or replaces the store by the clone that has executed it.
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
         store.apply_decoded(index, 0, entry)

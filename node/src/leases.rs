@@ -181,10 +181,9 @@ impl Deadlines {
     /// The leases of the store are all new, even if they have the ids of earlier ones.
     fn replace(&mut self, store: &Store, now: Time) {
         (self.ends, self.granted, self.renewed) = Default::default();
+        // This also rewinds the lease log, since a lease may have ended during the import.
         self.sort_ends();
         self.grant_all(store, now);
-        // A lease may have ended while it was being imported.
-        self.rewind_lease_log();
     }
 
     fn grant_all(&mut self, store: &Store, now: Time) {

@@ -94,6 +94,9 @@ pub struct Replica<C> {
     replies: VecDeque<(C, Reply)>,
     /// When leases end.
     pub(crate) leases: Deadlines,
+    /// The time of an expiry check that waits for the store, and the commit index at that time.
+    expiry_check: Option<(Time, Index)>,
+    pending_transfer: Option<admin::PendingTransfer<C>>,
     /// When history ends, and the entry of this leader's last compaction.
     compactor: Compactor,
     compacting: Index,
@@ -136,6 +139,8 @@ impl<C> Replica<C> {
             late_renewals: Vec::new(),
             replies: VecDeque::new(),
             leases,
+            expiry_check: None,
+            pending_transfer: None,
             compactor: Compactor::default(),
             compacting: Index(0),
             sent: applying::LastSent::default(),
@@ -216,10 +221,7 @@ impl<C> Replica<C> {
             }
         }
         self.count_leases(now);
-        // Renewals wait for the store, so meanwhile a lease would end although its client is there.
-        if !host.is_executing() {
-            self.end_leases(now, host);
-        }
+        self.end_leases(now, host);
         self.compact(now, host);
         self.evict_log();
     }
@@ -302,6 +304,7 @@ impl<C> Replica<C> {
         });
         self.due = due;
         self.note_renewals(now, host);
+        self.resume_transfer(now, host);
         self.last_ticket > last_ticket
     }
 

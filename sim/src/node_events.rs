@@ -37,14 +37,6 @@ pub struct HostState {
 }
 
 impl HostState {
-    /// Whether the replica has exhausted its apply budget, or runs a command in the background.
-    #[must_use]
-    pub fn is_executing(&self) -> bool {
-        self.apply_limiter
-            .as_ref()
-            .is_some_and(ApplyLimiter::is_executing)
-    }
-
     /// Creates the state for a starting node.
     #[must_use]
     pub fn new(setup: &Setup) -> HostState {

@@ -93,13 +93,6 @@ impl Plugin for RejectedRevocations {
                 _ => (self.seen, self.late) = (Some((write.term, now)), 0),
             }
         }
-        // Renewals would wait for the state machine, so the leader deliberately suspends expiry.
-        if cx.cluster.in_world(0, |it| {
-            Some(it.host_state(it.newest_leader()?)?.is_executing())
-        }) == Some(true)
-        {
-            self.late = 0;
-        }
         if self.late > MAX_LATE_REVOCATIONS {
             return Err(format!(
                 "rejected revocations defer an expiry: {} after its deadline",

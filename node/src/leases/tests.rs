@@ -135,30 +135,6 @@ fn after_a_snapshot_a_lease_begins_again_unless_its_time_is_handed_over() {
     }
 }
 
-/// A known cause of late expiry: the leader's TTLs could still be too short, so it logs none.
-#[test]
-fn a_transfer_before_the_leader_applies_its_term_resets_the_ttl_at_a_restarted_successor() {
-    for (has_applied, left) in [(true, 5), (false, 10)] {
-        let mut leader = Member::new();
-        leader.apply(&renewed(&[]), 0);
-        let deadlines = &mut leader.deadlines;
-        deadlines.turn(Some(2), Some(at(4)), Span::millis(8_000));
-        if has_applied {
-            deadlines.enter_term(2, &leader.store, at(4));
-        }
-        let notes = [deadlines.due_note(), deadlines.times_left(2, at(5))];
-
-        let mut next = Member::new();
-        next.deadlines.load(&next.store, LogId::new(1, 1));
-        next.apply(&renewed(&[]), 5);
-        next.deadlines.enter_term(2, &next.store, at(5));
-        for note in notes.into_iter().flatten() {
-            next.apply(&note.encode(), 5);
-        }
-        assert_eq!(next.lead(3, 5), left);
-    }
-}
-
 #[test]
 fn a_repeated_grant_does_not_revive_a_lease_whose_end_is_proposed() {
     let mut member = Member::default();

@@ -6,9 +6,18 @@ use crate::members::{self, Objection};
 use crate::request::{AdminEnd, AdminOutcome, AdminRequest, Reply};
 use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
-use raftwerk_core::{Members, NodeId, Outcome, Refusal, Ticket, Time};
+use raftwerk_core::{Index, Members, NodeId, Outcome, Refusal, Ticket, Time};
 use raftwerk_wire::client::MemberChange;
 use std::cmp::Reverse;
+
+/// A leadership transfer that waits until the leader can log its leases' remaining TTLs.
+#[derive(Clone, Debug)]
+pub(super) struct PendingTransfer<C> {
+    pub caller: C,
+    to: Option<u64>,
+    /// The commit index at the time of the request.
+    commit: Index,
+}
 
 impl<C> Replica<C> {
     pub(super) fn administer(
@@ -18,9 +27,37 @@ impl<C> Replica<C> {
         caller: C,
         host: &mut impl Host,
     ) {
-        if matches!(what, AdminRequest::Transfer(_)) {
-            self.hand_over_leases(now, host);
+        let AdminRequest::Transfer(to) = what else {
+            return self.start_admin(now, what, caller, host);
+        };
+        if self.pending_transfer.is_some() {
+            let rejection = AdminOutcome::Refused(Refusal::Transferring);
+            return self.reply(caller, Reply::Admin(rejection));
         }
+        let commit = self.raft.view().commit();
+        self.pending_transfer = Some(PendingTransfer { caller, to, commit });
+        self.count_leases(now);
+        self.resume_transfer(now, host);
+    }
+
+    /// Starts the pending transfer, unless a restarted successor would have to reset the TTLs.
+    ///
+    /// The leader knows the TTLs only after it has applied an entry of its term, and the successor
+    /// ignores TTLs that predate its snapshot.
+    pub(super) fn resume_transfer(&mut self, now: Time, host: &mut impl Host) {
+        let ready = self.pending_transfer.take_if(|transfer| {
+            let view = self.raft.view();
+            let knows_ttls =
+                self.leases.counts_for(view.term().0) && transfer.commit <= self.applied;
+            knows_ttls || view.role() != Role::Leader || self.store.leases().next().is_none()
+        });
+        if let Some(PendingTransfer { caller, to, .. }) = ready {
+            self.hand_over_leases(now, host);
+            self.start_admin(now, AdminRequest::Transfer(to), caller, host);
+        }
+    }
+
+    fn start_admin(&mut self, now: Time, what: AdminRequest, caller: C, host: &mut impl Host) {
         match self.ask_core(now, what, host) {
             Ok(what) => {
                 let ticket = self.accepted(what, host);

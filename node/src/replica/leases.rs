@@ -20,7 +20,10 @@ impl<C> Replica<C> {
     /// Proposes the end of leases whose time is over. If that entry is lost, the next leader ends
     /// them.
     pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
-        let mut leases = self.leases.take_expired(self.applied.0, now);
+        let Some(cutoff) = self.expiry_cutoff(now) else {
+            return;
+        };
+        let mut leases = self.leases.take_expired(self.applied.0, cutoff);
         self.leases.hold_shared(&mut leases, &self.store);
         if leases.is_empty() {
             return;
@@ -31,6 +34,22 @@ impl<C> Replica<C> {
         if !self.propose_own(now, Request::from(revoke).encode(), Accepted::Leases, host) {
             self.leases.again(leases);
         }
+    }
+
+    /// The time up to which leases may expire now.
+    ///
+    /// A renewal waits for the entries that were committed when it arrived, so expiry must wait for
+    /// them too. It ignores later entries, because a busy store may never catch up completely.
+    fn expiry_cutoff(&mut self, now: Time) -> Option<Time> {
+        let commit = self.raft.view().commit();
+        let due = self
+            .expiry_check
+            .take_if(|(_, index)| *index <= self.applied);
+        if commit <= self.applied {
+            return Some(now);
+        }
+        self.expiry_check.get_or_insert((now, commit));
+        due.map(|(time, _)| time)
     }
 
     /// Applies the lease log of `main` to this group's copies of shared leases.
@@ -53,7 +72,6 @@ impl<C> Replica<C> {
 
     /// Proposes the times that leases have left, for the next leader.
     pub(super) fn hand_over_leases(&mut self, now: Time, host: &mut impl Host) {
-        self.count_leases(now);
         self.propose_note(now, self.leases.times_left(self.applied.0, now), host);
     }
 

@@ -13,10 +13,11 @@ impl<C> Replica<C> {
         self.leases.seconds_left(lease, now)
     }
 
-    /// Drops the renewals that wait for callers who are gone. The core has ended these requests, so
-    /// its limits do not bound their number.
+    /// Drops waiting renewals and transfers whose callers are gone. The core does not hold these
+    /// requests, so its limits and timeouts do not apply.
     pub(crate) fn drop_abandoned(&mut self, is_gone: impl Fn(&C) -> bool) {
         self.late_renewals.retain(|(caller, ..)| !is_gone(caller));
+        self.pending_transfer.take_if(|it| is_gone(&it.caller));
     }
 
     /// Asks the core for a read point.

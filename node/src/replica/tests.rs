@@ -1,5 +1,7 @@
 //! A replica that is alone in its group, on a disk that syncs when the test says so.
 
+mod backlog;
+
 use super::*;
 use crate::admission::PeerSet;
 use crate::apply_budget::{ApplyBudget, Execution};
@@ -41,10 +43,6 @@ impl Host for TestHost {
         self.offered += 1;
         let fits = |turn: &mut ApplyBudget| turn.place(store, entry) == Execution::Now;
         !self.is_executing && self.turn.as_mut().is_none_or(fits)
-    }
-
-    fn is_executing(&self) -> bool {
-        self.is_executing
     }
 }
 
@@ -528,22 +526,6 @@ fn a_damaged_write_is_not_taken() {
     assert_eq!(reply, Some(Reply::Write(WriteOutcome::Damaged)));
     assert_eq!(rig.replica.raft().view().last().index, Index(2));
     assert!(is_applied(&rig.ask(put())));
-}
-
-#[test]
-fn while_the_host_executes_a_command_the_log_goes_on_and_no_lease_ends() {
-    let mut rig = Rig::with_lease();
-    let applied = rig.replica.applied();
-    rig.host.is_executing = true;
-    assert_eq!(rig.ask(put()), None);
-    rig.now = rig.now + Span::millis(10_000);
-    assert_eq!(rig.ask(put()), None);
-    assert_eq!(rig.replica.applied(), applied);
-    assert_eq!(rig.replica.raft().view().commit().0, applied.0 + 2);
-    rig.host.is_executing = false;
-    assert!(is_applied(&rig.run()));
-    assert_eq!(rig.replica.store().revision(), 3);
-    assert_eq!(rig.replica.store().lease(7), None);
 }
 
 #[test]

@@ -81,7 +81,7 @@ impl NodeMut<'_> {
             if !replica.is_installing() {
                 process.step(now, host.group, Step::Apply(to), &mut host);
                 // Entries that the host deferred belong to the next batch.
-                if host.is_executing() {
+                if host.apply_limiter().is_some_and(|it| it.is_executing()) {
                     self.applying = self.view().applied();
                 }
             }

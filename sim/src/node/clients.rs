@@ -149,10 +149,6 @@ impl Host for CheckedHost<'_> {
         apply_limiter.is_none_or(|apply_limiter| apply_limiter.can_execute(store, index, entry))
     }
 
-    fn is_executing(&self) -> bool {
-        self.state.as_ref().is_some_and(|it| it.is_executing())
-    }
-
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
         match self.apply_limiter() {
             Some(apply_limiter) => apply_limiter.execute(store, index, entry),

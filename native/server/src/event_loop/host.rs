@@ -128,14 +128,6 @@ impl Host for ServerHost {
         place == Execution::Now
     }
 
-    fn is_executing(&self) -> bool {
-        self.budget.is_over()
-            || matches!(
-                self.large_command,
-                LargeCommand::Running | LargeCommand::Done(_)
-            )
-    }
-
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
         let finished = self.large_command.finish(store, index);
         finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
