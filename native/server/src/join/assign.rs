@@ -93,10 +93,9 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         search,
         shown,
     };
-    tokio::select! {
-        assignment = driver.run() => assignment,
-        Err(why) = lobby::serve(socket, tls, probes, state) => Err(NodeError::Listen(format!("cannot listen: {why}"))),
-    }
+    lobby::serve(socket, tls, probes, state, driver.run())
+        .await
+        .map_err(|why| NodeError::Listen(format!("cannot listen: {why}")))?
 }
 
 /// Gives a search its network and its disk.

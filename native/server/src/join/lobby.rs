@@ -19,18 +19,26 @@ use raftwerk_peers::seeds::{self, Seed, read_status};
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::net::TcpListener;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 const HEADER: &str = "raftwerk-newcomer";
 
-/// Answers until it is dropped. The socket stays open for the node; those for probes are closed.
-pub async fn serve(
+/// How long open connections may delay the node's start.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Serves until `search` completes, and returns its result. The socket stays open for the node, and
+/// the probe listeners are closed.
+pub async fn serve<T>(
     socket: &TcpListener,
     tls: Option<Arc<Tls>>,
     probes: Vec<Listener>,
     state: watch::Receiver<Newcomer>,
-) -> io::Result<()> {
+    search: impl Future<Output = T>,
+) -> io::Result<T> {
     socket.set_nonblocking(true)?;
     let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
     let answer = move || {
@@ -49,11 +57,18 @@ pub async fn serve(
         tls,
         ..ListenerPolicy::OPEN
     };
-    let (_stage, phases) = watch::channel(ShutdownPhase::Serving);
+    let (phase, phases) = watch::channel(ShutdownPhase::Serving);
     let mut listeners = vec![(socket, policy)];
     listeners.extend(probes);
-    listener::serve(listeners, routes, None, phases).await;
-    Ok(())
+    let mut server = pin!(listener::serve(listeners, routes, None, phases));
+    let result = tokio::select! {
+        result = search => result,
+        () = &mut server => unreachable!("a listener runs until it is closed"),
+    };
+    // A client can retry after a 503, but a dropped connection leaves its write's outcome unknown.
+    phase.send_replace(ShutdownPhase::Closing);
+    let _ = timeout(DRAIN_TIMEOUT, server).await;
+    Ok(result)
 }
 
 /// Asks all nodes behind `--join`, side by side. Also returns where each of the members has answered.
@@ -93,4 +108,41 @@ pub async fn survey(options: &NodeOptions, client: &Client) -> (Survey, Vec<Seed
         }
     }
     (survey, members)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpStream;
+
+    #[tokio::test]
+    async fn a_request_that_races_with_the_id_assignment_gets_a_response() {
+        let socket = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (_shown, state) = watch::channel(Newcomer::default());
+        let search = async {
+            let stream = TcpStream::connect(socket.local_addr().unwrap()).await;
+            let mut stream = BufReader::new(stream.unwrap());
+            // The first response proves that the lobby owns the connection.
+            stream
+                .write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                .await
+                .unwrap();
+            let mut response = String::new();
+            while !response.ends_with("ok\n") {
+                assert_ne!(stream.read_line(&mut response).await.unwrap(), 0);
+            }
+            stream
+                .write_all(b"DELETE /v1/kv/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                .await
+                .unwrap();
+            stream
+        };
+        let mut stream = serve(&socket, None, Vec::new(), state, search)
+            .await
+            .unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+    }
 }

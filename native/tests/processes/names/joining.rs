@@ -127,7 +127,6 @@ fn with_users_and_without_tls_root_adds_the_node() {
         return;
     };
     net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
-    net.united();
     sh(USERS);
     net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
     logged("root must run", 1);
