@@ -149,6 +149,20 @@ async fn grown() -> Cluster {
     cluster
 }
 
+/// The wiped node does not know the later members, so they must connect and report its old disk.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_only_first_member_with_an_emptied_disk_founds_no_second_cluster() {
+    let mut cluster = grown().await;
+    empty(&mut cluster, 1).await;
+    cluster.start_with(options(&cluster, 1, &[1]));
+    until_out(&cluster, 1, "met it with other data").await;
+    serves_nobody(&cluster, 1, "empty_disk", "forgot.json").await;
+    let members = cluster.client(1).get("/v1/cluster/members");
+    assert_eq!(members.await.status, 503);
+    cluster.leader_of(&[2, 3]).await;
+    assert_eq!(cluster.get(2, "precious").await.body, "data");
+}
+
 /// The only initial member is wiped while the others are down, so it bootstraps again. It stops when
 /// they return, also after a restart, unless an operator overrides that.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -163,3 +163,20 @@ fn a_range_that_is_missing_or_of_another_moment_is_noticed() {
         assert!(matches!(stores(&wrong.concat()), Err(Bad::Damaged(_))));
     }
 }
+
+#[test]
+fn survivors_are_ranked_by_last_term_and_then_by_last_index() {
+    let head = |term, index, keys| Head {
+        last_term: Some(term),
+        last_index: Some(index),
+        revision: keys,
+        keys,
+        ..Head::default()
+    };
+    let saved = [
+        (head(1, 20, 18), "deposed leader"),
+        (head(2, 6, 1), "up to date"),
+        (head(2, 5, 2), "lagging"),
+    ];
+    assert_eq!(best_survivor(&saved).unwrap().1, "up to date");
+}

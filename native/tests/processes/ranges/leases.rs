@@ -281,3 +281,18 @@ async fn restoring_one_range_keeps_the_leases_that_it_shares() {
     ]);
     cluster.renewal_reaches("low", "high").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removal_takes_leases_without_keys_along_and_a_revocation_ends_all_copies() {
+    let cluster = Cluster::after(&SPREAD).await;
+    cluster.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
+    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 2);
+    // No key is there, but lease 8 is looked for there.
+    cluster.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
+    assert_eq!(cluster.run(1, "lease list").unwrap().lines().count(), 1);
+
+    let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
+    let revoked = cluster.json_in("high", Method::POST, path, id).await;
+    assert!(revoked["header"].is_object(), "{revoked}");
+    assert_eq!(cluster.all_keys(1).await.len(), 0);
+}
