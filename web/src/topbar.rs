@@ -219,6 +219,7 @@ fn tools(props: &TopBarProps) -> Html {
                     title={t!("bar.details-hint")}
                     onclick={props.act.reform(move |_| Action::Details(!open))}>{ t!("panel.details") }</button>
             }
+            { lock(props) }
             { share(props) }
             { theme(props) }
             <ExportMenu act={props.act.clone()} />
@@ -276,10 +277,6 @@ fn logo() -> Html {
 
 fn live(props: &TopBarProps) -> Html {
     let (connected, total) = props.live.connected;
-    let unlocked = props.unlocked;
-    let toggle = props
-        .act
-        .reform(move |_: MouseEvent| Action::Unlock(!unlocked));
     if props.live.recorded {
         let close = props
             .act
@@ -297,7 +294,7 @@ fn live(props: &TopBarProps) -> Html {
                 { "Back to now" }</button>
         </> };
     }
-    html! { <>
+    html! {
         if props.live.silent {
             <span class="live-line" id="live-status">{ "no updates" }</span>
         } else if total > 0 {
@@ -305,11 +302,20 @@ fn live(props: &TopBarProps) -> Html {
                 { format!("{connected} of {total}") }
                 <span class="word">{ " nodes connected" }</span></span>
         }
-        if total > 0 {
-            <button id="arm" class={classes!(unlocked.then_some("unlocked"))} onclick={toggle}>
+    }
+}
+
+/// Comes after the status texts, so that it does not move under the pointer when they change.
+fn lock(props: &TopBarProps) -> Option<Html> {
+    let (live, unlocked) = (&props.live, props.unlocked);
+    let is_current = props.connection.is_some() && !live.recorded && live.ago.is_none();
+    let onclick = props.act.reform(move |_| Action::Unlock(!unlocked));
+    (is_current && live.connected.1 > 0).then(|| {
+        html! {
+            <button id="arm" class={classes!(unlocked.then_some("unlocked"))} {onclick}>
                 { if unlocked { "Lock changes" } else { "Unlock changes" } }</button>
         }
-    </> }
+    })
 }
 
 /// The nodes that claim to lead, the newest term first.

@@ -76,7 +76,11 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
     browser.screenshot(&artifact("live-leader.png")).await?;
 
     // kill -9 of the leader, from the page.
+    browser.find("#identity[data-health='Healthy']").await?;
     browser.click("#arm").await?;
+    let position = "return document.querySelector('#arm').getBoundingClientRect().right";
+    browser.find("#arm.unlocked").await?;
+    let before = browser.script(position).await?;
     select(&browser, first).await?;
     press_button(&browser, "Crash").await?;
     browser
@@ -90,6 +94,11 @@ async fn a_live_cluster_survives_the_crash_of_its_leader_and_a_full_stop() -> Re
     })
     .await?;
     ensure!(second != first);
+    browser.find("#identity[data-health='Degraded']").await?;
+    ensure!(
+        browser.script(position).await? == before,
+        "the status text moved the lock button"
+    );
     browser.screenshot(&artifact("live-crashed.png")).await?;
     live.reads("city", "Basel").await?;
     live.writes("river", "Rhine").await?;
