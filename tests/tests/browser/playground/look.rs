@@ -120,7 +120,8 @@ async fn the_playground_shows_values_or_terms_and_no_fractions() -> Result<()> {
     browser.find(".votes").await?;
     ensure!(texts(&browser, ".hull.quorum text").await? == json!(["4 of 5 \u{2013} majority"]));
     must_not_say(&browser, "/quorum/").await?;
-    let fraction = "return document.body.innerText.match(/\\d+\\/\\d+/g)";
+    // Counts must read "4 of 5". A playback speed such as "1/16×" really is a fraction.
+    let fraction = "return document.body.innerText.match(/\\d+\\/\\d+(?![\\d×])/g)";
     let fractions = browser.script(fraction).await?;
     ensure!(fractions.is_null(), "{fractions}");
     browser.must_be_quiet().await
