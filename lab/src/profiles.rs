@@ -10,7 +10,7 @@ use crate::plugins::backups::Backups;
 use crate::plugins::bootstrap::{self, Bootstrap};
 use crate::plugins::expiry_races::{Regrants, RejectedRevocations};
 use crate::plugins::failovers::{self, Hints, Transfers};
-use crate::plugins::faults::GrayFailures;
+use crate::plugins::faults::{Corruption, GrayFailures};
 use crate::plugins::forwarding::ForwardedWrites;
 use crate::plugins::lease_failovers::LeaseFailovers;
 use crate::plugins::leases::Leases;
@@ -149,6 +149,7 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             plugin("leader-faults", |seed| {
                 Box::new(failovers::leader_faults(seed))
             }),
+            plugin("corruption", |seed| Box::new(Corruption::new(seed))).in_percent(30),
         ],
     },
     Profile {

@@ -71,10 +71,11 @@ impl Profile {
 
 impl Script {
     /// Runs a new script with random actions. `steps` is the length of a [`Driver::Events`] fault phase.
+    /// A [`Driver::Ticks`] fault phase is scaled by its ratio to [`DEFAULT_STEPS`].
     #[must_use]
     pub fn generate(&self, steps: u64) -> Outcome {
         Runner::run(self, &mut |_| {}, &|runner| match self.profile.driver {
-            Driver::Ticks(opening) => runner.generate_ticks(opening),
+            Driver::Ticks(opening) => runner.generate_ticks(opening, steps),
             Driver::Scenario(play) => runner.in_main(play),
             Driver::Events => runner.in_main(|world| {
                 while world.events() < steps && world.violation().is_none() && world.step() {}

@@ -92,7 +92,7 @@ fn clients_meet_failovers_expiry_compaction_and_permission_changes() {
         watches.events_in_main watches.fragments watches.resumed watches.compacted_in_main
         watches.auto_compactions watches.denied users.written users.denied snapshots.installed
         watches.isolation_reported locks.cleanups_deleted locks.cleanups_missed wal.batches_on_reserve";
-    assert_reaches("service", 10, names);
+    assert_reaches("service", 10, &format!("{names} corruption.suspect_ticks"));
     assert_reaches(
         "mixed",
         1,
@@ -160,4 +160,12 @@ fn a_lock_is_held_and_granted_across_migrations() {
         1,
         "locks.held_during_migration locks.granted_after_migration",
     );
+}
+
+#[test]
+fn steps_scale_the_fault_phase_of_a_cluster() {
+    let script = Profile::named("service").unwrap().script(1);
+    let [a, b, c] = [1_000, 2_000, 3_000].map(|steps| script.generate(steps).script.heal_at);
+    assert!(a < b);
+    assert_eq!(b - a, c - b);
 }

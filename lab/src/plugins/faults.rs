@@ -80,3 +80,44 @@ impl Plugin for GrayFailures {
         actions
     }
 }
+
+/// Corrupts the log and snapshots of `main`. The world rejects damage that would cost the quorum.
+pub struct Corruption(Schedule);
+
+impl Corruption {
+    pub fn new(seed: u64) -> Corruption {
+        let damage: Choice = (30, |pick| {
+            let (node, before) = (pick.node(), pick.rng.below(8));
+            let mut actions = vec![Event::Machine(match pick.rng.below(4) {
+                0 => Action::Rot { node, before },
+                1 => Action::Misdirect { node, before },
+                2 => Action::LoseWrite(node),
+                _ => Action::RotSnapshot(node),
+            })];
+            // A node reads its log only at startup.
+            if pick.rng.below(2) == 0 {
+                actions.extend([Event::Crash(node), Event::Start(node)]);
+            }
+            actions
+        });
+        Corruption(Schedule::new(seed, 22, &[damage], &[]))
+    }
+}
+
+impl Plugin for Corruption {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        let main = cx.cluster.world(0);
+        let rafts = cx.cluster.nodes().filter_map(|(id, _)| main.raft(id));
+        let suspects = rafts.filter(|it| it.view().suspect().is_some()).count();
+        cx.count("corruption.suspect_ticks", suspects as u64);
+        Ok(())
+    }
+
+    fn actions(&mut self, cx: &Context) -> Vec<Event> {
+        // These faults apply to the modeled disk, not to the real WAL's files.
+        if cx.has_plugin("wal") {
+            return Vec::new();
+        }
+        self.0.actions(cx)
+    }
+}

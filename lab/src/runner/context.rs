@@ -188,6 +188,10 @@ fn fault_class(action: &Event) -> Option<&'static str> {
         Event::Machine(Action::Clog { .. }) => "clogged link",
         Event::Machine(Action::StallDisk(_)) => "disk hangs",
         Event::Machine(Action::RunClock { .. }) => "clock at another rate",
+        Event::Machine(Action::Rot { .. }) => "rotten record",
+        Event::Machine(Action::Misdirect { .. }) => "misdirected write",
+        Event::Machine(Action::LoseWrite(_)) => "lost write",
+        Event::Machine(Action::RotSnapshot(_)) => "rotten snapshot",
         Event::Host(_, HostAction::FillDisk(_)) => "disk low on space",
         _ => return None,
     })

@@ -1,7 +1,7 @@
 //! The phases of a cluster run, which advances in ticks.
 
 use super::{Phase, Runner};
-use crate::profiles::OpeningStep;
+use crate::profiles::{DEFAULT_STEPS, OpeningStep};
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::{Purpose, Stream};
 use raftwerk_wire::ranges::DNS_PREFIX;
@@ -10,6 +10,8 @@ use raftwerk_wire::view::NodeCondition;
 const SECOND: u64 = 1_000_000;
 /// The seed selects one of these lengths for the fault phase.
 const FAULT_SECONDS: [u64; 8] = [6, 12, 18, 18, 18, 18, 24, 48];
+/// Together with the opening, a fault phase must fit into the one-hour limit of a script.
+const MAX_FAULT_TICKS: u64 = 50 * 60 * SECOND / TICK;
 /// The timeout of a liveness check, in ticks.
 const TIMEOUT: u64 = 60 * SECOND / TICK;
 
@@ -64,12 +66,17 @@ impl Runner<'_> {
         Ok(())
     }
 
-    pub(super) fn generate_ticks(&mut self, opening: &[OpeningStep]) -> Result<(), String> {
+    pub(super) fn generate_ticks(
+        &mut self,
+        opening: &[OpeningStep],
+        steps: u64,
+    ) -> Result<(), String> {
         self.start_machines();
         self.open(opening)?;
         let choice =
             Stream::new(self.cx.seed, Purpose::Ranges, 9).below(FAULT_SECONDS.len() as u64);
-        for _ in 0..FAULT_SECONDS[choice as usize] * SECOND / TICK {
+        let ticks = FAULT_SECONDS[choice as usize] * SECOND / TICK;
+        for _ in 0..(ticks.saturating_mul(steps) / DEFAULT_STEPS).min(MAX_FAULT_TICKS) {
             self.tick()?;
             for at in 0..self.plugins.len() {
                 for action in self.plugins[at].1.actions(&self.cx) {

@@ -35,7 +35,8 @@ pub enum Event {
     },
     /// Sets the load, in writes per million ticks.
     Load(u32),
-    /// A link, disk stall or clock intervention. It names machines, and affects all their replicas.
+    /// A link, disk or clock fault. It names machines, and affects all their replicas, except that
+    /// corruption affects only `main`.
     Machine(Action),
     /// An action for the platforms beneath this machine.
     Host(u64, HostAction),
@@ -120,6 +121,10 @@ impl Cluster {
                         | It::ResumeDisk(_)
                         | It::RunClock { .. }
                         | It::JumpClock { .. }
+                        | It::Rot { .. }
+                        | It::Misdirect { .. }
+                        | It::LoseWrite(_)
+                        | It::RotSnapshot(_)
                 );
                 if !is_supported || !self.apply_action(what) {
                     return Err("This fault cannot be injected now.");

@@ -36,7 +36,7 @@ struct Options {
     /// Run only the mutants of this profile
     #[arg(long, value_name = "NAME", value_parser = profile_name, conflicts_with_all = ["only", "control"])]
     profile: Option<String>,
-    /// Events in the fault phase of a single-group run
+    /// Events in the fault phase; a cluster profile scales its length proportionally
     #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = value_parser!(u64).range(1..))]
     steps: u64,
     /// Number of mutants to run in parallel

@@ -38,7 +38,7 @@ pub struct Options {
     /// The directory for the scripts of failing runs
     #[arg(long, value_name = "DIR", default_value = "target/sim")]
     pub out: PathBuf,
-    /// Events in the fault phase of a single-group profile; in a cluster profile, the seed sets the length
+    /// Events in the fault phase; a cluster profile named by --profile scales its length proportionally, up to 50 simulated minutes
     #[arg(long, value_name = "N", default_value_t = DEFAULT_STEPS, value_parser = value_parser!(u64).range(1..))]
     pub steps: u64,
     /// Validate the trace of one seed in N; 0 disables this
@@ -140,9 +140,17 @@ impl Options {
         names.iter().map(batch).collect()
     }
 
+    /// Without `--profile`, `--steps` applies only to `classic`.
+    fn steps_for(&self, profile: &Profile) -> u64 {
+        match self.profile {
+            None if profile.is_cluster() => DEFAULT_STEPS,
+            _ => self.steps,
+        }
+    }
+
     /// The command that runs a seed again.
     pub fn replay_command(&self, profile: &Profile, seed: u64) -> String {
-        let steps = match self.steps {
+        let steps = match self.steps_for(profile) {
             DEFAULT_STEPS => String::new(),
             steps => format!(" --steps {steps}"),
         };
@@ -160,6 +168,6 @@ impl Options {
                 script = script.without(checker);
             }
         }
-        script.generate(self.steps)
+        script.generate(self.steps_for(profile))
     }
 }
