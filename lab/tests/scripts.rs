@@ -37,6 +37,24 @@ fn a_recorded_script_replays_its_run_exactly() {
     }
 }
 
+#[test]
+fn a_misdirected_write_accepts_any_offset_but_not_the_real_wal() {
+    let (node, before) = (1, u64::MAX);
+    let fault = raftwerk_sim::Action::Misdirect { node, before };
+    assert!(fault.to_string().contains(&before.to_string()));
+    for (plugins, count) in [("", 1), ("wal", 0)] {
+        let text =
+            format!("profile mixed\nseed 58\nplugins {plugins}\nat 25ms Load 600000\nheal 2000ms");
+        let mut script: Script = text.parse().unwrap();
+        script
+            .actions
+            .push((1_000_000, Event::Machine(fault.clone())));
+        let outcome = script.run();
+        assert_eq!(outcome.failure(), None);
+        assert_eq!(outcome.counters.get("misdirected write"), count);
+    }
+}
+
 /// Pauses and resumes nodes, and panics when nodes 1 and 3 are both paused.
 struct Fragile;
 

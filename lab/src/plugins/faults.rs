@@ -114,10 +114,6 @@ impl Plugin for Corruption {
     }
 
     fn actions(&mut self, cx: &Context) -> Vec<Event> {
-        // These faults apply to the modeled disk, not to the real WAL's files.
-        if cx.has_plugin("wal") {
-            return Vec::new();
-        }
         self.0.actions(cx)
     }
 }

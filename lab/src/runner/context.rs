@@ -112,6 +112,13 @@ impl Context {
         match &action {
             Event::CutOff(nodes) => self.partition.clone_from(nodes),
             Event::Load(rate) => self.load = *rate,
+            // Corruption applies to the modeled disk, not to the real WAL's files.
+            Event::Machine(
+                Action::Rot { .. }
+                | Action::Misdirect { .. }
+                | Action::LoseWrite(_)
+                | Action::RotSnapshot(_),
+            ) if self.has_plugin("wal") => return false,
             _ => {}
         }
         let is_crash = matches!(action, Event::Crash(_));

@@ -100,9 +100,11 @@ impl fmt::Display for Action {
             }
             Action::Rot { node, before: 0 } => f.write_str(&t!("action.corrupt_last", node)),
             Action::Rot { node, before } => f.write_str(&t!("action.corrupt_record", node, before)),
-            Action::Misdirect { node, before } => {
-                f.write_str(&t!("action.misdirect", node, offset = before + 1))
-            }
+            Action::Misdirect { node, before } => f.write_str(&t!(
+                "action.misdirect",
+                node,
+                offset = before.saturating_add(1)
+            )),
             Action::LoseWrite(node) => f.write_str(&t!("action.next_write_lost", node)),
             Action::RotVote(node) => f.write_str(&t!("action.corrupt_vote", node)),
             Action::RotSnapshot(node) => f.write_str(&t!("action.corrupt_snapshot", node)),

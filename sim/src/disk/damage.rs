@@ -73,8 +73,10 @@ impl Damage {
             None => return false,
             Some(NextWrite::Lost) => {}
             Some(NextWrite::Misdirected(before)) => {
-                self.bad
-                    .extend(last.checked_sub(before + 1).filter(|at| *at > base));
+                self.bad.extend(
+                    last.checked_sub(before.saturating_add(1))
+                        .filter(|at| *at > base),
+                );
             }
         }
         self.bad.insert(last)

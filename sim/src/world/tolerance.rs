@@ -4,6 +4,7 @@
 use super::World;
 use crate::faults::{survive_any, survives_without};
 use crate::node::{Node, Presence};
+use crate::ranges::FLOOR;
 use raftwerk_core::{Members, NodeId};
 
 /// The planned change.
@@ -118,8 +119,11 @@ impl World {
     }
 
     /// If both requests and an autopilot change the membership, checks that any voter set of the
-    /// autopilot's target size keeps a quorum.
+    /// autopilot's target size keeps a quorum. Placement may demote voters down to [`FLOOR`].
     fn few_survive(&self, all: &[&Members], lost: impl Fn(NodeId) -> bool, weak: usize) -> bool {
+        if self.machines.iter().any(|it| it.is_driven) {
+            return survive_any(FLOOR as u64, weak as u64);
+        }
         let policy = self.setup.autopilot.as_ref();
         let Some(policy) = policy.filter(|_| self.setup.faults.churn.changes()) else {
             return true;
