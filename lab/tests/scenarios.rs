@@ -282,7 +282,7 @@ fn mistakes_are_reported_with_file_step_and_remedy() {
         ),
         (
             r#"{ "deed": "title", "do": ["crash 1", "crash 2"] }"#,
-            "a deed of the reader is one command",
+            "a reader's action must be one command",
         ),
         (
             r#"{ "expect": ["nodes(nodes(S.up) = 3) = 3"] }"#,

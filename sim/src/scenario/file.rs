@@ -495,7 +495,7 @@ impl<'a> Check<'a, '_> {
                 [order] => matches!(Command::parse(order), Ok(Command::Act(_))),
                 _ => false,
             };
-            let why = "a deed of the reader is one command that is not about a kind of messages";
+            let why = "a reader's action must be one command that does not select a message type";
             self.note(place, if one { Ok(()) } else { Err(why.to_string()) });
         }
         let Some(ask) = &step.ask else { return };
