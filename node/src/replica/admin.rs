@@ -6,9 +6,12 @@ use crate::members::{self, Objection};
 use crate::request::{AdminEnd, AdminOutcome, AdminRequest, Reply};
 use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
-use raftwerk_core::{Index, Members, NodeId, Outcome, Refusal, Ticket, Time};
+use raftwerk_core::{Index, Members, NodeId, Outcome, Refusal, Span, Ticket, Time};
 use raftwerk_wire::client::MemberChange;
 use std::cmp::Reverse;
+
+/// The longest delay of a transfer. Replacing a slow or stopping leader matters more than late expiry.
+const MAX_TRANSFER_DELAY: Span = Span::millis(1_000);
 
 /// A leadership transfer that waits until the leader can log its leases' remaining TTLs.
 #[derive(Clone, Debug)]
@@ -17,6 +20,7 @@ pub(super) struct PendingTransfer<C> {
     to: Option<u64>,
     /// The commit index at the time of the request.
     commit: Index,
+    deadline: Time,
 }
 
 impl<C> Replica<C> {
@@ -35,7 +39,12 @@ impl<C> Replica<C> {
             return self.reply(caller, Reply::Admin(rejection));
         }
         let commit = self.raft.view().commit();
-        self.pending_transfer = Some(PendingTransfer { caller, to, commit });
+        self.pending_transfer = Some(PendingTransfer {
+            caller,
+            to,
+            commit,
+            deadline: now + MAX_TRANSFER_DELAY,
+        });
         self.count_leases(now);
         self.resume_transfer(now, host);
     }
@@ -49,7 +58,8 @@ impl<C> Replica<C> {
             let view = self.raft.view();
             let knows_ttls =
                 self.leases.counts_for(view.term().0) && transfer.commit <= self.applied;
-            knows_ttls || view.role() != Role::Leader || self.store.leases().next().is_none()
+            let has_ttls = view.role() == Role::Leader && self.store.leases().next().is_some();
+            knows_ttls || !has_ttls || now >= transfer.deadline
         });
         if let Some(PendingTransfer { caller, to, .. }) = ready {
             self.hand_over_leases(now, host);

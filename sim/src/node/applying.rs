@@ -5,7 +5,6 @@ use crate::node_events::NodeEvent;
 use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
-use raftwerk_node::Host;
 use raftwerk_node::node::Step;
 
 impl Node {

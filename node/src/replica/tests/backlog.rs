@@ -120,3 +120,34 @@ fn an_abandoned_transfer_never_starts() {
     assert!(is_applied(&rig.run()));
     assert_eq!((rig.run(), rig.ttls_logged_at()), (None, None));
 }
+
+#[test]
+fn a_stalled_store_delays_a_transfer_by_one_second() {
+    let mut rig = Rig::with_backlog();
+    rig.host.is_executing = true;
+    assert_eq!(rig.ask(TRANSFER), None);
+    rig.now = rig.now + Span::millis(1_000);
+    assert!(matches!(
+        rig.run(),
+        Some(Reply::Admin(AdminOutcome::Ended(_)))
+    ));
+}
+
+#[test]
+fn a_timely_renewal_behind_the_backlog_keeps_its_lease() {
+    let mut rig = Rig::with_backlog();
+    let checked = rig.replica.applicable();
+    rig.now = rig.now + Span::millis(9_000);
+    rig.request(put());
+    rig.sync();
+    rig.request(read(Subject::Renewal(7)));
+    rig.sync();
+    rig.now = rig.now + Span::millis(2_000);
+    rig.replica.apply(rig.now, checked, &mut rig.host);
+    rig.sync();
+    let to = rig.replica.applicable();
+    rig.replica.apply(rig.now, to, &mut rig.host);
+    rig.serve();
+    while rig.run().is_some() {}
+    assert_eq!(rig.replica.seconds_left(7, rig.now), 10);
+}
