@@ -13,6 +13,7 @@ mod majority;
 mod removed;
 
 use crate::action::{Action, Op};
+use crate::node::ApplyLimiter;
 use crate::world::World;
 use raftwerk_core::NodeId;
 
@@ -40,7 +41,7 @@ fn heal_all(world: &mut World) {
     let _ = world.act(&Action::StopFaults);
     let is_healthy = becomes_idle(world) && removed::know(world) && are_voters_again(world);
     let _ = is_healthy
-        && accepts_write(world)
+        && accepts_write(world, &[1])
         && becomes_idle(world)
         && final_checks::every_node_serves(world)
         && becomes_idle(world)
@@ -117,8 +118,9 @@ fn readmit(world: &mut World) -> bool {
     done && becomes_idle(world)
 }
 
-/// Retries a new write until it is acknowledged.
-fn accepts_write(world: &mut World) -> bool {
+/// Retries a new write until it is acknowledged. Each retry starts at the next of `nodes`.
+fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
+    let mut nodes = nodes.iter().copied().cycle();
     let mut asked: Option<u64> = None;
     let proven = run_until(world, |world| {
         if !world.is_idle(1) {
@@ -130,7 +132,7 @@ fn accepts_write(world: &mut World) -> bool {
         }
         let (key, value) = ("alive".to_string(), "yes".to_string());
         let op = Op::Put { key, value };
-        let (client, node) = (1, 1);
+        let (client, node) = (1, nodes.next().expect("there is a node to ask"));
         if world.act(&Action::Ask { client, node, op }).is_ok() {
             asked = Some(answered);
         }
@@ -162,7 +164,11 @@ fn run_until(world: &mut World, mut holds: impl FnMut(&mut World) -> bool) -> bo
 /// The current step's timeout, in microseconds.
 fn time(world: &World) -> u64 {
     let setup = world.setup();
-    let one_entry = 2 * setup.network.delay_max + setup.disk.sync_max;
+    let mut one_entry = 2 * setup.network.delay_max + setup.disk.sync_max;
+    // With the simulator's small apply budget, a single entry can fill a batch.
+    if setup.as_server && ApplyLimiter::of(setup).is_some() {
+        one_entry += setup.host.apply_max;
+    }
     HEALING_TIME + world.behind() * one_entry
 }
 

@@ -4,6 +4,7 @@ mod clocks;
 mod clogs;
 mod corruption;
 mod faults;
+mod healing;
 mod host;
 mod settings;
 mod wiped;

@@ -25,7 +25,9 @@ pub(super) fn failure(mut world: World) -> Option<String> {
             down.pop();
         }
     }
-    if down.is_empty() || accepts_write(&mut world) {
+    // Starting at a node that is down, a client may time out before it reaches one that runs.
+    let up = Vec::from_iter(world.present().filter(|node| !down.contains(node)));
+    if down.is_empty() || accepts_write(&mut world, &up) {
         return None;
     }
     let violation = world.violation()?;
