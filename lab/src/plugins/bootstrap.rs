@@ -29,7 +29,7 @@ use raftwerk_sim::{HostAction, Platform, Purpose, Stream, World};
 use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::view::NodeCondition::Frozen;
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 #[derive(Default)]
@@ -104,6 +104,8 @@ struct Hosts {
     initial_members: Vec<u64>,
     /// Whether an [`operator::Operator`] manages versions and reuses removed hosts.
     has_operator: bool,
+    /// The nodes that the operator has asked to promote.
+    promoted: BTreeSet<u64>,
     injects_crashes: bool,
     /// When each open connection was established, by (dialer, acceptor).
     connections: BTreeMap<(u64, u64), u64>,
@@ -122,6 +124,7 @@ impl Hosts {
             last_machine: 0,
             initial_members: (1..=initial_members).collect(),
             has_operator: false,
+            promoted: BTreeSet::new(),
             injects_crashes: true,
             connections: BTreeMap::new(),
             reservations: BTreeMap::new(),

@@ -112,7 +112,10 @@ impl Hosts {
                 return self.erase(id).map(drop);
             }
             HostAction::WriteAnyFormat => return self.write(world),
-            HostAction::Promote if self.lost_id().is_none() => MemberChange::Promote { id },
+            HostAction::Promote if self.lost_id().is_none() => {
+                self.promoted.insert(id);
+                MemberChange::Promote { id }
+            }
             HostAction::Remove if self.can_spare(world, id) => MemberChange::Remove { id },
             HostAction::ReuseId => MemberChange::Add {
                 id: *self.checker.removed.last()?,
@@ -161,7 +164,10 @@ impl Hosts {
     fn can_spare(&self, world: &World, id: u64) -> bool {
         let checker = &self.checker;
         let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
+        // A promotion may still be queued at the leader, and two voters tolerate no loss.
+        let may_be_second_voter = checker.members.voters.len() == 1 && self.promoted.contains(&id);
         self.initial_members.iter().all(has_joined)
+            && !may_be_second_voter
             && checker.members.contains(NodeId(id))
             && self.lost_id().is_none()
             && self.last_machine < MAX_ID
