@@ -170,6 +170,25 @@ mod tests {
     ];
 
     #[test]
+    fn five_captions_fit_below_an_alarm_on_a_phone() {
+        let overlap = |height: u32| {
+            let size = (390.0, f64::from(height));
+            place(&Geometry::new(
+                size,
+                &[1, 2, 3, 4, 5],
+                &[],
+                &Layout::default(),
+            ))
+            .1
+        };
+        let overlaps = [240, 255, 270, 285].map(overlap);
+        assert!(
+            overlaps.iter().all(|it| *it <= 3.0 * SLIGHT),
+            "{overlaps:?}"
+        );
+    }
+
+    #[test]
     fn words_lie_on_nothing_else() {
         let mut found = Vec::new();
         for size in STAGES {

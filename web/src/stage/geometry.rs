@@ -105,15 +105,17 @@ pub struct Geometry {
 impl Geometry {
     /// Lays the members out on a ring, the first at the top, in order clockwise, and the clients
     /// side by side below the stage. Members that were moved stand where they were put. Where words
-    /// would lie on each other, all nodes are drawn smaller.
+    /// would lie on each other, all nodes are drawn smaller. If that is not enough, a narrower ring
+    /// makes room beside them.
     #[must_use]
     pub fn new(size: (f64, f64), members: &[u64], clients: &[u64], layout: &Layout) -> Geometry {
-        let mut best = Geometry::with(size, members, clients, layout, 1.0);
-        for part in SMALLER {
+        let mut best = Geometry::with(size, members, clients, layout, 1.0, 1.0);
+        let attempts = [1.0, 0.8, 0.6].map(|width| SMALLER.map(|part| (part, width)));
+        for (part, width_factor) in attempts.into_iter().flatten() {
             if best.1 <= captions::SLIGHT {
                 break;
             }
-            let other = Geometry::with(size, members, clients, layout, part);
+            let other = Geometry::with(size, members, clients, layout, part, width_factor);
             if other.1 < best.1 {
                 best = other;
             }
@@ -129,7 +131,7 @@ impl Geometry {
         clients: &[u64],
         layout: &Layout,
     ) -> Geometry {
-        Geometry::with(size, members, clients, layout, SMALLER[0]).0
+        Geometry::with(size, members, clients, layout, SMALLER[0], 1.0).0
     }
 
     /// The same with nodes of this part of their size, and how much their words cover.
@@ -139,6 +141,7 @@ impl Geometry {
         clients: &[u64],
         layout: &Layout,
         part: f64,
+        width_factor: f64,
     ) -> (Geometry, f64) {
         let least = width.min(height).max(1.0);
         let count = members.len().max(1) as f64;
@@ -155,7 +158,7 @@ impl Geometry {
             0..6 => 1.5,
             _ => 2.4,
         };
-        let wide = (0.38 * width - node).clamp(ring, flattest * ring);
+        let wide = (width_factor * (0.38 * width - node)).clamp(ring, flattest * ring);
         let center = Point {
             x: width / 2.0,
             y: height / 2.0 - 13.0,
