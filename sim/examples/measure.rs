@@ -1,7 +1,6 @@
-//! Measures a long history: its memory, and the time to seek to random positions.
+//! Measures a long history's memory use and the time to seek to random positions.
 //!
-//! `measure [events] [seed]`; without a seed it plays a playground with a client that writes
-//! now and then.
+//! Usage: `measure [events] [seed]`. Without a seed, it runs the playground setup with a light workload.
 
 use raftwerk_sim::{History, Setup, Workload};
 use std::time::Instant;

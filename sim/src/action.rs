@@ -35,7 +35,7 @@ pub enum Op {
         /// The key.
         key: String,
     },
-    /// Set a key if it is as expected.
+    /// Set a key if it has the expected value.
     CompareAndSet {
         /// The key.
         key: String,
@@ -102,25 +102,25 @@ pub enum Action {
     Release(u64),
     /// Ask a node to transfer leadership.
     Transfer {
-        /// The node asked, which must lead.
+        /// The node that receives the request, which must be the leader.
         node: u64,
         /// The new leader; `None`: the node chooses.
         to: Option<u64>,
     },
     /// Ask a node to change the members.
     Reconfigure {
-        /// The node asked, which must lead.
+        /// The node that receives the request, which must be the leader.
         node: u64,
         /// The voters.
         voters: Vec<u64>,
-        /// The learners, which receive the log without a vote.
+        /// The learners, which receive the log but do not vote.
         learners: Vec<u64>,
     },
     /// Let a client send an operation to a node.
     Ask {
         /// The client.
         client: u64,
-        /// The node it asks first.
+        /// The node that the client contacts first.
         node: u64,
         /// The operation.
         op: Op,
@@ -172,7 +172,7 @@ pub enum Action {
     Rot {
         /// The node.
         node: u64,
-        /// Its distance before the last record.
+        /// The record's offset from the end of the log; 0 is the last record.
         before: u64,
     },
     /// Misdirect the last entry of a node's next write, so that it overwrites an earlier record.
@@ -207,7 +207,7 @@ pub enum Action {
     Join(u64),
     /// Set the delay, loss and duplication between nodes, in both directions.
     Link {
-        /// The ends of one link; `None`: every link that has no quality of its own.
+        /// The endpoints of one link; `None`: every link without its own override.
         ends: Option<(u64, u64)>,
         /// `None` removes this link's override or, without `ends`, all overrides.
         quality: Option<LinkQuality>,
@@ -271,7 +271,7 @@ impl Op {
 }
 
 impl Action {
-    /// Whether it ends all random faults.
+    /// Whether this action ends all random faults.
     #[must_use]
     pub fn stops_faults(&self) -> bool {
         matches!(self, Action::StopFaults | Action::StopTransientFaults)

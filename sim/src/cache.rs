@@ -15,7 +15,7 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
-    /// A cache that holds back this many syncs.
+    /// Creates a cache that keeps the last `depth` fsyncs volatile.
     pub fn new(depth: u32) -> Cache {
         Cache {
             depth: depth as usize,
@@ -41,7 +41,7 @@ impl Cache {
         really
     }
 
-    /// Hashes everything that determines the future.
+    /// Hashes all state that affects future events.
     pub fn hash(&self, to: &mut impl Hasher) {
         self.really.iter().for_each(|device| device.hash(to));
     }

@@ -18,9 +18,9 @@ use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
-/// Finished operations that stay visible.
+/// The number of finished operations kept for display.
 const SHOWN_DONE: usize = 20;
-/// Hints followed in a row without a pause.
+/// Maximum number of consecutive leader hints to follow without backoff.
 const MAX_HOPS: u32 = 3;
 
 /// The context in which a client acts.
@@ -35,7 +35,7 @@ pub(crate) struct Env<'a> {
 pub enum Ending {
     /// Executed, with this response.
     Written(Answer),
-    /// Read.
+    /// The result of a read.
     Read {
         /// The record, if the key exists.
         item: Option<KeyValue>,
@@ -67,14 +67,14 @@ pub struct FinishedOperation {
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Operation {
     pub op: Op,
-    /// The node asked last, or to be asked next.
+    /// The node contacted last, or to be contacted next.
     pub node: u64,
     pub started: u64,
     /// The command to send; `None` for a read.
     command: Option<Command>,
     /// The session is being opened first.
     opening: bool,
-    /// The bytes for the log, once they are known.
+    /// The encoded request for the log, once it is known.
     payload: Option<Payload>,
     /// Attempts from this number on belong to the current phase.
     first_attempt: u64,
@@ -102,7 +102,7 @@ pub(crate) struct Client {
     /// Counts of operations that got a response, and that ended with an unknown outcome.
     pub answered: u64,
     pub unknown: u64,
-    /// The index that the node had applied when it served the last read. Not part of the hash either.
+    /// The node's applied index when it served the last read. Not hashed.
     pub read_at: u64,
     /// The index at which the store rejected the last finished attempt, or 0. Not hashed.
     pub held_at: u64,
@@ -115,7 +115,7 @@ pub(crate) struct Client {
 type NextRequest = Option<(u64, ClientRequest)>;
 
 impl Client {
-    /// A client that has done nothing yet.
+    /// Creates an idle client.
     pub fn new(setup: &Setup, id: u64) -> Client {
         Client {
             id,
@@ -448,13 +448,13 @@ impl Client {
         });
     }
 
-    /// Approximate bytes of memory held.
+    /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
         // Each finished operation has a key, a value and sometimes a reason.
         (size_of::<Client>() + self.done.len() * (size_of::<FinishedOperation>() + 64)) as u64
     }
 
-    /// Hashes everything that determines the future.
+    /// Hashes all state that affects future events.
     pub fn hash(&self, to: &mut impl Hasher) {
         (self.id, self.session, self.sequence, self.attempt).hash(to);
         self.current.hash(to);

@@ -39,8 +39,8 @@ pub(crate) struct Disk {
     /// Bytes left for the log; `None` for no limit. Term and vote are overwritten in place, and
     /// snapshots have their own space (pitfall D7).
     pub room: Option<u64>,
-    /// With a real WAL (`world::real_files`): whether it is using its reserved space, and its
-    /// recorded applied entry for the next start.
+    /// With a real WAL (`world::real_files`): whether the WAL is using its reserved space, and the
+    /// last applied entry that it has recorded for the next start.
     pub uses_reserve: bool,
     pub applied: Option<LogId>,
     /// Injected corruption.
@@ -170,7 +170,7 @@ impl Disk {
         }
     }
 
-    /// The core trusts the log again. Returns the first position that was lost.
+    /// Clears the suspicion once the core trusts the log again. Returns the first index that was lost.
     pub fn trusted(&mut self) -> Option<Index> {
         self.damage.held.clear();
         self.injected.once(Class::Trusted);
@@ -296,7 +296,7 @@ impl Disk {
         &self.device
     }
 
-    /// The entry at a position, or the last one inside the snapshot.
+    /// The ID of the entry at an index, if that entry is in the log or is the snapshot's last.
     pub fn id_at(&self, index: u64) -> Option<LogId> {
         self.device.id_at(index)
     }
@@ -310,7 +310,7 @@ impl Disk {
         change(&mut self.device.hard_state, &mut self.device.entries);
     }
 
-    /// Hashes everything that determines the future.
+    /// Hashes all state that affects future events.
     pub fn hash(&self, to: &mut impl Hasher) {
         self.device.hash(to);
         to.write_u64(self.syncing as u64);
@@ -323,7 +323,7 @@ impl Disk {
     }
 }
 
-/// The first position that a write may remove without a snapshot that covers it.
+/// The first index that a write may remove although no snapshot covers it.
 fn removed_from(write: &Write) -> Option<Index> {
     let after = write.install.as_ref().map(|meta| meta.last.index.next());
     after.into_iter().chain(write.cut_from).min()

@@ -52,7 +52,7 @@ pub(crate) enum Fault {
     /// Separates the nodes in this bit set from all others.
     Partition(u64),
     TimeOut(u64),
-    /// The node's disk finishes no write.
+    /// The node's disk completes no writes.
     Stall(u64),
     /// The node's disk fails its next write; the node is restarted later.
     FailDisk(u64),
@@ -76,7 +76,7 @@ pub(crate) enum Fault {
     Exchange(AdminRequest),
     /// Corrupts the record this many positions before the end of the node's log.
     Rot(u64, u64),
-    /// The last entry of the node's next write lands this many positions before its own.
+    /// The last entry of the node's next write overwrites an earlier record, with this many records in between.
     Misdirect(u64, u64),
     /// The last entry of the node's next write is never written.
     LoseWrite(u64),
@@ -96,12 +96,12 @@ pub(crate) struct State {
     pub down: u64,
     /// The number of stalled disks.
     pub stalled: u64,
-    /// Running nodes that believe they lead, as bits.
+    /// The running nodes that consider themselves leader, as a bit set.
     pub leads: u32,
 }
 
 impl State {
-    /// One of the nodes that believe they lead.
+    /// Picks one of the nodes that consider themselves leader.
     pub fn who_leads(self, choice: u64) -> Option<u64> {
         let mut leaders = (1..=self.nodes).filter(|node| self.leads & (1 << node) != 0);
         let count = u64::from(self.leads.count_ones()).max(1);
@@ -316,7 +316,7 @@ impl Fault {
         Fault::Partition(group.iter().fold(0, |bits, node| bits | 1 << node))
     }
 
-    /// Directions that a fault cuts.
+    /// The link directions that this fault cuts.
     pub fn pairs(self, nodes: u64) -> Vec<(u64, u64)> {
         let cut = |a: u64, b: u64| match self {
             Fault::Cut(from, to) => (a, b) == (from, to),

@@ -15,15 +15,15 @@ pub use view::GroupView;
 /// A Raft group. Recovery gives a range a new group, and the old group keeps running.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// Its position in the world.
+    /// The group's index in the world.
     pub(crate) index: usize,
-    /// Its number in the range map; 0 for `main`.
+    /// The group's number in the range map; 0 for `main`.
     pub(crate) number: u32,
-    /// How often its range was recovered before it was created.
+    /// The number of times its range had been recovered when the group was created.
     pub(crate) recoveries: u64,
-    /// When it was created. Its journal counts from here.
+    /// The creation time. Journal times are relative to it.
     pub(crate) born: u64,
-    /// When a recovery replaced it.
+    /// The time at which a recovery replaced the group.
     pub(crate) lost_at: Option<u64>,
     /// The current setup.
     pub(crate) setup: Arc<Setup>,
@@ -31,7 +31,7 @@ pub struct Group {
     pub(crate) first: Arc<Setup>,
     /// The number of events so far, including actions.
     pub(crate) events: u64,
-    /// Replica 1 first.
+    /// The replicas' hosts, in ID order from 1.
     pub(crate) nodes: Vec<Node>,
     pub(crate) clients: Vec<Client>,
     pub(crate) checks: Checks,

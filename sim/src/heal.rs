@@ -1,9 +1,9 @@
-//! Ends a single group's faults and checks its liveness (trap X4).
+//! Ends a single group's faults and checks its liveness (pitfall X4).
 //!
 //! Every node must catch up without new writes, and removed nodes must learn of their removal
-//! (`removed`). Then a new write must be applied everywhere, every node must serve every key, and all
-//! nodes restart at once (`final_checks`). Each step may take [`HEALING_TIME`], plus the time to send the slowest
-//! node its missing entries one by one. No accepted request may stay pending.
+//! (`removed`). Then a new write must be applied everywhere, every node must serve every key, and
+//! all nodes restart at once (`final_checks`). Each step may take [`HEALING_TIME`], plus the time
+//! to send the slowest node its missing entries one by one. No accepted request may stay pending.
 //!
 //! A copy of the world must also make progress with only a majority healed (`majority`).
 
@@ -22,8 +22,8 @@ pub const HEALING_TIME: u64 = 15_000_000;
 /// The maximum number of events in each step.
 pub const HEALING_EVENTS: u64 = 200_000;
 
-/// Ends every fault and runs the liveness checks. After membership changes, all nodes first become voters
-/// again, or as many as the autopilot's target.
+/// Ends every fault and runs the liveness checks. If the membership has changed, all nodes first
+/// become voters again or, with an autopilot, as many as its target.
 pub fn heal(world: &mut World) {
     let copy = world.clone();
     heal_all(world);
@@ -49,8 +49,8 @@ fn heal_all(world: &mut World) {
         && final_checks::logs_are_trusted(world);
 }
 
-/// Waits until no request is pending and every member has applied all committed entries. Joint consensus
-/// must have ended (trap M9), and the leader must be a voter (trap M6).
+/// Waits until no request is pending and every member has applied all committed entries. Joint
+/// consensus must have ended (pitfall M9), and the leader must be a voter (pitfall M6).
 fn becomes_idle(world: &mut World) -> bool {
     let at_rest = |world: &mut World| {
         world.is_quiet() && world.applied_everywhere(world.committed()) && {

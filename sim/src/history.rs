@@ -76,7 +76,7 @@ impl History {
 }
 
 impl<S: Simulation> History<S> {
-    /// A new run from a state in which no event has happened yet.
+    /// Starts a run from a state in which no event has happened yet.
     #[must_use]
     pub fn starting_at(world: S) -> Self {
         let mut root = Branch::new(0, None, &world, Recorder::new(&world));
@@ -227,7 +227,7 @@ impl<S: Simulation> History<S> {
         repeat(&mut self.world, act);
     }
 
-    /// Records the event that has just happened at the end.
+    /// Records the latest event at the end of the branch.
     fn record(&mut self, action: Option<&S::Action>) {
         let branch = &mut self.branches[self.current];
         branch.end = self.world.events();

@@ -3,16 +3,16 @@
 //! Invariants are checked after every event, and a seed replays identically on every platform. The
 //! simulator implements no Raft or store logic of its own.
 //!
-//! To run a world, make a [`Setup`], then call `World::new(&setup)` and `step()` as often as
+//! To run a world, create a [`Setup`], then call `World::new(&setup)` and `step()` as often as
 //! needed; `violation()` returns the check that failed, if any. To explore a run interactively, use
-//! [`History`], which adds stepping back, seeking and branches. The same seed gives the same run on
-//! every platform, event by event ([`hash_trail`]).
+//! [`History`], which adds stepping back, seeking and branches. [`hash_trail`] lets you compare a
+//! seed's run across platforms, event by event.
 //!
 //! The web UI runs on this crate, and `raftwerk-lab` uses it to search for violations.
 //!
 //! | file          | content                                                           |
 //! |---------------|-------------------------------------------------------------------|
-//! | `setup`       | what determines a run, and presets                                |
+//! | `setup`       | the parameters of a run, and presets                              |
 //! | `action`      | external actions on a run                                         |
 //! | `rng`         | one seed, with a random stream per purpose and place              |
 //! | `queue`       | future events, ordered by (time, sequence)                        |
@@ -28,12 +28,12 @@
 //! | `faults`      | random faults and when they end                                   |
 //! | `world`       | the cluster and its event loop                                    |
 //! | `checks`      | invariants, checked after every event                             |
-//! | `heal`        | all faults end, and the cluster must show that it works           |
+//! | `heal`        | ends all faults and checks liveness                               |
 //! | `history`     | snapshots, seek, branches, trace events; `timeline`: a summary    |
 //! | `run`         | a setup and its actions; `replay`                                 |
 //! | `recording`   | the file and link formats                                         |
 //! | `trail`       | the state hashes of a run                                         |
-//! | `transact`    | comparisons as transactions                                       |
+//! | `transact`    | compare-and-set as a transaction                                  |
 //! | `view`        | views for the web UI; `operations`: client views                  |
 //! | `scenario`    | scripts that serve as lessons and golden tests                    |
 //! | `ranges`      | a sharded cluster's operator, writers and cross-group checks      |

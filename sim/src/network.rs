@@ -69,7 +69,7 @@ impl Endpoints {
         &mut self.rng[number - 1]
     }
 
-    /// Replaces replica IDs by machines, which are what links connect.
+    /// Maps replica IDs to machines, because links connect machines.
     fn link(&self, from: Place, to: Place) -> (Place, Place) {
         let locate = |place| match place {
             Place::Node(id) => Place::Node(*self.machines.get(id as usize - 1).unwrap_or(&id)),
@@ -89,14 +89,14 @@ pub(crate) struct Network {
     /// User overrides of the model.
     pub qualities: Qualities,
     nodes: u64,
-    /// For each node the set of nodes that it cannot reach, as bits.
+    /// For each node, a bit set of the nodes that it cannot reach.
     cuts: Vec<u32>,
     clogs: Clogs,
     flights: Vec<Option<Flight>>,
     free: Vec<u32>,
     last_id: u64,
     groups: Vec<Endpoints>,
-    /// Slots taken in this step, so that the cause can be recorded when the step is over.
+    /// The slots filled in this step. Their cause is recorded when the step ends.
     pub fresh: Vec<u32>,
     /// Counts of the injected message faults.
     pub injected: FaultCounts,
@@ -121,7 +121,7 @@ impl Network {
 
     /// Adds the next group, without replicas.
     pub fn add_group(&mut self, seed: u64, clients: u64) {
-        // Client streams are numbered far above any node, so that another node shifts no draw.
+        // Client streams are numbered far above all nodes, so that adding a node does not shift their draws.
         let rng = (1..=clients).map(|client| SenderRng::new(seed, 1_000 + client));
         self.groups.push(Endpoints {
             machines: Vec::new(),
@@ -199,7 +199,7 @@ impl Network {
         self.fresh.pop();
     }
 
-    /// The ends of a message, with machines in place of replicas.
+    /// A message's endpoints, with machines in place of replicas.
     pub fn link_of(&self, flight: &Flight) -> (Place, Place) {
         self.groups[flight.group].link(flight.from, flight.to)
     }
@@ -291,7 +291,7 @@ impl Network {
         self.flights.iter().position(is)
     }
 
-    /// The message with this number.
+    /// The message with this ID.
     pub fn find(&self, id: u64) -> Option<&Flight> {
         self.flights[self.place_of(id)?].as_ref()
     }
@@ -404,7 +404,7 @@ impl Network {
         self.clogs.is_clogged(from, to)
     }
 
-    /// Clogged directions in order, each with how many messages it holds back.
+    /// The clogged directions in order, each with its number of queued messages.
     pub fn clogged(&self) -> Vec<Clog> {
         if self.clogs.is_none() {
             return Vec::new();
@@ -442,12 +442,12 @@ impl Network {
         self.flights.len() - self.free.len()
     }
 
-    /// Approximate bytes of memory held.
+    /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
         (self.flights.len() * size_of::<Option<Flight>>()) as u64
     }
 
-    /// Hashes everything that determines the future.
+    /// Hashes all state that affects future events.
     pub fn hash(&self, group: usize, to: &mut impl Hasher) {
         // Hash 16 bits at a time, so that the hashes in older run links stay valid.
         for shift in (0..=self.nodes).step_by(16) {

@@ -35,13 +35,13 @@ use std::hash::{Hash, Hasher};
 pub(crate) use apply_limit::ApplyLimiter;
 use std::sync::Arc;
 
-/// Most messages kept for a frozen or busy node; more are lost, as in a full socket buffer.
+/// Maximum number of messages queued for a frozen or busy node. More are lost, as in a full socket buffer.
 pub(crate) const MAX_INBOX: usize = 1_024;
 
 /// Whether the node exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Presence {
-    /// It may be down, but it has its disk.
+    /// The node may be down, but it has its disk.
     Here,
     /// It has not joined yet.
     NotYet,
@@ -59,13 +59,13 @@ pub(crate) enum Stage {
     Destroyed,
 }
 
-/// A replica's simulated surroundings. The replica itself is in its machine's process: see [`NodeRef`].
+/// A replica's simulated host. The replica itself is in its machine's process: see [`NodeRef`].
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub id: u64,
     pub condition: NodeCondition,
     pub presence: Presence,
-    /// The clock that its core gets its time from.
+    /// The clock that supplies the core's time.
     pub clock: Clock,
     /// The machine that it runs on. In `main`, this equals `id`.
     pub machine: u64,
@@ -82,7 +82,7 @@ pub(crate) struct Node {
     last_ticket: u64,
     /// Messages that arrived while it was frozen or busy.
     pub inbox: VecDeque<Flight>,
-    /// Until when the host processes no input.
+    /// The end of the busy period, during which the host processes no input.
     pub busy_until: Option<u64>,
     /// Snapshots being written, sent or received.
     pub snapshots: Snapshots,
@@ -96,9 +96,9 @@ pub(crate) struct Node {
     pub last_event: u64,
     /// The event that emitted the current batch.
     pub apply_cause: u64,
-    /// When the running sync ends, if the disk does not hang.
+    /// When the running sync ends, unless the disk is stalled.
     sync_at: u64,
-    /// The disk finishes no write.
+    /// The disk completes no writes.
     pub stalled: bool,
     /// Whether the next write will fail, and whether a write has failed in this incarnation.
     pub failing: bool,
@@ -169,7 +169,7 @@ impl Node {
         }
     }
 
-    /// Keeps only the disk, with few or none of the unsynced writes.
+    /// Discards all volatile state. Few or none of the unsynced writes survive.
     fn power_off(&mut self, model: &DiskModel) {
         self.condition = NodeCondition::Crashed;
         (self.applying, self.apply_at) = (0, NEVER);
@@ -183,8 +183,8 @@ impl Node {
         (self.failed, self.spoiled) = (false, false);
     }
 
-    /// Draws the random numbers of a start and an immediate crash, which is how a range's journal
-    /// represents a replica that has yet to start.
+    /// Consumes the random numbers of a start and an immediate crash, because that is how a range's
+    /// journal represents a replica that has yet to start.
     pub fn skip_first_start(&mut self, model: &DiskModel) {
         self.boot.bits();
         self.power_off(model);
@@ -192,7 +192,8 @@ impl Node {
 
     fn options(&self, setup: &Setup, now: u64) -> Options {
         let options = if setup.as_server {
-            // Runs are short and values small. Members differ, as they may in a real cluster.
+            // Tiny limits, because runs are short and values small. They differ between members, as
+            // they may in a real cluster.
             let (time, bytes) = (Some(Span::millis(100 * self.id)), 1_000 << (setup.seed % 8));
             Options {
                 retention: Some(Retention {
@@ -269,7 +270,7 @@ impl Node {
         }
     }
 
-    /// The running sync is done, or fails for lack of space.
+    /// Completes the running sync, or fails it if the disk is full.
     pub fn finish_sync(&mut self) -> Option<SyncResult> {
         self.sync_at = NEVER;
         let synced = self.disk.finish_sync();
@@ -278,7 +279,7 @@ impl Node {
         synced
     }
 
-    /// The running sync fails: some of its writes are on disk, the others are lost.
+    /// Fails the running sync: some of its writes are on disk, the others are lost.
     pub fn fail_sync(&mut self) -> Option<SyncResult> {
         self.sync_at = NEVER;
         (self.failing, self.failed) = (false, true);
@@ -325,7 +326,7 @@ impl NodeMut<'_> {
         Ok(())
     }
 
-    /// Stops at once. A crash of `main` ends the process.
+    /// Stops the replica at once. A crash of `main` ends the process.
     pub fn crash(&mut self, now: u64, model: &DiskModel) {
         self.last_ticket = self.view().last_ticket();
         match self.group {
@@ -361,7 +362,7 @@ impl NodeRef<'_> {
         }
     }
 
-    /// When the host's next own event is due.
+    /// When the host's next internal event is due.
     pub fn due(&self) -> u64 {
         let own = self.deadline().min(self.sync_due()).min(self.apply_due());
         let own = own.min(self.taken_due()).min(self.synced_due());
@@ -389,7 +390,7 @@ impl NodeRef<'_> {
             + (size_of::<SimReplica>() + size_of::<Process>() + size_of::<Node>()) as u64
     }
 
-    /// Hashes everything that determines the future.
+    /// Hashes all state that affects future events.
     pub fn hash(&self, to: &mut impl Hasher) {
         to.write_u8(self.condition as u8);
         self.presence.hash(to);

@@ -8,7 +8,7 @@ use raftwerk_node::Reply;
 
 use raftwerk_node::watches::OpenWatches;
 
-/// Most open watches of a node.
+/// Maximum number of open watches per node.
 const MAX_WATCHES: usize = 8;
 
 /// An observable replica event.
@@ -49,7 +49,7 @@ impl HostState {
     }
 }
 
-/// The events that nobody has taken yet.
+/// The events that no workload has taken yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeEvents(Option<Vec<(u64, NodeEvent, Store)>>);
 

@@ -11,7 +11,7 @@ use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::explain::refusal;
 use raftwerk_wire::view::{ClientView, MessageView, OperationView, show_bytes};
 
-/// A client as it is now.
+/// The full view of a client.
 pub(crate) fn client(client: &Client) -> ClientView {
     ClientView {
         id: client.id,
@@ -21,7 +21,7 @@ pub(crate) fn client(client: &Client) -> ClientView {
     }
 }
 
-/// A client as drawn on a stage, with only its last finished operation.
+/// A reduced client view for the web UI's stage, with only the last finished operation.
 pub(crate) fn client_outline(client: &Client) -> ClientView {
     ClientView {
         id: client.id,

@@ -1,15 +1,15 @@
 //! The queue of future events, ordered by (time, sequence).
 //!
-//! It holds two kinds of events. *Arrivals* happen once: messages in flight. *Slots* are permanent
-//! and are moved: the timer and the disk of each node, each client, the fault plan. Moving a slot
-//! leaves no stale entry behind, which matters because a follower's deadline moves with every
-//! heartbeat. Everything that is scheduled gets the next sequence number, so two events at the same
-//! time happen in the order in which they were scheduled.
+//! It holds two kinds of events. *Arrivals* are one-off events for messages in flight. *Slots* are
+//! permanent and get rescheduled: each node's timer and disk, each client, and the fault plan.
+//! Rescheduling a slot leaves no stale entry behind, which matters because a follower's deadline
+//! moves with every heartbeat. Every scheduled event gets the next sequence number, so events with
+//! the same time run in the order in which they were scheduled.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// A time that never comes.
+/// The time of an event that is not scheduled.
 pub(crate) const NEVER: u64 = u64::MAX;
 
 /// The next event.
@@ -19,7 +19,7 @@ pub(crate) enum Next {
     Slot(usize, usize),
     /// This machine's process is due. It runs after all other events of the same time.
     Process(u64),
-    /// The arrival with this sequence number, at this place in its owner's table.
+    /// The arrival with this sequence number, at this index in its owner's table.
     Arrival { place: u32, seq: u64 },
 }
 
@@ -51,7 +51,7 @@ impl Queue {
         self.slots.push(vec![IDLE; slots]);
     }
 
-    /// Makes room for another slot; the later ones move up.
+    /// Inserts a slot, which shifts the indexes of later slots up by one.
     pub fn insert_slot(&mut self, group: usize, at: usize) {
         self.slots[group].insert(at, IDLE);
     }
@@ -75,7 +75,7 @@ impl Queue {
         self.seq
     }
 
-    /// Moves a slot. If its time does not change, it keeps its place among equals.
+    /// Reschedules a slot. If its time is unchanged, it keeps its order among events with the same time.
     pub fn set(&mut self, group: usize, slot: usize, time: u64) {
         if self.slots[group][slot].time != time {
             let seq = self.number();
@@ -121,7 +121,7 @@ impl Queue {
         self.arrivals.pop();
     }
 
-    /// Drops arrivals from the front while they are not wanted any more.
+    /// Drops arrivals from the front until one satisfies `wanted`.
     pub fn drop_stale(&mut self, wanted: impl Fn(u32, u64) -> bool) {
         while let Some(Reverse((_, seq, place))) = self.arrivals.peek().copied() {
             if wanted(place, seq) {
@@ -131,7 +131,7 @@ impl Queue {
         }
     }
 
-    /// Every slot's time and number, for hashing.
+    /// Every slot's time and sequence number, for hashing.
     pub fn slots(&self, group: usize) -> impl Iterator<Item = (u64, u64)> {
         self.slots[group].iter().map(|due| (due.time, due.seq))
     }

@@ -6,7 +6,7 @@
 
 use raftwerk_core::rng::{Rng, mix};
 
-/// What a stream is for.
+/// The purpose of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// Drawing a setup.
@@ -19,9 +19,9 @@ pub enum Purpose {
     Loss = 4,
     /// Whether a message is duplicated.
     Duplicate = 5,
-    /// Whether a message is held up, and how long.
+    /// Whether a message is delayed for reordering, and for how long.
     Reorder = 6,
-    /// How long a sync takes.
+    /// Fsync latency.
     Disk = 7,
     /// Fault timing and selection.
     Faults = 8,
@@ -29,35 +29,35 @@ pub enum Purpose {
     Workload = 9,
     /// Pauses between client operations.
     Pause = 10,
-    /// What a crash leaves of unsynced writes.
+    /// Which unsynced writes survive a crash.
     Tear = 11,
-    /// How long the state machine takes.
+    /// Apply latency.
     Apply = 12,
     /// When a host is busy, and in which order it then processes its inputs.
     Busy = 13,
-    /// When disks hang, which ones and how long.
+    /// The timing, targets and durations of disk stalls.
     Stall = 14,
     /// Requests to leaders: transfers and membership changes.
     Churn = 15,
-    /// Whether a message of another cluster arrives.
+    /// Whether a stray message from another cluster arrives.
     Stranger = 16,
-    /// When disks fail, and whose.
+    /// The timing and targets of write errors.
     DiskFailure = 17,
     /// A profile's adjustments to the setup.
     Profile = 18,
-    /// How long a snapshot takes.
+    /// Snapshot latency.
     Snapshot = 19,
-    /// How fast clocks run.
+    /// Clock rates.
     Clock = 20,
     /// Bursts of restarts and leadership transfers.
     Burst = 21,
-    /// When disks are full, and whose.
+    /// The timing and targets of full disks.
     Full = 22,
-    /// When an operator takes care of a wiped node.
+    /// When the operator acts to replace a wiped node.
     Wipe = 23,
     /// Disk corruption.
     Rot = 24,
-    /// When links clog, and which.
+    /// The timing and targets of link clogs.
     Clog = 25,
     /// Cross-group events in a sharded cluster.
     Ranges = 26,
@@ -65,7 +65,7 @@ pub enum Purpose {
     Peers = 27,
     /// The path of a random walk through a scope of the explorer.
     Walk = 40,
-    /// What a client watches, where, and when it reads.
+    /// The keys and nodes that a client watches, and when it reads.
     Watch = 41,
 }
 
@@ -74,7 +74,7 @@ pub enum Purpose {
 pub struct Stream(Rng);
 
 impl Stream {
-    /// The stream of a purpose at a place (a node, a client, or 0 for the world).
+    /// The stream for a purpose and a place (a node, a client, or 0 for the world).
     #[must_use]
     pub fn new(seed: u64, purpose: Purpose, place: u64) -> Stream {
         let place = mix(place.wrapping_add(0x5851_f42d_4c95_7f2d));

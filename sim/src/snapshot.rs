@@ -15,7 +15,7 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Serializes a state machine; `meta` says what it covers, and gets the length and the hash.
+    /// Serializes a store. `meta` describes the covered entries; its length and hash are filled in here.
     pub fn of(store: &Store, mut meta: SnapshotMeta) -> Snapshot {
         let bytes: Arc<[u8]> = store.encode().into();
         (meta.bytes, meta.hash) = (bytes.len() as u64, digest(&bytes));
@@ -42,12 +42,12 @@ impl Snapshot {
         }
     }
 
-    /// Whether the hash is right: must be checked before the snapshot is loaded, sent or installed.
+    /// Whether the hash matches. Check this before loading, sending or installing the snapshot.
     pub fn is_whole(&self) -> bool {
         self.bytes.len() as u64 == self.meta.bytes && digest(&self.bytes) == self.meta.hash
     }
 
-    /// A received snapshot, if its hash is right.
+    /// A received snapshot, if its hash matches.
     pub fn verified(meta: SnapshotMeta, bytes: &[u8]) -> Option<Snapshot> {
         let snapshot = Snapshot {
             meta,

@@ -1,4 +1,4 @@
-//! A summary of a whole run: the roles of all nodes over time, and the moments worth a mark.
+//! A summary of a whole run: each node's role over time, and marks for notable events.
 //!
 //! Its size is limited to [`MAX_SPANS`] spans per node and [`MAX_MARKS`] marks. Beyond that, the
 //! shortest spans are merged with their neighbours, and every second commit mark is dropped.
@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-/// Most spans of one lane.
+/// Maximum number of spans per lane.
 pub const MAX_SPANS: usize = 512;
-/// Most marks.
+/// Maximum number of marks.
 pub const MAX_MARKS: usize = 1_024;
 
 /// The summary of a run.
@@ -24,46 +24,46 @@ pub const MAX_MARKS: usize = 1_024;
 pub struct Timeline {
     /// Time of the last recorded event, microseconds.
     pub end_time: u64,
-    /// One per node, in order of id.
+    /// One lane per node, in ID order.
     pub lanes: Vec<Lane>,
-    /// In order of time.
+    /// The marks, in time order.
     pub marks: Vec<Landmark>,
 }
 
 /// One node over time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lane {
-    /// Which node.
+    /// The node ID.
     pub node: u64,
-    /// Without gaps, in order of time.
+    /// Contiguous spans, in time order.
     pub spans: Vec<Span>,
 }
 
-/// A period in which a node did not change.
+/// A period in which a node's role, term and process state did not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
     /// Start, microseconds.
     pub from: u64,
     /// End, microseconds.
     pub to: u64,
-    /// Number of the event that began it.
+    /// The number of the event that started the span.
     pub position: u64,
-    /// Its term.
+    /// The node's term.
     pub term: u64,
-    /// Its role; for a crashed node the last one.
+    /// The node's role; for a crashed node, its last role.
     pub role: Role,
-    /// The state of its process.
+    /// The node's process state.
     pub condition: NodeCondition,
 }
 
 /// A notable event on the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landmark {
-    /// When, microseconds.
+    /// The time in microseconds.
     pub time: u64,
     /// Event number.
     pub position: u64,
-    /// What kind.
+    /// The kind of event.
     pub kind: LandmarkKind,
     /// A short description.
     pub text: String,
@@ -120,7 +120,7 @@ impl Recorder {
         let mut copy = self.clone();
         copy.timeline.end_time = time;
         copy.writes.truncate(position);
-        // Many events may share a time, so their numbers decide what belongs to the branch.
+        // Many events may share a time, so the cut is made by event number.
         copy.marks.retain(|mark| mark.position <= position);
         for lane in &mut copy.timeline.lanes {
             lane.spans.retain(|span| span.position <= position);

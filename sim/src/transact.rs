@@ -7,7 +7,7 @@ use raftwerk_kv::{
     Transaction,
 };
 
-/// The command of an operation, with a comparison as a transaction that ends by reading the key.
+/// An operation's command. Compare-and-set becomes a transaction that ends by reading the key.
 pub(crate) fn command(op: &Op) -> Option<Command> {
     let Op::CompareAndSet { key, expect, value } = op else {
         return op.command();

@@ -18,9 +18,9 @@ use raftwerk_wire::view::{
 /// A message between nodes, as a scenario names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerFlight {
-    /// Its number.
+    /// The message ID.
     pub id: u64,
-    /// Its kind.
+    /// The message kind.
     pub kind: &'static str,
     /// Sender.
     pub from: u64,
@@ -48,8 +48,8 @@ impl World {
         }
     }
 
-    /// The part of the view that a stage shows, cheap enough for every frame: no log entries, keys,
-    /// checks or earlier operations, and the fields of one message only.
+    /// A reduced view for the web UI's stage, cheap enough for every frame. It has no log entries,
+    /// keys, checks or earlier operations, and only `message` includes its fields.
     #[must_use]
     pub fn stage(&self, now: u64, message: Option<u64>) -> ClusterView {
         let (flights, client_flights) = self.flights(0, |id| message == Some(id));
@@ -156,7 +156,7 @@ impl World {
         let cuts = self.cuts();
         let mut found = groups(&nodes, &cuts, &voters, &running);
         if !outgoing.is_empty() {
-            // During a joint change a group needs both majorities.
+            // During joint consensus, a group needs both majorities.
             let old = groups(&nodes, &cuts, &outgoing, &running);
             for (group, old) in found.iter_mut().zip(old) {
                 group.quorum &= old.quorum;
@@ -165,7 +165,7 @@ impl World {
         found
     }
 
-    /// The voters and, during a joint change, the old ones, as known by the node with the newest log.
+    /// The voters and, during joint consensus, the outgoing voters, as known to the node with the newest log.
     fn voters(&self) -> (Vec<u64>, Vec<u64>) {
         let rafts = self.replicas().filter_map(|node| node.raft());
         let newest = rafts.max_by_key(|raft| raft.view().last());

@@ -10,7 +10,7 @@ use raftwerk_wire::client::ReadMode;
 /// The rate of operations that start at a random node instead of the last node contacted.
 const WANDER_PER_MILLION: u32 = 250_000;
 
-/// How reads are made, in the order of their weights.
+/// The read modes, in the order of their weights.
 const READS: [ReadMode; 5] = [
     ReadMode::Leader,
     ReadMode::Follower,
@@ -24,13 +24,13 @@ const READS: [ReadMode; 5] = [
 pub(crate) struct OperationSource {
     /// Whether the source generates operations.
     pub on: bool,
-    /// When the next operation begins; never if there is none.
+    /// When the next operation begins; `NEVER` if there is none.
     pub next: u64,
     what: Stream,
     pause: Stream,
     pause_min: u64,
     pause_max: u64,
-    /// Writes so far: the next value.
+    /// The number of writes so far, which determines the next value.
     values: u64,
     /// The last node contacted.
     node: u64,

@@ -1,9 +1,9 @@
 //! A deterministic cluster: machines, Raft groups, one network and one event queue.
 //!
-//! A classic run has one group, whose clients call replicas directly. Otherwise each machine also runs
-//! the rest of its node (`process`), forwards requests (`peers`) and hosts ranges (`sharding`).
+//! A *classic* run has one group, whose clients call replicas directly. In other runs, each machine
+//! also runs the rest of its node (`process`), forwards requests (`peers`) and hosts ranges
+//! (`sharding`).
 //!
-//! One step takes one event from the queue, feeds it to one core (or everything that waits there,
 //! A step pops one event, feeds it to one core (a busy host feeds a batch, see `host`), drains that
 //! core, schedules the resulting events and runs the checks. The same setup and actions produce the
 //! same run on every platform, because nothing here uses real time, threads, floats or hash maps. A

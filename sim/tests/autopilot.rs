@@ -37,7 +37,7 @@ fn failed_voters_are_replaced_while_there_are_spares() {
         assert_eq!(now.len(), 3);
         assert!(!now.contains(&victim), "{now:?}");
         assert!(world.members().learners.contains(&NodeId(victim)));
-        // The next one is replaced, too.
+        // The next failed voter is replaced, too.
         let second = now.into_iter().find(|node| *node <= 3).unwrap();
         world.act(&Action::Crash(second)).unwrap();
         run(&mut world, 12_000_000);

@@ -131,7 +131,7 @@ fn play(history: &mut History, count: u64) {
     }
 }
 
-/// Position by position: state hash, time, and the events up to there.
+/// For each position: the state hash, the time and the ID of the last trace event.
 type Trail = Vec<(u64, u64, Option<u64>)>;
 
 fn trail(history: &mut History) -> Trail {
@@ -244,7 +244,7 @@ fn a_branch_has_the_spans_that_its_parent_merged_later() {
     );
 }
 
-/// The interesting events of a branch, newest first.
+/// A branch's landmarks, newest first.
 fn landmarks(history: &mut History) -> Vec<u64> {
     history.seek(history.end());
     let mut all = Vec::new();
@@ -466,7 +466,7 @@ fn faults_are_reported_up_to_the_place_shown_with_what_they_mean() {
     assert_eq!(last.what, Some(Action::Clog { from, to }));
 }
 
-/// A branch with a crash of its own, at its end, and all its messages, read in pieces.
+/// A history at the end of a branch that has its own crash, and all its messages, cached in several passes.
 fn branch_with_messages() -> (History, Messages) {
     let mut history = History::new(lively(5));
     play(&mut history, 1_500);

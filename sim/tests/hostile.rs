@@ -44,7 +44,7 @@ fn played(changed: Value) -> bool {
     true
 }
 
-/// How many setups with an extreme number were valid and played.
+/// Plays the setup with each number set to extreme values. Returns how many variants were valid.
 fn play_at_the_edges(setup: &Setup) -> u64 {
     let plain = serde_json::to_value(setup).expect("plain data");
     let mut paths = Vec::new();

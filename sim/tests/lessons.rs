@@ -86,7 +86,7 @@ fn every_lesson_ends_in_the_state_in_which_its_scenario_ends() {
     }
 }
 
-/// All events up to a place of a history, read once.
+/// A history's trace up to its current position. Each event is read only once.
 #[derive(Default)]
 struct Observations {
     trace: Trace,
@@ -273,7 +273,7 @@ fn an_alternative_branch_starts_at_its_fork() {
     assert!(lesson.take(&mut history, "way").is_err(), "it is taken");
 }
 
-/// The second lesson about a network, at the place where it asks to cut off S1 and S2.
+/// The `two-leaders` lesson, at the step where it asks the reader to cut off S1 and S2.
 fn asked_to_part() -> (Lesson, History) {
     let (mut lesson, mut history) = Lesson::begin(file("two-leaders")).expect("it begins");
     while lesson.view(&history, "en").task.is_none() {
@@ -290,7 +290,7 @@ fn a_lesson_accepts_any_equivalent_action() {
         assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Stop);
     }
     assert_eq!(history.position(), before);
-    // A line around the other three cuts the same links.
+    // Drawing a line around the other three nodes cuts the same links.
     let lasso = Action::Partition(vec![vec![3, 4, 5], vec![1, 2]]);
     assert!(!lesson.accepts(&history, &Action::Isolate(1)));
     assert!(lesson.accepts(&history, &lasso));
@@ -314,7 +314,7 @@ fn another_action_starts_a_branch_and_the_lesson_waits() {
     assert_eq!(history.hash(), headless(file("two-leaders")));
 }
 
-/// A link leads to the step of a lesson at which it was made, and the lesson goes on from there.
+/// A link restores the lesson step at which it was created, and the lesson continues from there.
 #[test]
 fn a_lesson_resumes_at_its_saved_position() {
     let again = |lesson: &Lesson, history: &History, id: &str| {
@@ -349,12 +349,12 @@ fn a_lesson_resumes_at_its_saved_position() {
         }
     }
     assert!(pauses > 5, "{pauses}");
-    // A file with another story does not fit.
+    // Progress cannot be resumed in a different lesson.
     let progress = lesson.progress(&history).unwrap();
     assert!(Lesson::resume(file("cold-start"), &progress, &mut history).is_none());
 }
 
-/// A link outlives a change of its lesson as long as the run stays the same.
+/// A link stays valid after its lesson is edited, as long as the run stays the same.
 #[test]
 fn a_lesson_with_a_new_caption_resumes_with_its_answer() {
     let mut before = File::clone(&file("one-write"));

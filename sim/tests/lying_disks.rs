@@ -3,7 +3,7 @@
 
 use raftwerk_sim::{Action, Op, Setup, World};
 
-/// A write is acknowledged, power fails everywhere at once and comes back.
+/// A write is acknowledged, then all nodes lose power at once and restart.
 fn power_cut(nodes: u64, lies: u32) -> World {
     let mut setup = Setup::playground(nodes, 11);
     setup.disk.lies = lies;

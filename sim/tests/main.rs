@@ -18,7 +18,7 @@ mod world;
 
 use raftwerk_sim::{Setup, World, heal};
 
-/// A random world after this many events with faults, healed.
+/// Runs a random world for this many events with faults, then heals it.
 fn random_run(seed: u64, steps: u64) -> World {
     let mut world = World::new(&Setup::random(seed));
     while world.events() < steps && world.violation().is_none() && world.step() {}

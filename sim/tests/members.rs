@@ -57,7 +57,7 @@ fn members_go_become_learners_and_come_back() {
     let voters = |world: &World| world.members().voters;
     let message = world.act(&reconfigure(leader, &[], &[1])).unwrap_err();
     assert!(message.contains("there would be no voters"), "{message}");
-    // Two are removed at once: through a joint membership.
+    // Removing two voters at once requires joint consensus.
     let three = [leader, rest[0], rest[1]];
     world
         .act(&reconfigure(leader, &three, &rest[2..3]))
@@ -83,7 +83,7 @@ fn members_go_become_learners_and_come_back() {
     assert_eq!(voters(&world).len(), 5, "healing brings everybody back");
 }
 
-/// Requests are granted: leadership is transferred, members change, and all requests end.
+/// Requests take effect: leadership is transferred, the membership changes, and every request is resolved.
 #[test]
 fn random_admin_requests_change_leaders_and_members() {
     let (mut elections, mut seen) = (0, std::collections::BTreeSet::new());

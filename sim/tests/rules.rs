@@ -16,7 +16,7 @@ fn rules() -> Vec<Arc<File>> {
     ids.iter().map(|id| file_in("rules", id)).collect()
 }
 
-/// Plays a run to its end, which checks what its texts claim, and returns it with the number of texts.
+/// Plays a run to its end, which verifies its captions' claims. Also returns the number of captions.
 fn played(file: Arc<File>) -> (History, usize) {
     let (mut lesson, mut history) = Lesson::begin(file).expect("it begins");
     let first = lesson.view(&history, "en");
@@ -57,7 +57,7 @@ fn the_same_run_is_safe_without_the_mutant() {
     }
 }
 
-/// The lines with one of these signs, without sign and indentation.
+/// The diff lines that start with one of these signs, without the sign and indentation.
 fn side<'a>(lines: impl IntoIterator<Item = &'a str>, signs: &[char]) -> Vec<&'a str> {
     let lines = lines.into_iter().filter(|line| line.starts_with(signs));
     lines.map(|line| line[1..].trim()).collect()

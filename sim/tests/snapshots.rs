@@ -5,7 +5,7 @@ use crate::random_run;
 use raftwerk_sim::{Action, Counts, Op, Setup, World};
 use raftwerk_wire::view::{ClusterView, NodeView};
 
-/// Three nodes, a limit of ten entries of which four are kept, and small chunks.
+/// Three nodes with a snapshot threshold of ten entries, four retained entries, and small chunks.
 fn setup(seed: u64) -> Setup {
     let mut setup = Setup::playground(3, seed);
     setup.limits.snapshot_entries = 10;

@@ -37,7 +37,7 @@ fn said<'a>(flight: &'a ClientFlight, name: &str) -> Option<&'a str> {
     found.map(|(_, value)| value.as_str())
 }
 
-/// Every message between client 1 and nodes until it is idle, in the order of sending.
+/// Every message between client 1 and the nodes until the client is idle, in send order.
 fn until_idle(world: &mut World) -> Vec<ClientFlight> {
     let mut seen: Vec<ClientFlight> = Vec::new();
     loop {
@@ -84,7 +84,7 @@ fn requests_and_responses_are_visible_in_flight() {
         let due = flight.due.expect("the simulator knows when it arrives");
         assert!((10_000..=20_000).contains(&(due - flight.sent)), "{due}");
     }
-    // The next one leaves when the previous one arrives.
+    // Each message is sent when the previous one arrives.
     for pair in [[0, 1], [1, 2], [3, 4]] {
         assert_eq!(flights[pair[0]].due, Some(flights[pair[1]].sent));
     }
@@ -117,7 +117,7 @@ fn a_client_updates_its_leader_hint_on_responses_and_timeouts() {
     until_idle(&mut world);
     let next = believes(&world).expect("the new leader answered");
     assert_ne!(next, leader);
-    // A follower that serves a read is not thereby the leader.
+    // Serving a read does not make a follower the presumed leader.
     let follower = (1..=3).find(|node| *node != leader && *node != next);
     let read = Op::Get {
         key: "x".into(),
@@ -146,7 +146,7 @@ fn client_messages_can_be_dropped_delivered_and_duplicated() {
     world.act(&Action::Deliver(id)).expect("on the way");
     assert_eq!(world.next_time(), Some(world.now()));
     until_idle(&mut world);
-    // Both copies carry one sequence number: the write is done once.
+    // Both copies carry the same sequence number, so the write is executed once.
     assert_eq!(
         view(&world).nodes[leader as usize - 1]
             .view
@@ -177,7 +177,7 @@ fn the_stage_view_is_a_subset_of_the_full_view() {
     assert!(!chosen.content.fields.is_empty());
 }
 
-/// Removes what the stage leaves out.
+/// Removes the fields that the stage view omits.
 fn less(mut view: ClusterView) -> ClusterView {
     view.checks.clear();
     for flight in &mut view.flights {

@@ -134,7 +134,7 @@ impl Action {
     }
 }
 
-/// `S1 S2`.
+/// Formats node IDs as `S1 S2`.
 fn names(nodes: &[u64]) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("S{node}")).collect();
     names.join(" ")

@@ -25,7 +25,7 @@ pub(super) struct LeaderState {
     rounds: BTreeMap<NodeId, TimedRound>,
 }
 
-/// A round in which a future voter catches up.
+/// A catch-up round of a future voter.
 #[derive(Clone, Copy, Debug)]
 struct TimedRound {
     /// The ticket of the membership change.
@@ -130,8 +130,8 @@ impl Checks {
         matched < end && took.is_none_or(|took| took >= view.config().timing.election_min)
     }
 
-    /// A leader has accepted a command: the uncommitted part of its log must stay within its limit,
-    /// unless it is that command alone (pitfall C5).
+    /// A leader has accepted a command: its uncommitted log must stay within the size limit, unless
+    /// that command is the only uncommitted entry (pitfall C5).
     pub(super) fn bounded(&mut self, raft: &Raft, bound: u64) {
         let view = raft.view();
         let (from, last) = (view.commit().next(), view.last().index);

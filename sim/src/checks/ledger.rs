@@ -18,7 +18,7 @@ const INLINE: usize = 2;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EntryRecord {
     pub term: u64,
-    /// Term of the entry before it.
+    /// The term of the preceding entry.
     pub before: u64,
     pub hash: u64,
 }
@@ -161,10 +161,10 @@ impl Ledger {
         self.committed.push(committed);
     }
 
-    /// Highest index committed by a leader of a term below this one.
+    /// The highest index committed by a leader of an earlier term than `term`.
     pub fn committed_before(&self, term: u64) -> u64 {
-        // Terms of committed entries never decrease along the log, and what a new leader lacks is
-        // nearly always at the very end.
+        // Search backwards: terms never decrease along the committed log, and the entries that a
+        // new leader lacks are nearly always at the very end.
         let mut index = self.committed();
         while index > 0
             && self

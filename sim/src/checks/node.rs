@@ -70,13 +70,14 @@ impl Checks {
     /// A starting node has restored its commit index from the applied-index file.
     pub fn on_recall(&mut self, node: &mut Node) {
         let now = node.summary;
-        // A recovered range may recall the bootstrap entry, which has the same ID in its lost group.
+        // A recovered range may restore the bootstrap entry as committed: the entry has the same ID
+        // in the range's lost group.
         let covered = now.snapshot.index.0;
         if now.commit > self.ledger.committed().max(covered).max(1) {
             let detail = format!("S{} recalls the uncommitted index {}", node.id, now.commit);
             self.fail(Check::CommitRule, detail);
         }
-        // The first drain then checks recalled entries like any other commit.
+        // The first drain then checks the restored commit index like any other commit.
         node.summary.commit = now.commit.min(covered);
     }
 

@@ -1,12 +1,13 @@
 //! The reference store: the expected result of executing the committed log entry by
 //! entry.
 //!
-//! The log is the witness of linearizability. Each write takes effect at the entry that first
-//! carries it, and each read right after the last entry that was applied to the state it was served
-//! from. Then it suffices that every response is correct at its position, and that positions respect
-//! real time, which the checks compare with a floor. That costs one lookup per operation, so it is
-//! always on. Operations that ended without a response are unknown, not absent (pitfall X2): they may
-//! be in the log or not, now or later.
+//! The log is the witness of linearizability. Each write takes effect at the first entry that
+//! carries it, and each read right after the last entry applied to the state that served it. It is
+//! then enough to check that every response is correct at its position, and that positions respect
+//! real time: none may lie below its *floor*, the highest index completed when the operation began.
+//! That costs one lookup per operation, so the check is always on. Operations that ended without a
+//! response have an unknown outcome (pitfall X2): they may or may not appear in the log, now or
+//! later.
 //!
 //! Written independently of `raftwerk_kv` on purpose; only the request and response types are
 //! shared. The history is kept, so that a read can be compared with the state it was served from.
@@ -30,15 +31,15 @@ use std::collections::BTreeMap;
 struct Change {
     index: u64,
     revision: u64,
-    /// The key has left or arrived in a migration.
+    /// Whether a key migration moved the key in or out.
     is_migrated: bool,
-    /// Number of the previous change of the same key.
+    /// The position of the key's previous change in the history.
     before: Option<usize>,
     /// The new content of the key; `None` if it was deleted.
     item: Option<KeyValue>,
 }
 
-/// A request of a session that was executed.
+/// An executed request of a session.
 #[derive(Clone, Debug)]
 pub(super) struct ExecutedRequest {
     pub sequence: u64,
@@ -71,7 +72,7 @@ pub(super) enum ExpectedResponse {
 pub(super) struct Oracle {
     revision: u64,
     changes: SharedList<Change>,
-    /// Number of the newest change of each key.
+    /// The position of each key's newest change in the history.
     newest: BTreeMap<Payload, usize>,
     sessions: BTreeMap<u64, Session>,
     leases: Vec<i64>,
@@ -104,8 +105,8 @@ impl Default for Oracle {
 }
 
 impl Oracle {
-    /// Executes the next committed command. The response that a store has `given` is used only
-    /// where it depends on a migration.
+    /// Executes the next committed command. `given` is the real store's response, which is used
+    /// only where the result depends on a migration.
     pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedResponse {
         self.begin_versions(&request.command);
         let is_refused = self.last_step > 0 && is_rejected_as_sealed(&request.command, given);
@@ -188,7 +189,7 @@ impl Oracle {
             Command::Compact { revision } => self.compact(*revision),
             Command::GrantLease { lease, .. } => self.grant(*lease),
             Command::RevokeLeases { leases } => self.revoke(index, leases),
-            // Clients of the simulator do not reuse the ID of a shared lease.
+            // Simulated clients never reuse the ID of a shared lease.
             Command::SharedLeases {
                 step: LeaseStep::Release,
                 leases,
@@ -215,8 +216,8 @@ impl Oracle {
         &self.settings
     }
 
-    /// Transactions have the parts that the simulator's clients use: they compare and read single
-    /// keys, and have no other transactions inside.
+    /// Supports only the transactions that simulated clients send: they compare and read single
+    /// keys, and are not nested.
     fn transact(&mut self, index: u64, transaction: &Transaction) -> Answer {
         let next = self.revision + 1;
         let succeeded = transaction
@@ -361,7 +362,7 @@ impl Oracle {
         self.item_at(key, u64::MAX)
     }
 
-    /// A key as it was right after an index.
+    /// A key's record right after an index was applied.
     pub fn item_at(&self, key: &[u8], index: u64) -> Option<&KeyValue> {
         let mut number = self.newest.get(key).copied();
         while let Some(change) = number.and_then(|number| self.changes.get(number)) {
@@ -373,7 +374,7 @@ impl Oracle {
         None
     }
 
-    /// How a state machine differs from this one right after an index, in words.
+    /// Describes how `store` differs from the reference store right after an index, if it does.
     pub fn differs_from(&self, store: &Store, index: u64) -> Option<String> {
         let mut keys = 0;
         for key in self.newest.keys() {
@@ -394,7 +395,7 @@ impl Oracle {
         {
             return Some(format!("session {id} of later"));
         }
-        // Sessions that are still open have a record of what they had executed, and when.
+        // Each session that is still open records its newest request and the index that executed it.
         let then = self.sessions.iter().filter(|(_, it)| it.opened <= index);
         let mut wrong = then.filter(|(id, session)| {
             let found = open.get(id).copied();
@@ -423,13 +424,13 @@ impl Oracle {
         self.sessions.contains_key(&session)
     }
 
-    /// A request of a session, if it is the newest one executed in it.
+    /// The request with this tag, if it is the newest request executed in its session.
     pub fn executed(&self, tag: SessionTag) -> Option<&ExecutedRequest> {
         let newest = self.sessions.get(&tag.session)?.newest.as_ref()?;
         (newest.sequence == tag.sequence).then_some(newest)
     }
 
-    /// Approximate bytes of a copy that shares nothing.
+    /// The approximate size of a deep copy, in bytes.
     pub fn memory(&self) -> u64 {
         let sessions = self.sessions.len() * (size_of::<Session>() + 64);
         let changes = self.changes.len() * (size_of::<Change>() + 64);
@@ -498,7 +499,7 @@ mod tests {
                         prop_assert_eq!(oracle.item_at(key, index + 1), found.as_ref());
                     }
                     let open = store.sessions().all(|session| {
-                        // A session that was open then may be closed by now.
+                        // A session that was open at that index may have been closed since.
                         !oracle.is_open(session.id) || session.id <= index
                     });
                     prop_assert!(open);

@@ -20,7 +20,7 @@ impl Quorum {
         }
     }
 
-    /// Whether the nodes for which `has` holds are a majority of each voter set.
+    /// Whether the nodes that satisfy `has` are a majority of each voter set.
     pub fn majority(self, has: impl Fn(NodeId) -> bool) -> bool {
         let set = ids(self.voters | self.outgoing)
             .filter(|node| has(NodeId(*node)))

@@ -102,7 +102,7 @@ impl Checks {
         }
         match write.tag {
             None => self.on_opened(&write),
-            // `execute` has checked that it was not executed before. A later copy may have been.
+            // `execute` has checked that the request was not executed earlier. A later duplicate may have been.
             Some(_) if is_rejected_as_sealed(write.command, write.answer) => {}
             Some(tag) => self.on_executed(&write, tag),
         }

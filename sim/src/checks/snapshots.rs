@@ -109,7 +109,7 @@ impl Checks {
         self.on_load(node, last, store);
     }
 
-    /// A state machine is applying entries: they must still be in the log (pitfall S9).
+    /// A state machine is applying entries, which must still be in the log (pitfall S9).
     pub(super) fn at_work_on(&mut self, applied: u64, raft: &Raft) {
         let first = raft.view().first().0;
         if first > applied + 1 {

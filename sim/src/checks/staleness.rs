@@ -27,7 +27,7 @@ impl FinishTimes {
         }
     }
 
-    /// The highest index finished before a moment.
+    /// The highest index that had completed before `moment`.
     fn before(&self, moment: u64) -> u64 {
         let after = self.0.partition_point(|(then, _)| *then < moment);
         let last = after.checked_sub(1).map(|place| self.0[place].1);

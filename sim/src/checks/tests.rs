@@ -90,7 +90,7 @@ fn others(leader: u64) -> impl Iterator<Item = u64> {
     (1..=3).filter(move |node| *node != leader)
 }
 
-/// Removes the log and the last term from every node but the leader.
+/// Isolates the leader, then erases the other nodes' logs and votes and lowers their terms by `terms`.
 fn rob(world: &mut World, leader: u64, terms: u64) {
     world.act(&Action::Isolate(leader)).unwrap();
     for node in others(leader) {
@@ -278,7 +278,7 @@ fn a_promise_the_disk_does_not_hold_is_detected() {
     assert_eq!(verdict(asks(beyond)), Some(name(Check::DurableFirst)));
 }
 
-/// The second vote of a term, as from a node that forgot the first in a crash.
+/// A node votes twice in a term, as if it had lost its first vote in a crash.
 #[test]
 fn a_vote_forgotten_in_a_crash_is_detected() {
     let (world, leader) = settled();
@@ -322,7 +322,7 @@ fn a_committed_entry_that_disks_remove_is_detected_at_once() {
     assert!(found.contains(name(Check::MajorityOnDisk)), "{found:?}");
 }
 
-/// A write without content that no core waits for.
+/// An empty write that no core is waiting for.
 fn nothing() -> raftwerk_core::Write {
     raftwerk_core::Write {
         seq: WriteSeq(0),

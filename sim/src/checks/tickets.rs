@@ -1,7 +1,7 @@
 //! Checks that every ticket given to a core is resolved exactly once (`raftwerk_core::io`).
 //!
-//! Resolving an unknown ticket, resolving one twice, or with the wrong kind of outcome is an
-//! immediate violation. An open ticket needs a reason. A proposal waits only at the leader that
+//! Resolving an unknown ticket, resolving a ticket twice, or giving the wrong kind of outcome is an immediate
+//! violation. A ticket may stay open only for a reason. A proposal waits only at the leader that
 //! appended its entry, until the entry is passed to the state machine. A read waits only while the
 //! core still counts it, and a membership change only at a leader that is working on it. A leaked
 //! ticket is therefore detected in the step that leaks it. Only a crash may drop tickets silently.
@@ -25,7 +25,7 @@ pub(crate) enum TicketKind {
     Change,
 }
 
-/// Open tickets of every node, in the order in which they were given.
+/// Each node's open tickets, in the order of issue.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tickets {
     nodes: Vec<Vec<(Ticket, TicketKind)>>,
@@ -47,7 +47,7 @@ impl Tickets {
         self.nodes.iter().map(Vec::len).sum()
     }
 
-    /// Approximate bytes held.
+    /// Approximate memory use in bytes.
     pub fn memory(&self) -> u64 {
         (self.open() * size_of::<(Ticket, TicketKind)>()) as u64 + 48 * self.lost.len() as u64
     }
@@ -181,8 +181,8 @@ impl Checks {
             );
             return self.fail(Check::Tickets, detail);
         }
-        // Batches of followers are counted with the node's own reads. That can hide a lost read,
-        // but never reports a false one.
+        // The count includes read batches from followers as well as the node's own reads. That can
+        // hide a leaked read, but causes no false positives.
         let counted: usize = match reads {
             0 => 0,
             _ => view.reads().iter().map(|waiting| waiting.count).sum(),
@@ -193,7 +193,7 @@ impl Checks {
         }
     }
 
-    /// All faults are over and no client waits: any ticket that is still open was forgotten.
+    /// All faults have ended and no client is waiting, so any open ticket has leaked.
     pub fn report_open(&mut self) {
         let nodes = self.tickets.nodes.iter().enumerate();
         let open: Vec<String> = nodes

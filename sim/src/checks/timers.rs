@@ -74,7 +74,7 @@ impl Checks {
         self.set_transferring(arrival.handed);
     }
 
-    /// A message was processed, at `now` by the node's clock.
+    /// A message was processed at local time `now`.
     pub fn on_handled(&mut self, raft: &Raft, now: Time, arrival: Arrival) {
         self.set_transferring(false);
         let view = raft.view();
@@ -147,7 +147,7 @@ impl Checks {
         self.writing(node).push_back((seq, now));
     }
 
-    /// A node learns that its disk has finished everything up to this write.
+    /// A node learns that all its writes up to `seq` are durable.
     pub fn on_persisted(&mut self, node: u64, seq: WriteSeq) {
         let writing = self.writing(node);
         while writing.front().is_some_and(|(other, _)| *other <= seq) {

@@ -99,7 +99,7 @@ pub(super) fn pieces(write: &Write) -> u64 {
     (head + write.append.len()).max(1) as u64
 }
 
-/// The first pieces of a write.
+/// Truncates a write to its first `kept` pieces.
 pub(super) fn beginning(write: Write, mut kept: u64) -> Write {
     let mut keep = || {
         let one = kept > 0;

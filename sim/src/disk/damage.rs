@@ -24,9 +24,9 @@ use std::sync::Arc;
 /// A fault to inject into the next append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum NextWrite {
-    /// Its last entry lands this many positions before its own.
+    /// The append's last entry overwrites an earlier record, with this many records in between.
     Misdirected(u64),
-    /// Its last entry is never written.
+    /// The append's last entry is never written.
     Lost,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Damage {
     pub bad: BTreeSet<u64>,
     /// The fault to inject into the next append.
     pub next: Option<NextWrite>,
-    /// Stored where a crash cannot lose it, until the core trusts the log again.
+    /// The suspect log range. It survives crashes until the core trusts the log again.
     pub suspicion: Option<Suspicion>,
     /// The device's contents before each loss. The checks count these copies, because the node's
     /// earlier acknowledgements still bind the cluster.
@@ -52,7 +52,7 @@ impl Damage {
         !self.bad.is_empty() || self.next.is_some() || self.suspicion.is_some()
     }
 
-    /// The log from `from` to `to` may be lost, as found in term `since`. Earlier losses remain.
+    /// Marks the log from `from` to `to` as possibly lost, detected in term `since`. Earlier losses remain.
     fn suspect(&mut self, from: u64, to: u64, since: Term) {
         let (mut from, mut to) = (Index(from), Index(to));
         if let Some(before) = self.suspicion {

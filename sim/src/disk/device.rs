@@ -21,8 +21,8 @@ pub(crate) struct Device {
 }
 
 impl Device {
-    /// [`Durable::perform`] on a log that copies of a world share, which keeps rewinding cheap.
-    /// Debug builds compare the two while the log is short.
+    /// Like [`Durable::perform`], but on a log that is shared between copies of a world, which
+    /// keeps rewinding cheap. Debug builds compare both implementations while the log is short.
     pub fn perform(&mut self, write: Write) {
         let compares = cfg!(debug_assertions) && self.entries.len() < 64;
         let before = compares.then(|| self.read());
@@ -60,7 +60,7 @@ impl Device {
         }
     }
 
-    /// Bytes of the log that a write removes.
+    /// The number of log bytes that a write frees.
     pub fn freed_by(&self, write: &Write) -> u64 {
         let goes = |index: u64| {
             write.install.is_some()
@@ -87,7 +87,7 @@ impl Device {
         self.drop_up_to(to);
     }
 
-    /// Drops the beginning of the log.
+    /// Drops a prefix of the log.
     pub(super) fn drop_up_to(&mut self, to: u64) {
         if to > self.base {
             self.entries.drop_front((to - self.base) as usize);
@@ -115,7 +115,7 @@ impl Device {
         snapshot.map_or(0, |snapshot| snapshot.meta.last.index.0)
     }
 
-    /// The entry at a position, or the last one inside the snapshot.
+    /// The ID of the entry at an index, if that entry is in the log or is the snapshot's last.
     pub fn id_at(&self, index: u64) -> Option<LogId> {
         let at = index.checked_sub(self.base + 1);
         let entry = at.and_then(|at| self.entries.get(usize::try_from(at).ok()?));
@@ -124,15 +124,15 @@ impl Device {
         entry.map(|entry| entry.id).or(last)
     }
 
-    /// Last entry, or the last one inside the snapshot.
+    /// The ID of the log's last entry or, if the log is empty, of the snapshot's.
     pub fn last(&self) -> LogId {
         let last = self.entries.last().map(|entry| entry.id);
         last.or_else(|| self.id_at(self.covered()))
             .unwrap_or_default()
     }
 
-    /// Whether an entry of this term is here, or inside the snapshot. A snapshot holds only
-    /// committed entries, and only one entry is ever committed at a position.
+    /// Whether the log or the snapshot holds an entry of this term at `index`. A snapshot holds
+    /// only committed entries, and only one entry is ever committed at an index.
     pub fn holds(&self, index: u64, term: Option<u64>) -> bool {
         let found = self.id_at(index).map(|id| id.term.0);
         index <= self.covered() || (found.is_some() && found == term)
@@ -159,7 +159,7 @@ impl Device {
         named.last().or(before)
     }
 
-    /// First missing position.
+    /// The first index after the end of the log.
     pub fn end(&self) -> Index {
         Index(self.base + self.entries.len() as u64 + 1)
     }
@@ -216,7 +216,7 @@ mod tests {
         }
     }
 
-    /// Entries 1 to 9, and the node's own snapshot up to 5, so that 1 to 3 could be dropped.
+    /// Entries 1 to 9 and a local snapshot up to index 5, with entries 1 to 3 compacted.
     fn device() -> Device {
         let bootstrap = Durable::bootstrap(&Members::of_voters((1..=3).map(NodeId)));
         let mut device = Device::default();
@@ -278,7 +278,7 @@ mod tests {
             let config = Setup::playground(3, 1).config(1, 1);
             let raft = Raft::boot(config, found, Time(0)).expect("a node starts from it");
             assert_eq!(raft.view().last(), device.last());
-            // Of the first entry kept from before a snapshot's end, only the id is known.
+            // If the log starts before the snapshot's end, its first entry becomes the base: only its ID is kept.
             let base = if device.base == 3 { 4 } else { 7 };
             assert_eq!(raft.view().base().index.0, base);
         }

@@ -84,7 +84,7 @@ fn writes_that_wait_share_the_next_sync() {
     assert_eq!(disk.id_at(2), Some(LogId::new(2, 2)));
 }
 
-/// Term and ids, position by position: enough to distinguish the states of the device here.
+/// The term and the entry IDs, which are enough to tell the device states in these tests apart.
 fn state(disk: &Disk) -> (u64, Vec<LogId>) {
     let ids = disk.device.entries.iter().map(|entry| entry.id).collect();
     (disk.device.hard_state.term.0, ids)
@@ -193,7 +193,7 @@ fn d3_entries_after_a_hole_are_discarded() {
 }
 
 proptest! {
-    /// Whatever a crash leaves, a node can start from it: no holes, no term above the disk's.
+    /// A node can start after any crash: the log has no holes and no entry with a term above currentTerm.
     #[test]
     fn a_crash_leaves_a_valid_log(seed: u64, writes in 1..8u64, shuffled: bool) {
         let mut disk = Disk::default();

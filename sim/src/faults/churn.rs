@@ -24,14 +24,14 @@ pub(crate) enum AdminAction {
     Transfer(Option<u64>),
     /// Make one node a voter or a learner, or remove it.
     One { node: u64, role: Part },
-    /// Change to these members, as bits.
+    /// Change to these members, given as bit sets.
     Many { voters: u16, learners: u16 },
-    /// Replace a member whose disk was wiped by the node that its machine came back as, first as a
-    /// learner. With an autopilot, only that first step is left to the operator.
+    /// Replace a wiped member with the new node on its machine, which joins as a learner first.
+    /// With an autopilot, the operator performs only that first step.
     Exchange { old: u64, new: u64, piloted: bool },
 }
 
-/// The role that a node is to have.
+/// The target role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Part {
     Voter,
@@ -54,7 +54,7 @@ impl ChurnPlan {
         ChurnPlan { next, stream }
     }
 
-    /// Draws the request that is due. `None` if no node believes it leads.
+    /// Draws the request that is due. `None` if no node considers itself leader.
     pub fn draw(&mut self, now: u64, churn: &Churn, state: State) -> Option<AdminRequest> {
         let draw = &mut self.stream;
         self.next = now + draw.within(churn.pause_min.max(1), churn.pause_max);

@@ -29,7 +29,7 @@ impl DriftInjector {
         }
     }
 
-    /// Which clock changes now, and how.
+    /// Draws the clock that changes next, and the change.
     pub fn draw(&mut self, now: u64, plan: &Clocks, state: State) -> Fault {
         let draw = &mut self.stream;
         if self.begun < state.nodes {
@@ -53,7 +53,7 @@ impl DriftInjector {
     }
 }
 
-/// The slowest, the fastest, or any rate between: errors are most likely at the extremes.
+/// Draws the slowest rate, the fastest, or any in between. Bugs are most likely at the extremes.
 fn rate(draw: &mut Stream, drift: u32) -> u32 {
     let (slow, fast) = (MILLION - drift, MILLION + drift);
     let between = draw.within(slow.into(), fast.into()) as u32;

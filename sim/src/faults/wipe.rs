@@ -20,9 +20,9 @@ pub(crate) struct WipePlan {
     poll_at: u64,
     node: u64,
     piloted: bool,
-    /// Whether there is an operator. In a replayed run its recorded requests are repeated instead.
+    /// Whether there is an operator. A replay repeats the operator's recorded requests instead.
     watched: bool,
-    /// Old and new ids of the machines that came back.
+    /// The old and new node IDs of the machines that have returned.
     back: Vec<(u64, u64)>,
     stream: Stream,
 }
@@ -47,7 +47,7 @@ impl WipePlan {
         self.wipe_at.min(self.poll_at)
     }
 
-    /// No more wipes, and the operator stops.
+    /// Stops the wipes and the operator.
     pub fn stop(&mut self) {
         (self.wipe_at, self.poll_at) = (NEVER, NEVER);
         self.watched = false;
@@ -67,7 +67,7 @@ impl WipePlan {
         }
     }
 
-    /// The event that is due: the wipe, or a request by the operator to any node that leads.
+    /// Draws the event that is due: the wipe, or an operator request to any leader.
     pub fn draw(&mut self, now: u64, state: State) -> Option<Fault> {
         if self.wipe_at <= now {
             self.wipe_at = now + LATER;

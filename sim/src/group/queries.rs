@@ -60,7 +60,7 @@ impl Group {
         self.checks.committed()
     }
 
-    /// Role, term and process state of a node; for a crashed one, its last role and term.
+    /// A node's role, term and process state. A crashed node has its last role and term.
     #[must_use]
     pub fn node_status(&self, node: u64) -> Option<(Role, u64, NodeCondition)> {
         let node = self
@@ -69,8 +69,7 @@ impl Group {
         Some((node.summary.role, node.summary.term, node.condition))
     }
 
-    /// The nodes that exist, running or not: without newcomers that have not arrived yet and nodes
-    /// whose disk was wiped.
+    /// The nodes that exist, running or not. Excludes newcomers that have not joined yet and wiped nodes.
     pub(crate) fn present(&self) -> impl Iterator<Item = u64> {
         let here = self.nodes.iter().filter(|node| node.is_here());
         here.map(|node| node.id)
@@ -134,7 +133,7 @@ impl Group {
         self.client(client)?.done.back()
     }
 
-    /// The index that the node had applied when it served the last read of a client.
+    /// The node's applied index when it served a client's last read.
     #[must_use]
     pub fn read_at(&self, client: u64) -> u64 {
         self.client(client).map_or(0, |client| client.read_at)
@@ -148,7 +147,7 @@ impl Group {
             .is_some_and(|client| client.held_at > began)
     }
 
-    /// The operation that a client waits for, and when it began.
+    /// A client's pending operation and its start time.
     #[must_use]
     pub fn open_operation(&self, client: u64) -> Option<(&Op, u64)> {
         let current = self.client(client)?.current.as_ref()?;
@@ -170,7 +169,7 @@ impl Group {
         self.journal.as_deref().unwrap_or_default()
     }
 
-    /// The running nodes that believe they lead.
+    /// The running nodes that consider themselves leader.
     pub fn leaders(&self) -> impl Iterator<Item = NodeId> {
         let bits = self.leads();
         let nodes = (1..=self.setup.nodes).filter(move |node| bits & (1 << node) != 0);

@@ -27,7 +27,7 @@ impl Deref for GroupView<'_> {
 }
 
 impl<'a> GroupView<'a> {
-    /// The group's number, and how often its range was recovered before it was created.
+    /// The group's number, and the number of times its range had been recovered when it was created.
     #[must_use]
     pub fn incarnation(self) -> (u32, u64) {
         (self.number, self.recoveries)

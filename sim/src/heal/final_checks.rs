@@ -10,9 +10,9 @@ use std::collections::VecDeque;
 /// The maximum number of keys to read through each node.
 const MAX_KEYS: usize = 16;
 
-/// Through each node, reads every key, reads one key in every other enabled mode, and writes one. The
-/// invariants verify the responses. This check requires that they arrive, and from that node unless only
-/// the leader can respond.
+/// Through each node, reads every key, then reads one key in each of the other enabled modes and
+/// writes it. The invariants verify the responses. This check only requires that they arrive, and
+/// that they come from that node unless only the leader can respond.
 pub(super) fn every_node_serves(world: &mut World) -> bool {
     let keys = world.keys(MAX_KEYS);
     let nodes: Vec<u64> = world.present().collect();
@@ -51,12 +51,12 @@ fn other_read_modes(world: &World, node: u64) -> Vec<ReadMode> {
     .collect()
 }
 
-/// Sends all these operations to one node, with as many clients as there are.
+/// Sends all these operations to one node, using all clients concurrently.
 fn serves(world: &mut World, node: u64, mut ops: VecDeque<Op>) -> bool {
     let clients = world.setup().clients;
     let mut asked: Vec<Option<Op>> = vec![None; clients as usize + 1];
     run_until(world, |world| {
-        // At most one request is sent per event. Links depend on this order.
+        // At most one request is sent per event. Run links depend on this order.
         for client in 1..=clients {
             if !world.is_idle(client) {
                 continue;
@@ -92,7 +92,8 @@ pub(super) fn survives_restart(world: &mut World) -> bool {
     world.violation().is_none() && becomes_idle(world)
 }
 
-/// A node whose log was damaged has recovered everything it promised, and is trusted (trap D3).
+/// Every node whose log was corrupted must have recovered all that it acknowledged, and trust its
+/// log again (pitfall D3).
 pub(super) fn logs_are_trusted(world: &mut World) -> bool {
     let trusted = |world: &World| world.suspects().next().is_none();
     if trusted(world) {

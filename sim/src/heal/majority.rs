@@ -9,7 +9,7 @@ use crate::checks::Check;
 use crate::world::World;
 use raftwerk_wire::view::NodeCondition;
 
-/// Runs the phase on a copy of a world at the end of its fault phase. Returns what went wrong.
+/// Runs the phase on a copy of a world at the end of its fault phase. Returns the failure, if any.
 pub(super) fn failure(mut world: World) -> Option<String> {
     // Prefer nodes that are already down, then the leader, whose log is the hardest to do without.
     let mut nodes: Vec<u64> = world.present().collect();
@@ -25,7 +25,7 @@ pub(super) fn failure(mut world: World) -> Option<String> {
             down.pop();
         }
     }
-    // Starting at a node that is down, a client may time out before it reaches one that runs.
+    // A client that starts at a down node may time out before it reaches a running node.
     let up = Vec::from_iter(world.present().filter(|node| !down.contains(node)));
     if down.is_empty() || accepts_write(&mut world, &up) {
         return None;

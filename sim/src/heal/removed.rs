@@ -1,4 +1,4 @@
-//! A removed node learns of its removal, however long it was away (traps M7, E14).
+//! A removed node learns of its removal, however long it was away (pitfalls M7, E14).
 //!
 //! When all faults have ended, a node outside the committed members that still considers itself a
 //! voter must learn that it is not one, and stop campaigning. Three kinds of nodes are exempt
@@ -24,7 +24,7 @@ pub(super) fn know(world: &mut World) -> bool {
     false
 }
 
-/// A node that does not know that it was removed, although it could.
+/// A removed node that could have learned of its removal but has not.
 fn uninformed(world: &World) -> Option<NodeId> {
     let members = world.members();
     if members.is_empty() {

@@ -33,7 +33,7 @@ struct Chunk {
 
 #[derive(Serialize, Deserialize)]
 struct StoredEvent<E> {
-    /// Distance to the event that caused it; 0 if unknown.
+    /// The distance back to the causing event; 0 if unknown.
     cause_back: u64,
     event: E,
 }

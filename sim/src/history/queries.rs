@@ -65,7 +65,7 @@ impl History {
         all
     }
 
-    /// Number of the last event on this branch, for [`History::event`].
+    /// The ID of the last trace event on this branch, for [`History::event`].
     #[must_use]
     pub fn last_event(&self) -> u64 {
         let branch = &self.branches[self.current];
@@ -225,7 +225,7 @@ impl<S: Simulation> History<S> {
         faults
     }
 
-    /// Approximate bytes of memory held.
+    /// Approximate memory use in bytes.
     #[must_use]
     pub fn memory_estimate(&self) -> u64 {
         let branches: u64 = self.branches.iter().map(Branch::memory).sum();

@@ -8,11 +8,10 @@
 use super::{Flight, Place};
 use std::collections::BTreeMap;
 
-/// Most messages that one clogged direction holds back.
+/// Maximum number of messages that one clogged direction holds back.
 const ROOM: usize = 512;
 
-/// Every clogged direction with the numbers of the messages that it holds back, in the order in
-/// which they would have arrived.
+/// Every clogged direction with the IDs of its queued messages, in arrival order.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Clogs(BTreeMap<(u64, u64), Vec<u64>>);
 
@@ -42,8 +41,8 @@ impl Clogs {
         self.0.is_empty()
     }
 
-    /// All clogged directions, each with the numbers of the messages it holds back; some of these
-    /// may have been dropped since.
+    /// All clogged directions, each with the IDs of its queued messages. Some of those messages may
+    /// have been dropped since.
     pub fn all(&self) -> impl Iterator<Item = (u64, u64, &[u64])> {
         let all = self.0.iter();
         all.map(|((from, to), held)| (*from, *to, held.as_slice()))

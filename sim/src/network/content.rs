@@ -1,4 +1,4 @@
-//! The content of messages, and their end points.
+//! Message contents and endpoints.
 
 use crate::machine::Packet;
 use raftwerk_core::{Lane, LogId, Message, Payload, Refusal, SnapshotMeta};
@@ -52,12 +52,12 @@ pub(crate) struct ChunkAck {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClientRequest {
     pub client: u64,
-    /// Number of the attempt, which the reply repeats.
+    /// The attempt number, which the reply echoes.
     pub attempt: u64,
     pub what: RequestBody,
 }
 
-/// What a client asks for.
+/// The operation that a client requests.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RequestBody {
     Write(Payload),
@@ -91,6 +91,6 @@ pub(crate) enum ReplyBody {
     Lost,
     /// Possibly executed.
     Unknown,
-    /// Not executed by `main`, since a range has its key.
+    /// Not executed by `main`, because the key belongs to a range.
     OldMap,
 }

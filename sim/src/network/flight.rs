@@ -20,7 +20,7 @@ pub(crate) struct Flight {
     pub content: Content,
 }
 
-/// The sequence number of a message that no event in the queue delivers.
+/// The sequence number of a held message, which has no arrival event in the queue.
 pub(super) const HELD: u64 = 0;
 
 impl Flight {
@@ -29,7 +29,7 @@ impl Flight {
         self.seq == HELD
     }
 
-    /// When it arrives, if that is known.
+    /// The arrival time, if known.
     pub fn arrives(&self) -> Option<u64> {
         (!self.is_held()).then_some(self.due)
     }

@@ -64,7 +64,7 @@ impl NodeMut<'_> {
             .filter(|_| self.host.condition != Crashed)
     }
 
-    /// Passes an input to the process, if the replica runs. `now` is the world's time.
+    /// Passes an input to the process, if the replica runs. `now` is simulation time.
     pub fn tell(&mut self, now: u64, input: Input<Caller>) {
         let now = self.time(now);
         if let Some(process) = self.process_mut() {

@@ -42,8 +42,8 @@ impl NodeRef<'_> {
 }
 
 impl NodeMut<'_> {
-    /// Starts the next batch if the state machine is idle and has work. True if the batch takes no
-    /// time: then it is already done.
+    /// Starts the next batch if the state machine is idle and has work. Returns true if the batch
+    /// takes no time and is therefore already done.
     pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
         let applied = self.view().applied();
         if self.applying > applied || self.spoiled {

@@ -1,4 +1,4 @@
-//! Translates between simulated clients and the replica, and lets the checks see what it does.
+//! Translates between simulated clients and the replica, and reports the replica's activity to the checks.
 
 use super::{ApplyLimiter, NodeMut, NodeRef};
 use crate::Roster;
@@ -19,7 +19,7 @@ use std::ops::DerefMut;
 /// Maximum number of pending client attempts per node. More are rejected as overload.
 const MAX_WAITING: usize = 1_024;
 
-/// A client's attempt that waits for its reply.
+/// A client attempt that is waiting for its reply.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Attempt {
     client: u64,
@@ -46,7 +46,7 @@ pub(crate) enum Caller {
     Operator(u64),
     /// A decommission request.
     Leaver,
-    /// The replies to admin requests are not delivered.
+    /// No recipient: the replies to admin requests are discarded.
     Nobody,
 }
 
@@ -96,7 +96,7 @@ impl Host for CheckedHost<'_> {
         levels.is_some_and(|it| it.check(node.0).is_err())
     }
 
-    /// Servers use the newest format for migrations. The playground's saved runs need the old one.
+    /// Servers encode migration steps in the newest format. The playground's saved runs need the old format.
     fn in_common_form(
         &mut self,
         mut command: Payload,
@@ -218,7 +218,7 @@ impl NodeMut<'_> {
         self.next_reply(now)
     }
 
-    /// Makes a direct call, and lets the replica take it. `None` if the replica does not run.
+    /// Makes a direct call and lets the replica process it. `None` if the replica is not running.
     pub fn submit(&mut self, now: Time, request: Request, caller: Caller) -> Option<()> {
         let is_driven = self.machine.is_driven;
         let (process, mut host) = self.hosted()?;

@@ -1,10 +1,10 @@
 //! Snapshots at a host: taking, sending and receiving them (paper 7, thesis 5.1).
 //!
-//! The bytes travel in chunks, one at a time per stream. Each acknowledgement says how much the
-//! receiver has. So a stream that restarts, after a break or from another sender, continues where
-//! the last one stopped (pitfall S7). A complete snapshot is verified and staged on disk before the
-//! core learns of it. A crash leaves a whole file or none; a partly received one is continued, and
-//! dropped at the end if its hash is wrong. Sending is in `sending`.
+//! A snapshot is sent in chunks, one at a time per stream. Each acknowledgement reports how many
+//! bytes the receiver has, so a stream that restarts, after an interruption or from another sender,
+//! resumes at that offset (pitfall S7). A complete snapshot is verified and staged on disk before
+//! the core learns of it. A crash leaves a whole file or none. A partly received snapshot is
+//! resumed, and discarded at the end if its hash is wrong. Sending is in `sending`.
 
 mod sending;
 
@@ -29,7 +29,7 @@ pub(crate) struct Snapshots {
     incoming: Option<Incoming>,
     /// Complete and being synced.
     syncing: Option<Syncing>,
-    /// Random stream for how long writing and syncing take.
+    /// The random stream for write and sync latencies.
     pace: Stream,
 }
 
@@ -103,7 +103,7 @@ impl Snapshots {
         self.syncing.as_ref().map_or(NEVER, |syncing| syncing.done)
     }
 
-    /// When a chunk is sent again.
+    /// When the next chunk resend is due.
     pub fn resend_at(&self) -> u64 {
         let again = self.outgoing.iter().map(|outgoing| outgoing.again);
         again.min().unwrap_or(NEVER)

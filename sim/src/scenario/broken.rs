@@ -1,4 +1,4 @@
-//! A scenario in which every node breaks a rule, and the same scenario with that rule in force.
+//! A scenario in which every node breaks a rule, and its variant in which they all follow the rule.
 
 use super::file::{File, Step};
 use crate::setup::Setup;

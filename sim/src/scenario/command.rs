@@ -1,7 +1,7 @@
 //! The text syntax of actions, used in a scenario's `do` list.
 //!
-//! Every [`Action`] round-trips through its text. Message IDs are hard to predict, so an
-//! [`Command`] can also select messages by kind and link. Times are in microseconds.
+//! Every [`Action`] round-trips through its text. Message IDs are hard to predict, so a [`Command`]
+//! can also select messages by kind and link. Times are in microseconds.
 //!
 //! | command | effect |
 //! |---|---|

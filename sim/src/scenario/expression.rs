@@ -167,7 +167,7 @@ impl Expression {
 }
 
 impl Expression {
-    /// The current value of each path in it, to explain a failed expectation.
+    /// The current value of each path in the expression, to explain a failed expectation.
     #[must_use]
     pub fn sides(&self, facts: Facts) -> Vec<String> {
         match self {

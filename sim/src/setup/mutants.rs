@@ -3,8 +3,8 @@
 use super::Setup;
 
 impl Setup {
-    /// The rule that is switched off, and on which nodes, in two sentences. `None` if all rules are
-    /// kept, as in every build without the feature `sabotage`.
+    /// Describes the disabled rule and the affected nodes in two sentences. `None` if no mutant is
+    /// active, as in every build without the `sabotage` feature.
     #[must_use]
     pub fn switched_off(&self) -> Option<String> {
         #[cfg(feature = "sabotage")]

@@ -13,12 +13,12 @@ pub struct FaultPlan {
     pub lasts_min: u64,
     /// Longest time until a fault is undone, microseconds.
     pub lasts_max: u64,
-    /// Most nodes crashed or frozen at once; also, most disks that hang at once.
+    /// Maximum number of nodes that are crashed or frozen at once. Also limits stalled disks.
     #[serde(rename = "most_down")]
     pub max_down: u64,
     /// The rate of single-node faults that target the leader.
     pub aim_per_million: u32,
-    /// Weight of crashes; unsynced writes are lost, or most of them (see [`DiskModel`]).
+    /// Weight of crashes, which lose all or most unsynced writes (see [`DiskModel`]).
     pub crash: u32,
     /// Weight of freezes.
     pub freeze: u32,
@@ -30,24 +30,24 @@ pub struct FaultPlan {
     pub isolate: u32,
     /// Weight of splitting the nodes into two groups.
     pub partition: u32,
-    /// Weight of letting an election timer fire early.
+    /// Weight of early election timeouts.
     pub time_out: u32,
-    /// Shortest time until another disk hangs, microseconds.
+    /// Shortest time between two disk stalls, microseconds.
     pub stall_pause_min: u64,
-    /// Longest time until another disk hangs, microseconds; 0: no disk ever does.
+    /// Longest time between two disk stalls, microseconds; 0 disables them.
     pub stall_pause_max: u64,
-    /// Shortest time a disk hangs, microseconds.
+    /// Shortest duration of a disk stall, microseconds.
     pub stall_min: u64,
-    /// Longest time a disk hangs, microseconds.
+    /// Longest duration of a disk stall, microseconds.
     pub stall_max: u64,
-    /// Shortest time until another disk fails a write, microseconds. Its node fences itself and is
+    /// Shortest time between two write errors, microseconds. The affected node fences itself and is
     /// restarted as after a crash.
     #[serde(default)]
     pub fail_pause_min: u64,
-    /// Longest time until another disk fails a write, microseconds; 0: no disk ever does.
+    /// Longest time between two write errors, microseconds; 0 disables them.
     #[serde(default)]
     pub fail_pause_max: u64,
-    /// Requests to leaders.
+    /// Admin requests to leaders.
     #[serde(default)]
     pub churn: Churn,
     /// Clock drift and jumps.
@@ -56,13 +56,13 @@ pub struct FaultPlan {
     /// Bursts of restarts and leadership transfers.
     #[serde(default)]
     pub bursts: Bursts,
-    /// Shortest time until another disk runs low on space, microseconds.
+    /// Shortest time between two low-space faults, microseconds.
     #[serde(default)]
     pub fill_pause_min: u64,
-    /// Longest time until another disk runs low on space, microseconds; 0: none does.
+    /// Longest time between two low-space faults, microseconds; 0 disables them.
     #[serde(default)]
     pub fill_pause_max: u64,
-    /// Maximum free bytes on such a disk. Below [`SPACE_RESERVE`] a node rejects client writes.
+    /// Maximum free bytes during a low-space fault. Below [`SPACE_RESERVE`] a node rejects client writes.
     #[serde(default)]
     pub fill_left_max: u64,
     /// The node that fails permanently, until full healing; 0 for none.
@@ -77,8 +77,8 @@ pub struct FaultPlan {
     /// Disk corruption.
     #[serde(default, rename = "rots")]
     pub corruption: CorruptionPlan,
-    /// The node whose disk is wiped; its machine returns as a newcomer, see
-    /// [`Setup::newcomers`](super::Setup::newcomers); 0: none.
+    /// The node whose disk is wiped; 0 for none. Its machine returns as a newcomer, see
+    /// [`Setup::newcomers`](super::Setup::newcomers).
     #[serde(default)]
     pub wiped: u64,
     /// The time of the wipe, microseconds. It is postponed until the cluster can tolerate it.
@@ -86,13 +86,13 @@ pub struct FaultPlan {
     pub wiped_at: u64,
 }
 
-/// Requests to leaders: transfers and membership changes (thesis 3.10 and 4). Weights are relative
-/// to each other. Every node that believes it leads may be asked.
+/// Admin requests: leadership transfers and membership changes (thesis 3.10 and 4). Weights are
+/// relative to each other. Any node that considers itself leader may receive a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Churn {
     /// Shortest time between two requests, microseconds.
     pub pause_min: u64,
-    /// Longest time between two requests, microseconds; 0: there are none.
+    /// Longest time between two requests, microseconds; 0 disables them.
     pub pause_max: u64,
     /// Weight of transfers, to a given node or to one that the leader chooses.
     pub transfer: u32,
@@ -110,7 +110,7 @@ pub const SPACE_RESERVE: u64 = 2_000;
 pub struct Bursts {
     /// Shortest time between two bursts, microseconds.
     pub pause_min: u64,
-    /// Longest time between two bursts, microseconds; 0: there are none.
+    /// Longest time between two bursts, microseconds; 0 disables them.
     pub pause_max: u64,
     /// Longest time between two events of a burst, and longest time a node is down, microseconds.
     pub gap_max: u64,
@@ -135,7 +135,7 @@ impl Bursts {
 pub struct CorruptionPlan {
     /// Shortest time between two corruptions, microseconds.
     pub pause_min: u64,
-    /// Longest time between two corruptions, microseconds; 0: there are none.
+    /// Longest time between two corruptions, microseconds; 0 disables them.
     pub pause_max: u64,
     /// Weight of bit rot in a log record.
     pub rot: u32,
@@ -183,7 +183,7 @@ pub struct Clogs {
 }
 
 impl Clogs {
-    /// Whether any link clogs.
+    /// Whether clogs are enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0
@@ -199,7 +199,7 @@ pub struct Clocks {
     pub pause_max: u64,
     /// Maximum drift in either direction, in parts per million.
     pub drift_ppm: u32,
-    /// How far a clock may jump forward, microseconds; 0: none does.
+    /// Longest forward jump of a clock, microseconds; 0 disables jumps.
     pub jump_max: u64,
 }
 
@@ -212,13 +212,13 @@ impl Clocks {
 }
 
 impl Churn {
-    /// Whether there are any requests.
+    /// Whether admin requests are enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0 && (self.transfer > 0 || self.changes())
     }
 
-    /// Whether members change.
+    /// Whether membership changes are enabled.
     #[must_use]
     pub fn changes(&self) -> bool {
         self.pause_max > 0 && (self.one > 0 || self.many > 0)
@@ -240,7 +240,7 @@ pub struct Workload {
     pub delete: u32,
     /// Weight of compare-and-set.
     pub compare: u32,
-    /// Compare in transactions.
+    /// Whether compare-and-set is sent as a transaction.
     #[serde(default)]
     pub transactions: bool,
     /// Weight of reads at the leader.
@@ -249,16 +249,16 @@ pub struct Workload {
     pub read_follower: u32,
     /// Weight of stale reads.
     pub read_stale: u32,
-    /// Weight of reads from a majority, through any node.
+    /// Weight of quorum reads, through any node.
     #[serde(default)]
     pub read_quorum: u32,
-    /// Weight of reads from the leader's lease.
+    /// Weight of lease reads at the leader.
     #[serde(default)]
     pub read_lease: u32,
 }
 
 impl Workload {
-    /// Whether there are random operations at all.
+    /// Whether random operations are enabled.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0
@@ -266,13 +266,14 @@ impl Workload {
 }
 
 impl FaultPlan {
-    /// Whether there are random faults at all, apart from hanging disks.
+    /// Whether any basic fault class is enabled. Classes with their own schedule, such as disk
+    /// stalls, do not count.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.pause_max > 0 && self.weights().iter().any(|weight| *weight > 0)
     }
 
-    /// Whether disks begin to hang at random.
+    /// Whether random disk stalls are enabled.
     #[must_use]
     pub fn stalls(&self) -> bool {
         self.stall_pause_max > 0

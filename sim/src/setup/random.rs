@@ -20,17 +20,17 @@ use crate::rng::{Purpose, Stream};
 struct Streams {
     /// Everything in `basics`, from network delays to optional rules.
     basics: Stream,
-    /// What a crash leaves, hanging disks, state machines and busy hosts.
+    /// Crash behavior, disk stalls, apply latency and busy hosts.
     hosts: Stream,
-    /// Requests to leaders, then failing disks and messages of other clusters.
+    /// Admin requests, then write errors and stray messages from other clusters.
     requests: Stream,
     /// Quorum reads, lease reads, and whether there are leases.
     reads: Stream,
     /// The autopilot and the permanent node failure.
     pilot: Stream,
-    /// How clocks run.
+    /// Clock drift and jumps.
     clocks: Stream,
-    /// Many restarts or transfers in a row, then full disks.
+    /// Bursts of restarts or leadership transfers, then full disks.
     bursts: Stream,
     /// The node whose disk is wiped.
     wipe: Stream,
@@ -96,7 +96,7 @@ impl Setup {
     }
 }
 
-/// A rate per million, up to `most`; above 0 only in one of `one_in` runs.
+/// Draws a rate per million, up to `most`. It is nonzero in only one of every `one_in` runs.
 fn rate(draw: &mut Stream, one_in: u64, most: u32) -> u32 {
     let rate = draw.between(1, u64::from(most) + 1);
     if draw.below(one_in) == 0 {

@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 /// How hosts take and send snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotModel {
-    /// Shortest time until a snapshot of the node's own state machine is on disk, microseconds.
+    /// Shortest time to write a local snapshot to disk, microseconds.
     pub take_min: u64,
-    /// Longest time until a snapshot of the node's own state machine is on disk, microseconds.
+    /// Longest time to write a local snapshot to disk, microseconds.
     pub take_max: u64,
-    /// Bytes in one message.
+    /// The chunk size in bytes.
     pub chunk_bytes: u64,
     /// The timeout for resending an unacknowledged chunk, microseconds.
     pub resend: u64,

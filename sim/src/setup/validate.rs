@@ -5,11 +5,11 @@ use super::{MAX_CLIENTS, MAX_NODES, MILLION, Setup};
 
 /// Maximum number of fsyncs in a disk's volatile cache.
 const MAX_LIES: u32 = 64;
-/// Most entries that are applied at once.
+/// Maximum number of entries in an apply batch.
 const MAX_BATCH: u64 = 1_000_000;
-/// Most bytes of a chunk of a snapshot.
+/// Maximum size of a snapshot chunk, in bytes.
 const MAX_CHUNK: u64 = 16 << 20;
-/// Longest time anything in a setup may take: one hour.
+/// Maximum for any duration in a setup: one hour.
 const MAX_TIME: u64 = 3_600_000_000;
 
 /// The errors, one sentence each.
@@ -68,7 +68,7 @@ impl Setup {
         wrong.need(self.clients <= MAX_CLIENTS, "clients must be at most 16");
     }
 
-    /// Shortest and longest times of nodes, network and clients.
+    /// The duration ranges for nodes, the network and clients.
     fn hosts_times(&self) -> [(&'static str, u64, u64); 9] {
         let (network, disk, host) = (&self.network, &self.disk, &self.host);
         let (snapshots, client_timeouts) = (&self.snapshots, &self.client_timeouts);
@@ -90,7 +90,7 @@ impl Setup {
         ]
     }
 
-    /// Shortest and longest times of faults and the pauses between them.
+    /// The duration ranges for faults and the pauses between them.
     fn faults_times(&self) -> [(&'static str, u64, u64); 14] {
         let faults = &self.faults;
         let (churn, clocks, corruption, bursts) = (

@@ -67,7 +67,7 @@ impl Writes {
         }
     }
 
-    /// The newest write that is lost in `view`, which shows `position`. Committed writes come first.
+    /// The newest write that is lost in `view`, the view at `position`. Committed writes take precedence.
     pub fn lost(&self, view: &ClusterView, position: u64) -> Option<LostEntry> {
         let writes = self.0.iter().filter(|write| write.appended <= position);
         writes

@@ -65,7 +65,7 @@ impl World {
         self.stop_transient_faults();
     }
 
-    /// Like `calm`, but a permanently failed node stays down.
+    /// Like `stop_faults`, but a permanently failed node stays down.
     fn stop_transient_faults(&mut self) {
         self.faults.stop();
         self.arrange_faults();

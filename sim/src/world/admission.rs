@@ -6,14 +6,14 @@ use raftwerk_kv::{Request, Store};
 use raftwerk_node::admission::{Levels, UsedIds};
 use std::sync::Arc;
 
-/// What a server records about the members of `main`, outside its `Node`.
+/// The state that a server keeps about the members of `main`, outside its `Node`.
 #[derive(Clone, Debug, Default)]
 pub struct Roster {
     /// The IDs that must not be added again.
     pub used_ids: UsedIds,
     /// The feature levels; `None` if all nodes run the same version.
     pub levels: Option<Levels>,
-    /// With `levels`: each proposal's level and the members at that time, for a checker to take.
+    /// With `levels`: each proposal's level and the members at that time, buffered for a checker.
     pub proposals: Vec<(u8, Members)>,
 }
 
@@ -40,7 +40,8 @@ impl World {
         &mut self.machines[machine as usize - 1].roster
     }
 
-    /// Gives a stopped node its first disk, or a replacement under the same ID. The old disk still counts for past commits.
+    /// Gives a stopped node its first disk, or a replacement under the same ID. The old disk still
+    /// counts for past commits.
     pub fn format_disk(&mut self, node: u64, log: Durable, is_replacement: bool) {
         let host = &mut self.nodes[node as usize - 1];
         let mut held = std::mem::take(&mut host.disk.damage.held);

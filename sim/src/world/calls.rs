@@ -30,18 +30,18 @@ pub enum CallEvent {
 pub enum LockInput {
     /// Starts the waiter.
     Begin(Waiter),
-    /// The revision and the keys that its read returned.
+    /// The revision and the keys that the waiter's read returned.
     Read(u64, Vec<KeyValue>),
-    /// The revision of its write, if that succeeded.
+    /// The revision of the waiter's write, if it succeeded.
     Wrote(Option<u64>),
     /// Ends the call.
     Leave,
 }
 
-/// The higher bits of a waiter's number route its steps to its group.
+/// The low bits of a waiter's number. The higher bits hold the group index, which routes the waiter's steps.
 const LOCK_NUMBER_BITS: u32 = 48;
 
-/// The group and the news for an `Output::Lock`.
+/// Converts an `Output::Lock` to its group index and event.
 pub(crate) fn lock_event(number: u64, step: LockStep) -> (usize, CallEvent) {
     let group = (number >> LOCK_NUMBER_BITS) as usize;
     (
@@ -51,13 +51,13 @@ pub(crate) fn lock_event(number: u64, step: LockStep) -> (usize, CallEvent) {
 }
 
 impl World {
-    /// Whether a node takes input now.
+    /// Whether a node accepts input now.
     pub(super) fn is_free(&self, node: u64) -> bool {
         let node = &self.nodes[node as usize - 1];
         node.condition == NodeCondition::Up && node.busy_until.is_none()
     }
 
-    /// Gives a request to the replica of a node, as one event. False if the node takes no input now.
+    /// Sends a request to a node's replica, as one event. Returns false if the node accepts no input now.
     pub fn call(&mut self, node: u64, number: u64, request: Request) -> bool {
         if !self.is_free(node) {
             return false;
@@ -77,7 +77,8 @@ impl World {
         true
     }
 
-    /// Gives a node a call whose client waits until this time of the world. False if the node does not run.
+    /// Starts a call at a node. Its client waits until `give_up`, in simulation time. Returns false
+    /// if the node is not running.
     pub fn begin_call(&mut self, node: u64, number: u64, mut call: Call, give_up: u64) -> bool {
         let node = &self.nodes[node as usize - 1];
         if node.condition != NodeCondition::Up {
@@ -111,12 +112,12 @@ impl World {
         self.tell(machine, input);
     }
 
-    /// The news about calls and lock waiters since the last time.
+    /// Takes the call and lock waiter events since the last call.
     pub fn take_call_events(&mut self) -> Vec<CallEvent> {
         std::mem::take(&mut self.call_events)
     }
 
-    /// Gives a request to the replica of a node, and drains it.
+    /// Sends a request to a node's replica, and drains the replica.
     pub(super) fn request(&mut self, node: u64, request: Request, caller: Caller) {
         let at = node as usize - 1;
         let now = self.nodes[at].time(self.now);
@@ -126,14 +127,14 @@ impl World {
         }
     }
 
-    /// Gives the replica of a node all that its process has for it.
-    /// The journal gets the interventions that do the same, so the world replays without its cluster.
+    /// Feeds a node's replica all the work that its process has queued for it. The journal records
+    /// equivalent actions, so that the group can be replayed without the rest of its cluster.
     pub(crate) fn drain_inputs(&mut self, node: u64) {
         let at = node as usize - 1;
         while let Some(process) = self.node(at).process
             && let Some(work) = process.next_work(self.nodes[at].group)
         {
-            // What the core refuses changes nothing, and a replay would leave it out.
+            // A request that the core rejects changes nothing, and a replay would skip it.
             let what = self
                 .journal
                 .as_ref()
@@ -173,7 +174,7 @@ impl World {
         })
     }
 
-    /// Gives the replica of a node the next work of its process. False if there is none.
+    /// Feeds a node's replica the next work item from its process. Returns false if there is none.
     fn pass_on(&mut self, at: usize) -> bool {
         let now = self.nodes[at].time(self.now);
         if !self
@@ -193,7 +194,7 @@ impl World {
     }
 }
 
-/// Asks a leader for these members.
+/// The action that asks a leader to change to these members.
 pub(super) fn reconfigure(node: u64, members: &Members) -> Action {
     let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.0).collect();
     Action::Reconfigure {

@@ -116,8 +116,8 @@ impl World {
             return false;
         }
         if replica.raft().view().commit().0 > node.summary.commit {
-            // A membership change has committed more entries: the checks must know before any
-            // client is answered.
+            // A membership change has committed more entries: the checks must see them before any
+            // client gets a response.
             self.group.check_input(at, &self.machines);
         }
         true
@@ -203,7 +203,7 @@ impl World {
         }
     }
 
-    /// Collects the trace events of a core; `cause` led to all of them.
+    /// Collects a core's trace events, all of which are attributed to `cause`.
     pub(super) fn hear_events(&mut self, at: usize, cause: u64) {
         if !self.listening {
             return;
@@ -224,7 +224,8 @@ impl World {
                 event,
             });
         }
-        // In a cluster, an event may contain events of other groups, which clear the trace.
+        // In a full cluster, events of other groups may be nested in this event and clear the
+        // trace, so notify the observers now.
         if self.machines[0].is_driven {
             self.notify_observers();
         }

@@ -23,7 +23,7 @@ enum LocalEvent {
     Apply,
     /// The core's deadline.
     Timer,
-    /// A snapshot of the node's own state machine is on disk.
+    /// A local snapshot is on disk.
     Taken,
     /// A received snapshot is on disk.
     Staged,

@@ -1,4 +1,4 @@
-//! Hooks for what lies beneath a process, such as real files or the bootstrap protocol.
+//! Hooks for the layers beneath a process, such as real files or the bootstrap protocol.
 
 use super::World;
 use crate::Action;
@@ -19,8 +19,8 @@ use std::rc::Rc;
 
 /// A layer beneath all processes of a world. Hooks run in install order, with `main` selected.
 ///
-/// Except for [`accepts`](Self::accepts) and [`act`](Self::act), a hook returns false to make the process exit. It must not crash or
-/// start a machine itself.
+/// Except for [`accepts`](Self::accepts) and [`act`](Self::act), a hook returns false to make the
+/// process exit. It must not crash or start a machine itself.
 #[expect(unused_variables, reason = "the default hooks do nothing")]
 pub trait Platform: Any {
     /// A process is about to start with these options.
@@ -88,7 +88,7 @@ pub trait Platform: Any {
 pub enum HostAction {
     /// One file system call of the WAL fails, after this many successful calls.
     FailWal(u64),
-    /// The same for snapshot files.
+    /// One file system call for snapshot files fails, after this many successful calls.
     FailSnapshots(u64),
     /// Leaves this many free bytes for the WAL.
     FillDisk(u64),
@@ -117,7 +117,7 @@ pub enum Handshake {
     Met(Disks),
     /// This peer has accepted the node.
     Greeted(u64),
-    /// This peer, which leads (true) or not, remembers the node with another disk.
+    /// This peer knows the node by a different disk ID. The flag is whether the peer is the leader.
     SaidForgot(u64, bool),
 }
 

@@ -25,7 +25,7 @@ impl Environment for SimEnvironment<'_> {
 }
 
 impl World {
-    /// From now on machines run the whole node: routing, forwarding, lock waiters and placement.
+    /// Makes machines run the whole node from now on: routing, forwarding, lock waiters and placement.
     pub fn run_processes(&mut self) {
         for machine in 1..=self.machines.len() as u64 {
             self.machines[machine as usize - 1].is_driven = true;
@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// The host of a machine's replica of `main`, which has the machine's power state and clock.
+    /// The host of a machine's `main` replica, which holds the machine's power state and clock.
     pub(crate) fn main_host(&self, machine: u64) -> &Node {
         &self.group.all[0].nodes[machine as usize - 1]
     }
@@ -186,7 +186,7 @@ impl World {
                 self.respond(machine, caller, served);
             }
             Output::Copying(copying) => self.notify(Notice::Copying(copying)),
-            // The rest is for logs, handlers and sockets.
+            // The other outputs are for the server's logs, handlers and sockets.
             _ => {}
         }
     }

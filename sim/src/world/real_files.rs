@@ -17,21 +17,21 @@ use std::sync::Arc;
 pub struct SnapshotFiles<'a> {
     /// The snapshot that a restart would load.
     pub in_force: Option<(&'a SnapshotMeta, &'a [u8])>,
-    /// The node's own, while it is being written.
+    /// The local snapshot that is being written.
     pub own: Option<(&'a SnapshotMeta, &'a [u8])>,
-    /// Those that were received completely, and are neither in force nor discarded.
+    /// Fully received snapshots that are neither active nor discarded.
     pub received: Vec<(&'a SnapshotMeta, &'a [u8])>,
 }
 
 /// All functions panic if there is no such node.
 impl World {
-    /// What the disk of a node has reported as synced.
+    /// The state that a node's disk has reported as synced.
     #[must_use]
     pub fn synced(&self, node: u64) -> Durable {
         self.nodes[node as usize - 1].disk.device().read()
     }
 
-    /// The writes that it has not reported yet, oldest first.
+    /// The writes that a node's disk has not yet reported as synced, oldest first.
     pub fn unsynced(&self, node: u64) -> impl Iterator<Item = &Write> {
         self.nodes[node as usize - 1].disk.unsynced()
     }
@@ -66,7 +66,7 @@ impl World {
         self.check_disks_from(1);
     }
 
-    /// The log of a node has begun to use its reserve, or has restored it.
+    /// Records that a node's WAL has started to use its reserved space (`low`), or has restored it.
     pub fn set_disk_low(&mut self, node: u64, low: bool) {
         let at = node as usize - 1;
         let node = &mut self.nodes[at];
@@ -78,7 +78,7 @@ impl World {
         }
     }
 
-    /// Reports that the files of a node have not kept what was reported as synced.
+    /// Reports that a node's files have lost data that was reported as synced.
     pub fn report_files(&mut self, detail: String) {
         self.checks.fail(Check::Files, detail);
     }
@@ -90,7 +90,7 @@ mod tests {
     use crate::{Action, Setup};
     use raftwerk_core::{Entry, EntryBody, Term};
 
-    /// Runs a new single-node group that has a second entry, and whose disk says that `applied` was applied.
+    /// Runs a new single-node group with two log entries, whose disk records `applied` as the last applied entry.
     fn run_after_recalling(applied: LogId) -> World {
         let mut world = World::new(&Setup::playground(1, 0));
         world.act(&Action::Crash(1)).unwrap();

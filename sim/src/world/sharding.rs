@@ -1,7 +1,8 @@
 //! Gives each range in the committed map a group, and each of its replicas a host on a machine.
 //!
-//! A replica that has not started, or was destroyed, is a node that is down. What happens to its machine
-//! is recorded in its group's journal, so that the web UI can replay one range as a classic run.
+//! A replica that has not started, or was destroyed, is modeled as a node that is down. Faults on
+//! its machine are recorded in its group's journal, so that the web UI can replay one range as a
+//! classic run.
 
 use super::World;
 use super::maps::Maps;
@@ -24,7 +25,7 @@ pub(crate) struct Sharding {
     pub violation: Option<String>,
 }
 
-/// News for a [`Cluster`](crate::ranges::Cluster)'s operator and writers.
+/// A notification for a [`Cluster`](crate::ranges::Cluster)'s operator and writers.
 #[derive(Clone, Debug)]
 pub(crate) enum Notice {
     Crashed(u64),
@@ -75,7 +76,7 @@ impl World {
         }
     }
 
-    /// Repeats an intervention at a node of `main` for the range replicas on its machine.
+    /// Repeats an action on a node of `main` for each range replica on the same machine.
     pub(super) fn spread(&mut self, machine: u64, what: impl Fn(u64) -> Action) {
         if self.index != 0 {
             return;
@@ -84,7 +85,7 @@ impl World {
             for at in 0..self.group.all[index].nodes.len() {
                 let host = &self.group.all[index].nodes[at];
                 if host.machine == machine && host.stage != Stage::Destroyed {
-                    // Most are rejected for a replica that does not run.
+                    // Most actions are rejected for a replica that is not running.
                     let _ = self.in_group(index, |world| world.act(&what(at as u64 + 1)));
                 }
             }
@@ -191,7 +192,7 @@ impl World {
         }
         self.in_replica(range.group, id, |world| {
             let host = &mut world.nodes[id as usize - 1];
-            // Only a bug creates a replica twice, and the checks must see what that loses.
+            // Only a bug creates a replica twice, and the checks must see the resulting data loss.
             if std::mem::replace(&mut host.stage, stage) != Stage::Planned
                 && stage == Stage::Created
             {

@@ -4,7 +4,7 @@ use super::{act, node, run};
 use raftwerk_sim::{Action, Setup, World};
 use raftwerk_wire::view::TimerView;
 
-/// Three nodes with a leader, and a follower.
+/// Three nodes with a leader. Also returns a follower's ID.
 fn settled() -> (World, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run(&mut world, 3_000_000);

@@ -11,7 +11,7 @@ fn injected(world: &World, name: &str) -> u64 {
 
 const HELD: &str = "message held back by a clogged link";
 
-/// Three nodes with a leader, and one of the others.
+/// Three nodes with a leader. Also returns the IDs of the leader and a follower.
 fn settled() -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(3, 1));
     run(&mut world, 3_000_000);
@@ -67,8 +67,8 @@ fn a_clogged_link_holds_messages_and_releases_them_together() {
     assert_eq!(world.violation(), None);
 }
 
-/// Meanwhile the follower elects another leader; then it receives the messages of a term that is
-/// over.
+/// While the leader's links are clogged, the followers elect another leader. They then receive the
+/// old term's messages.
 #[test]
 fn a_delayed_message_from_a_deposed_leader_has_no_effect() {
     let (mut world, leader, _) = settled();

@@ -20,7 +20,7 @@ fn put(world: &mut World, leader: u64, value: u64) {
     assert_eq!(world.responder(1), Some(leader), "it is taken");
 }
 
-/// Nodes that take snapshots often and keep none of the log that these cover.
+/// Nodes that take snapshots often and keep none of the entries that a snapshot covers.
 fn setup(nodes: u64, newcomers: u64) -> Setup {
     let mut setup = Setup::playground(nodes, 1);
     setup.newcomers = newcomers;
@@ -28,7 +28,7 @@ fn setup(nodes: u64, newcomers: u64) -> Setup {
     setup
 }
 
-/// A leader, another node, and this many writes.
+/// A cluster after this many writes. Also returns the IDs of the leader and a follower.
 fn settled(setup: &Setup, writes: u64) -> (World, u64, u64) {
     let mut world = World::traced(setup);
     run(&mut world, 3_000_000);

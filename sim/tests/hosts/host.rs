@@ -1,6 +1,7 @@
 //! The host around a core: a busy host processes many inputs at once, a slow state machine delays
-//! responses, a hanging disk costs the leadership (pitfall D8), a failing disk stops the node (D2),
-//! and messages of other clusters are ignored (E20). None of it shifts other random draws.
+//! responses, a leader with a stalled disk loses its leadership (pitfall D8), a write error stops
+//! the node (D2), and messages from other clusters are ignored (E20). None of these shifts other
+//! random draws.
 
 use super::{act, node, run};
 use raftwerk_core::trace::{Kind, Role, TransferReason};
@@ -131,7 +132,7 @@ fn d8_a_leader_whose_disk_hangs_is_replaced_and_catches_up_when_it_goes_on() {
     assert_eq!(well.applied, world.committed());
 }
 
-/// A follower with a hanging disk has received a write, and crashes with it.
+/// A follower with a stalled disk receives a write, and crashes before it is durable.
 fn robbed_of_a_write() -> (World, u64, u64) {
     let (mut world, leader) = settled(&Setup::playground(3, 1));
     let follower = leader % 3 + 1;
@@ -144,7 +145,7 @@ fn robbed_of_a_write() -> (World, u64, u64) {
     (world, leader, follower)
 }
 
-/// A crash does not repair a hanging disk.
+/// A crash does not repair a stalled disk.
 #[test]
 fn a_disk_hangs_on_through_a_restart() {
     let (mut world, leader, follower) = robbed_of_a_write();
@@ -198,7 +199,7 @@ fn adding_a_fault_class_does_not_shift_other_random_streams() {
     assert!(differs, "a stall changes something");
 }
 
-/// Every model is drawn sometimes, and most worlds do without each.
+/// Each model is enabled in some random setups and disabled in others.
 #[test]
 fn random_setups_include_busy_hosts_slow_state_machines_and_faulty_disks() {
     let setups: Vec<Setup> = (0..200).map(Setup::random).collect();
@@ -216,8 +217,8 @@ fn random_setups_include_busy_hosts_slow_state_machines_and_faulty_disks() {
     assert!(!FaultPlan::default().stalls());
 }
 
-/// A disk that fails a write fences its node (pitfall D2). The node is restarted later, and nothing
-/// that was promised is lost.
+/// A write error fences the node (pitfall D2). The node is restarted later, and nothing that was
+/// acknowledged is lost.
 #[test]
 fn disks_that_fail_end_their_nodes() {
     let mut ended = 0;

@@ -5,7 +5,7 @@ use raftwerk_core::NodeId;
 use raftwerk_sim::{Action, History, Recording, Setup, World};
 use raftwerk_wire::view::{LinkQuality, NodeCondition, Timeouts};
 
-/// A cluster with a leader, and one of the others.
+/// A cluster with a leader. Also returns the IDs of the leader and a follower.
 fn settled(nodes: u64) -> (World, u64, u64) {
     let mut world = World::traced(&Setup::playground(nodes, 7));
     run(&mut world, 2_000_000);

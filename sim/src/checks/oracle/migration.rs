@@ -1,7 +1,7 @@
 //! Key migrations and imports, during which the reference store follows the real one.
 //!
-//! One group cannot tell whether the right keys have left or arrived. They are only recorded here, and
-//! the `ledger` plug-in compares the records of all groups.
+//! A single group cannot tell whether the right keys were moved in or out. This module only records
+//! them, and the `ledger` plug-in compares the records of all groups.
 
 use super::Oracle;
 use crate::checks::Checks;
@@ -17,7 +17,8 @@ pub(crate) fn is_rejected_as_sealed(command: &Command, answer: &Answer) -> bool 
     }
 }
 
-/// Whether a node is looking for the key to name in an abort message. No client reads intervals.
+/// Whether this is a node's search for the conflicting key to name in an abort message. Simulated
+/// clients never read key ranges.
 pub(super) fn is_conflict_search(transaction: &Transaction) -> bool {
     let first = transaction.success.first();
     transaction.only_reads()

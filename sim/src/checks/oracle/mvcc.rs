@@ -8,15 +8,15 @@ use raftwerk_kv::{Answer, Command, KeyValue, Operation, StoreError};
 /// A change of one key in the reference store.
 #[derive(Clone, Copy, Debug)]
 pub struct ModelChange<'a> {
-    /// The entry that made it.
+    /// The index of the entry that made the change.
     pub index: u64,
     /// The revision of the store afterwards.
     pub revision: u64,
-    /// The key has left or arrived in a migration, which watches do not report.
+    /// Whether a key migration moved the key in or out. Watches do not report such changes.
     pub is_migrated: bool,
-    /// The key before it; `None` if it did not exist.
+    /// The key's record before the change; `None` if it did not exist.
     pub before: Option<&'a KeyValue>,
-    /// The key after it; `None` if it was deleted.
+    /// The key's record after the change; `None` if it was deleted.
     pub after: Option<&'a KeyValue>,
 }
 
@@ -98,7 +98,7 @@ impl Oracle {
             .any(|one| matches!(one, Operation::Put(put) if put.lease.is_some_and(is_missing)))
     }
 
-    /// Deletes the chosen keys in their order, and returns them.
+    /// Deletes the selected keys in key order, and returns them.
     pub(super) fn remove(
         &mut self,
         index: u64,

@@ -35,7 +35,7 @@ fn a_wrong_snapshot_membership_is_detected() {
         snapshot.meta.membership.members = Members::of_voters([NodeId(1)]);
     });
     assert_eq!(found, only(Check::Snapshots));
-    // The same members, but of another entry: a later change would look like this one.
+    // The same members under another entry ID: a later change would be indistinguishable from this one.
     let found = failing_checks(|snapshot, _| snapshot.meta.membership.id = LogId::new(1, 2));
     assert_eq!(found, only(Check::Snapshots));
 }

@@ -24,7 +24,7 @@ pub(super) struct Outgoing {
     snapshot: Arc<Snapshot>,
     /// The number of bytes that the peer has acknowledged.
     upto: u64,
-    /// How often the next chunk was sent, and when it is sent again.
+    /// The number of times the next chunk has been sent, and the time of its next resend.
     tries: u32,
     pub again: u64,
 }

@@ -1,4 +1,4 @@
-//! Parses expressions. Precedence is `or`, `and`, `not`, comparison; names are checked at once.
+//! Parses expressions and validates their names. Precedence, lowest first: `or`, `and`, `not`, comparison.
 
 use super::{CLIENT, Comparison, Expression, NODE, PEER, Part, ROOTS, Value, numbered};
 
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Whether every name of a path exists, so that a misspelt one is reported before the run.
+/// Checks that every name in a path exists, so that a typo is reported before the run.
 fn check_names(parts: &[Part]) -> Result<(), String> {
     let is_in = |list: &str, name: &str| {
         let names = list

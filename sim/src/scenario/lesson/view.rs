@@ -44,7 +44,7 @@ pub struct LessonView {
     pub text: String,
     /// Whether the lesson stopped at this event, so that the caption describes the current state.
     pub fresh: bool,
-    /// The last question, until the text after its answer.
+    /// The last question. It stays until the caption that follows its answer.
     pub question: Option<Question>,
     /// The action that the lesson is waiting for.
     pub task: Option<Task>,

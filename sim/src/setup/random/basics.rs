@@ -110,7 +110,7 @@ fn limits(draw: &mut Stream, limits: &mut Limits) {
     limits.open_reads = [2, 16, 1_024][draw.below(3) as usize];
 }
 
-/// Safety must not depend on the rules that only help progress.
+/// Safety must not depend on the optional rules that only improve liveness.
 fn switches(draw: &mut Stream) -> Switches {
     let mut on = || draw.below(4) > 0;
     let (pre_vote, check_quorum, stickiness) = (on(), on(), on());

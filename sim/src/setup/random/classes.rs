@@ -4,8 +4,8 @@
 use crate::rng::Stream;
 use crate::setup::{Bursts, Clocks, Clogs, CorruptionPlan, FaultPlan, SPACE_RESERVE, Setup};
 
-/// In a third of all runs, every clock has its own rate. Leases are configured for the largest
-/// difference; without leases, clocks run at any rate and jump.
+/// In a third of all runs, every clock has its own rate. Leases are configured for the maximum
+/// drift; without leases, clocks may run at any rate and jump.
 pub(super) fn clocks(draw: &mut Stream, setup: &mut Setup) {
     let leases = setup.switches.lease_reads;
     let on = draw.below(3) == 0;
@@ -28,7 +28,7 @@ pub(super) fn clocks(draw: &mut Stream, setup: &mut Setup) {
     };
 }
 
-/// In a third of all runs, links clog, for less than an election timeout or for many of them.
+/// In a third of all runs, links clog. A clog lasts from less than one election timeout to many.
 pub(super) fn clogs(draw: &mut Stream) -> Clogs {
     let on = draw.below(3) == 0;
     let pause_min = draw.between(20_000, 1_000_000);

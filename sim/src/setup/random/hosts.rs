@@ -35,7 +35,7 @@ const APPLYING: [(u64, u64, u64); 8] = [
     (400_000, 1_024, 16_384),
 ];
 
-/// How long state machines take, and how often hosts are busy.
+/// Draws the apply latency and how often hosts are busy.
 pub(super) fn state_machines(draw: &mut Stream, setup: &mut Setup) {
     let (apply_max, apply_entries, unapplied) = APPLYING[draw.below(8) as usize];
     setup.limits.unapplied_entries = unapplied;
@@ -51,8 +51,8 @@ pub(super) fn state_machines(draw: &mut Stream, setup: &mut Setup) {
     };
 }
 
-/// Two thirds of all runs take snapshots, and half of those so often that hardly any entry is kept
-/// for long.
+/// Two thirds of all runs take snapshots. Half of those runs take them so often that entries are
+/// compacted almost at once.
 pub(super) fn snapshots(draw: &mut Stream, setup: &mut Setup) {
     setup.switches.snapshots = draw.below(3) > 0;
     let often = draw.below(2) == 0;
