@@ -1,5 +1,5 @@
-//! The paper's own experiment: how long a cluster has no leader after a crash (extended Raft paper,
-//! section 9.3 and figure 16).
+//! Reproduces the paper's election experiment: how long a cluster has no leader after a crash (extended Raft
+//! paper, section 9.3 and figure 16).
 //!
 //! There are five servers, and a broadcast takes about 15 ms. Before each crash the logs are made
 //! as different as possible, so that two of the four remaining servers can never win. The leader
@@ -28,7 +28,7 @@ pub struct Line {
     pub trials: u64,
 }
 
-/// Upper panel: increasing randomness. As in the paper, the line without any has few trials.
+/// Upper panel: increasing randomness. As in the paper, the series without randomness has fewer trials.
 pub const RANDOMNESS: [Line; 6] = [
     line(150, 150, 100),
     line(150, 151, 1_000),
@@ -57,13 +57,12 @@ const fn line(min: u64, max: u64, trials: u64) -> Line {
 /// The rules by which the servers vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rules {
-    /// As in the paper's figure 2: no pre-vote, and a vote is rejected only because of the log or
-    /// another vote.
+    /// As in the paper's figure 2: no pre-vote, and a vote is rejected only if the candidate's log is behind
+    /// or the voter has already voted.
     Paper,
     /// Like `Paper`, with broadcasts of about 10 ms instead of 15.
     Quick,
-    /// Raftwerk's defaults: pre-vote (thesis 9.6), and no votes while a leader is heard (thesis
-    /// 4.2.3).
+    /// Raftwerk's defaults: pre-vote (thesis 9.6) and leader stickiness (thesis 4.2.3).
     Shipped,
 }
 
@@ -79,13 +78,13 @@ pub struct Assumptions {
     pub late: u64,
     /// All logs are equal, so each of the four remaining servers can win.
     pub equal_logs: bool,
-    /// A candidate asks for votes before its own vote is on disk. That breaks a rule of the core
-    /// (pitfall E1), so it needs a build with the feature `sabotage`.
+    /// A candidate sends RequestVote before its own vote is on disk. This violates a rule of the core
+    /// (pitfall E1), so it needs the `sabotage` feature.
     pub asks_first: bool,
-    /// Heartbeats arrive the moment they are sent, so that all timers are reset together; otherwise
-    /// each travels for its own time.
+    /// Heartbeats are delivered instantly, so that all election timers are reset together. Otherwise each
+    /// heartbeat has its own latency.
     pub together: bool,
-    /// Pre-vote, and no votes while a leader is heard.
+    /// Enables pre-vote and leader stickiness.
     pub shipped: bool,
 }
 
@@ -110,7 +109,7 @@ impl Rules {
 /// Time without a leader in one trial, microseconds; `None` if it exceeds [`TRIAL_TIMEOUT`].
 ///
 /// # Panics
-/// If a check of the simulator fails, or the logs cannot be made different: both are bugs.
+/// If a simulator check fails, or the logs cannot be made different. Both are bugs.
 #[must_use]
 pub fn trial(line: Line, assumed: Assumptions, number: u64) -> Option<u64> {
     let mut world = World::new(&setup(line, assumed, number));
@@ -118,7 +117,7 @@ pub fn trial(line: Line, assumed: Assumptions, number: u64) -> Option<u64> {
     if !assumed.equal_logs {
         make_logs_differ(&mut world);
     }
-    // After some heartbeats, at any moment between two of them.
+    // Crash the leader after a few heartbeats, at a random point in the heartbeat interval.
     let heartbeat = line.min * 1_000 / 2;
     let mut rng = Stream::new(number, Purpose::Workload, 1);
     let until = world.now() + 4 * heartbeat + rng.below(heartbeat);
@@ -142,11 +141,11 @@ pub fn trial(line: Line, assumed: Assumptions, number: u64) -> Option<u64> {
     Some(world.now() - crashed)
 }
 
-/// Five servers.
+/// The five-server cluster for one trial.
 fn setup(line: Line, assumed: Assumptions, number: u64) -> Setup {
     let base = Setup::playground(5, number);
     let mut limits = base.limits;
-    // After one unanswered append, a peer gets only heartbeats and no more entries.
+    // After one unacknowledged append, a peer gets only heartbeats and no more entries.
     limits.window_messages = 1;
     Setup {
         clients: 4,
@@ -204,7 +203,7 @@ fn lead(world: &mut World) {
             since = None;
             tries += 1;
             assert!(tries < 1_000, "S1 can win an election");
-            // It may lose the first elections to another server.
+            // S1 may lose the first elections to another server.
             let _ = world.act(&Action::TimeOut(1));
             run_until(world, world.now() + 40_000);
         }
@@ -217,9 +216,9 @@ fn lead(world: &mut World) {
     rest(world);
 }
 
-/// Drops the responses of one server after another, so that each gets one entry more than the one
-/// before and then no others. S2 has the shortest log, S5 has everything the leader has; S2 and S3
-/// cannot get three votes.
+/// Drops the responses of one server after another, so that each log ends up one entry longer than the
+/// previous server's. S2 has the shortest log, and S5 has the leader's full log. S2 and S3 cannot get three
+/// votes.
 fn make_logs_differ(world: &mut World) {
     for silent in 2..=4 {
         let cut = Action::Cut {
@@ -313,8 +312,7 @@ mod tests {
         }
     }
 
-    /// All timers of the other servers are reset at one moment with this assumption, and not
-    /// without it.
+    /// The followers' election timers are reset simultaneously if and only if `together` is set.
     #[test]
     fn heartbeats_may_set_all_timers_together() {
         let moments = |together| {

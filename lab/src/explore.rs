@@ -38,21 +38,21 @@
 //!
 //! | file             | content                                                             |
 //! |------------------|---------------------------------------------------------------------|
-//! | `scope`          | a small cluster and what may happen to it; `scopes`: the named ones |
-//! | `start`          | the steps before the search                                         |
+//! | `scope`          | a small cluster and its event budgets; `scopes`: the named scopes   |
+//! | `start`          | the prelude that leads to the initial state                         |
 //! | `action`         | the kinds of steps                                                  |
-//! | `host`           | one node and its disk; `step`: the effect of an input on it         |
-//! | `table`          | every node state, message and node step, stored once                |
-//! | `group`          | renamings of nodes                                                  |
-//! | `world`          | a world as a row of numbers; `chain`: the committed sequence        |
-//! | `options`        | the possible steps; `moves`: their results                          |
-//! | `cluster_checks` | checks between nodes; `facts`: their input                          |
-//! | `node_checks`    | checks of one node; `durability`: checks of its disk                   |
-//! | `snapshots`      | snapshots at a host, and how they travel                            |
-//! | `search`         | the search, layer by layer; `index`, `fingerprint`: visited worlds  |
-//! | `validator`      | the state of the reference machine on each path                     |
-//! | `walks`          | random walks, read by the reference machine                         |
-//! | `replay`         | replays a path with its trace; `counterexample`: a counterexample in words |
+//! | `host`           | one node and its disk; `step`: applies an input to a node           |
+//! | `table`          | interned node states, messages and node steps                       |
+//! | `group`          | node permutations, for symmetry reduction                           |
+//! | `world`          | the packed state; `chain`: the committed sequence                   |
+//! | `options`        | the enabled actions; `moves`: the transition function               |
+//! | `cluster_checks` | cross-node checks; `facts`: the node summaries they use             |
+//! | `node_checks`    | single-node checks; `durability`: disk checks                       |
+//! | `snapshots`      | snapshot storage and transfer                                       |
+//! | `search`         | breadth-first search; `index`, `fingerprint`: the visited set       |
+//! | `validator`      | the reference machine's state on each path                          |
+//! | `walks`          | random walks, validated by the reference machine                    |
+//! | `replay`         | replays a path with its trace; `counterexample`: formats the result |
 
 mod action;
 mod chain;

@@ -3,17 +3,17 @@
 //!
 //! `cargo xtask sim` runs a profile through the `storm` binary.
 //!
-//! | file                  | content                                                          |
-//! |-----------------------|------------------------------------------------------------------|
-//! | `profiles`            | what a run contains                                              |
-//! | `runner`              | runs a profile; scripts and shrinking                            |
-//! | `plugins`             | workloads, faults and checkers                                   |
-//! | `linear`              | the linearizability checker                                      |
-//! | `refine`              | validates traces against Figure 2 of the paper                   |
-//! | `scenario`            | lesson scripts as golden tests                                   |
-//! | `explore`             | every schedule of small worlds                                   |
-//! | `election_experiment` | the paper's own experiment: time without a leader                |
-//! | `mutation`            | how each rule of the core is broken, and which check must notice |
+//! | file                  | content                                                |
+//! |-----------------------|--------------------------------------------------------|
+//! | `profiles`            | the configuration of each kind of simulation run       |
+//! | `runner`              | runs a profile; scripts and shrinking                  |
+//! | `plugins`             | workloads, faults and checkers                         |
+//! | `linear`              | the linearizability checker                            |
+//! | `refine`              | validates traces against Figure 2 of the paper         |
+//! | `scenario`            | lesson scripts as golden tests                         |
+//! | `explore`             | the model checker: every schedule of a small cluster   |
+//! | `election_experiment` | the paper's election experiment: time without a leader |
+//! | `mutation`            | mutation testing of the core and the crates above it   |
 
 pub mod election_experiment;
 pub mod explore;

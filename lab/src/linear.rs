@@ -23,10 +23,10 @@
 //! |-------------|---------------------------------------------------------------|
 //! | `record`    | records client operations and their responses                 |
 //! | `responses` | converts the simulator's operations and the store's responses |
-//! | `model`     | what is known about a key, and how an operation changes it    |
+//! | `model`     | the known state of a key, and how operations change it        |
 //! | `pending`   | writes with an unknown outcome                                |
-//! | `translate` | hands one key's operations to `porcupine-rs`, within a limit  |
-//! | `describe`  | the report of a failure                                       |
+//! | `translate` | passes one key's operations to `porcupine-rs`, within a limit |
+//! | `describe`  | formats a violation                                           |
 
 mod describe;
 mod model;
@@ -66,9 +66,9 @@ pub struct Record {
     pub value: Payload,
     /// The number of writes since the key was created.
     pub version: Option<u64>,
-    /// Revision that created it.
+    /// The revision that created the key.
     pub create_revision: Option<u64>,
-    /// Revision that last changed it.
+    /// The revision that last modified the key.
     pub mod_revision: Option<u64>,
 }
 
@@ -89,10 +89,9 @@ pub enum Observation {
 pub struct Response {
     /// For a comparison: whether the key had the expected content. Otherwise true.
     pub succeeded: bool,
-    /// A put or delete reports the key as it was before, a read as it is, a comparison as it is
-    /// afterwards.
+    /// The key's state: before a put or delete, at the time of a read, or after a compare-and-set.
     pub shown: Observation,
-    /// Revision of the store afterwards.
+    /// The store revision after the operation.
     pub revision: Option<u64>,
 }
 
@@ -147,7 +146,7 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// Takes some seconds at most, and is enough for about 50,000 operations on one key.
+    /// Takes a few seconds at most, and is enough for about 50,000 operations on one key.
     pub const DEFAULT: Limit = Limit {
         states: 1_000_000,
         bytes: 1 << 30,
@@ -163,7 +162,7 @@ impl Default for Limit {
 /// A linearizability violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Impossible {
-    /// The key. If there are several, the first one by its bytes.
+    /// The affected key. If there are several, the first in byte order.
     pub key: Payload,
     /// The index of the operation that cannot extend the longest partial linearization.
     pub operation: usize,
@@ -188,7 +187,7 @@ pub enum Verdict {
     GaveUp {
         /// The first key that exceeded the limit.
         key: Payload,
-        /// States tried by then.
+        /// The number of states tried for that key.
         states: u64,
     },
 }

@@ -25,19 +25,19 @@
 //! - Missing vote and pre-vote rejections, which are harmless. A reported rejection is accepted if
 //!   its reason is true.
 //!
-//! | file           | rules                                                        |
-//! |----------------|--------------------------------------------------------------|
-//! | `state`        | the machine's state: nodes, leaders, the committed log       |
-//! | `disk`         | what a node can find on its disk after a crash               |
-//! | `persistent`   | persistent state: starts, promises, the disk                 |
-//! | `election`     | terms, campaigns, leaders; `votes`: giving and counting them |
-//! | `quiet_period` | the quiet period that leases rely on                         |
-//! | `replication`  | appending, accepting, rejecting, truncating, matching        |
-//! | `commit`       | committing, applying, reading                                |
-//! | `membership`   | members and transfers                                        |
-//! | `snapshot`     | snapshots                                                    |
-//! | `suspect`      | recovery from log corruption                                 |
-//! | `renamed`      | the machine with permuted node IDs                           |
+//! | file           | rules                                                      |
+//! |----------------|------------------------------------------------------------|
+//! | `state`        | the machine's state: nodes, leaders, the committed log     |
+//! | `disk`         | the possible disk contents after a crash                   |
+//! | `persistent`   | persistent state: restarts, durability of messages, writes |
+//! | `election`     | terms, campaigns, leaders; `votes`: granting and counting  |
+//! | `quiet_period` | the quiet period that leases rely on                       |
+//! | `replication`  | appending, accepting, rejecting, truncating, matching      |
+//! | `commit`       | committing, applying, reading                              |
+//! | `membership`   | membership changes and leadership transfer                 |
+//! | `snapshot`     | snapshots                                                  |
+//! | `suspect`      | recovery from log corruption                               |
+//! | `renamed`      | the machine with permuted node IDs                         |
 
 mod commit;
 mod disk;
@@ -61,9 +61,9 @@ use std::hash::{Hash, Hasher};
 /// A rule of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// Its statement.
+    /// The rule, in one sentence.
     pub says: &'static str,
-    /// Its source: "P" is the extended Raft paper, "T" the thesis.
+    /// The section it comes from: "P" is the extended Raft paper, "T" the thesis.
     pub section: &'static str,
 }
 
@@ -97,7 +97,7 @@ pub struct Rejection {
     pub detail: String,
 }
 
-/// The verdict of the rules about an event.
+/// The result of checking an event against the rules.
 type RuleResult = Result<(), RuleViolation>;
 
 /// A broken rule, and the details.
@@ -140,7 +140,7 @@ impl Machine {
         (node.commit, node.asked) = (commit.min(committed), true);
     }
 
-    /// A cluster with these initial members. Its nodes start from one entry that names them.
+    /// A cluster with these initial members. Each starts with one log entry, which holds the membership.
     #[must_use]
     pub fn new(first: &Members) -> Machine {
         Machine {
@@ -216,17 +216,17 @@ impl Machine {
 /// The state of a node, as the machine knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    /// Its term.
+    /// The node's currentTerm.
     pub term: Term,
-    /// Its vote in this term.
+    /// The node's votedFor.
     pub vote: Option<NodeId>,
-    /// Its role.
+    /// The node's role.
     pub role: Role,
-    /// Last entry of its log.
+    /// The last log entry.
     pub last: LogId,
-    /// How much of the log is certainly on disk.
+    /// The last index known to be on disk.
     pub durable: Index,
-    /// Its commit index.
+    /// The node's commitIndex.
     pub commit: Index,
     /// The last index passed to the state machine.
     pub applied: Index,
@@ -248,7 +248,7 @@ impl fmt::Display for Rejection {
     }
 }
 
-/// Checks one event: first by the rules for all events, then by those for its kind.
+/// Checks an event against the general rules, then against the rules for its kind.
 fn validate(state: &mut State, event: &Event) -> RuleResult {
     let (node, kind) = (event.node, &event.kind);
     if let Kind::FoundRot { suspicion, .. } = *kind {

@@ -26,7 +26,7 @@ impl Checkers {
 /// Runs a scenario and its forks, depth first, and returns its trace.
 ///
 /// # Errors
-/// The step that failed, in one sentence, with the trace up to there.
+/// Returns a one-sentence description of the failed step, and the trace up to that point.
 pub fn run(file: File) -> Result<String, (String, String)> {
     let file = Arc::new(file);
     let setup = file

@@ -4,8 +4,7 @@ use raftwerk_lab::profiles::Profile;
 use raftwerk_lab::runner::Script;
 use raftwerk_sim::{Action, Run, Setup};
 
-/// The profile that finds no violation with clocks inside the bound finds two leases with clocks
-/// outside it.
+/// The profile that passes with drift within the bound finds overlapping leases when drift exceeds it.
 #[test]
 fn l6_leases_are_unsafe_if_drift_exceeds_the_bound() {
     let profile = Profile::named("leases").unwrap();

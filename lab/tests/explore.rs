@@ -13,8 +13,8 @@ fn named(name: &str) -> Scope {
     known.expect("a scope of this name")
 }
 
-/// Every scope runs, finds no violation, and reaches states in which one was possible. The weekly
-/// `explore` searches them to their ends, with more walks.
+/// Every scope runs, finds no violation, and reaches states in which one was possible. The weekly `explore`
+/// run searches each scope completely, with more walks.
 #[test]
 fn the_first_worlds_of_every_scope_are_sound() {
     for mut scope in scopes() {
@@ -40,9 +40,9 @@ fn the_first_worlds_of_every_scope_are_sound() {
     }
 }
 
-/// In these searches only the reference machine finds violations, and it finds them on the shortest
-/// path. Of the broken hosts and networks it detects those that make a node forget or believe
-/// something it must not.
+/// With trace validation enabled, a rejected event is a violation with a shortest path. The reference machine
+/// detects the host and network faults that make a node forget its vote or count a forged vote; other checks
+/// detect the rest.
 #[test]
 fn a_trace_validation_failure_is_a_search_violation() {
     let found = |validation| {
@@ -122,8 +122,8 @@ fn validating_every_path_does_not_change_the_states() {
     );
 }
 
-/// The reference machine validates the path to every violation. It detects what a node must not do,
-/// not what the node's host hid from it.
+/// The reference machine validates the path to every violation. It detects invalid node behavior, but not
+/// faults that the host hides from the node.
 #[test]
 fn the_path_to_a_violation_is_validated() {
     let rejected: Vec<(&str, Option<&str>)> = broken_scopes()
@@ -208,8 +208,7 @@ fn correct_hosts_pass() {
     }
 }
 
-/// A reduced search finds the same as a full one: neither symmetry nor forgetting replies hides
-/// anything, nor do both together.
+/// A reduced search finds the same as a full search, with symmetry reduction, reply pruning, or both.
 #[test]
 fn reductions_lose_nothing() {
     let small = two_candidates();

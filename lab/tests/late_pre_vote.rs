@@ -5,20 +5,20 @@
 //! ```text
 //! at     S1                             S2                               S3
 //! 160.0                                 asks for pre-votes of term 1
-//! 162.0                                 term 1; its disk hangs
+//! 162.0                                 term 1; its disk stalls
 //! 165.0  asks for pre-votes of term 1
 //! 167.0  hears of term 1 from S2
 //! 170.0  asks for pre-votes of term 2
-//! 170.2                                 the disk goes on: asks for votes
+//! 170.2                                 write completes: asks for votes
 //! 171.3  votes for S2
-//! 172.0  S3 would vote for it
+//! 172.0  gets S3's pre-vote
 //! 172.3                                 leads term 1, with a lease
 //! ```
 
 use raftwerk_core::Span;
 use raftwerk_sim::{Action, Setup, World};
 
-/// Every message takes a millisecond, every write a tenth, and no timer fires by itself.
+/// Messages take 1 ms, writes take 0.1 ms, and no timer fires by itself.
 pub fn setup() -> Setup {
     let mut setup = Setup::playground(3, 1);
     (setup.network.delay_min, setup.network.delay_max) = (1_000, 1_001);
@@ -38,7 +38,7 @@ fn restore(from: u64, to: u64) -> Action {
     Action::Restore { from, to }
 }
 
-/// The world after the run.
+/// Runs the schedule above and returns the final world.
 pub fn play(setup: &Setup) -> World {
     let actions = [
         (160_000, Action::TimeOut(2)),

@@ -1,7 +1,7 @@
-//! Every scenario of `static/scenarios` runs as written, with exactly the events of its trace.
+//! Every scenario in `static/scenarios` runs as written, and produces exactly its golden trace.
 //!
-//! `RAFTWERK_REWRITE=1 cargo test -p raftwerk-lab scenarios::` writes the traces again; review the
-//! difference before you keep it. Expectations inside the files are never rewritten.
+//! `RAFTWERK_REWRITE=1 cargo test -p raftwerk-lab scenarios::` regenerates the traces; review the diff before
+//! you commit it. Expectations inside the scenario files are never rewritten.
 
 use raftwerk_lab::scenario::run;
 use raftwerk_sim::scenario::{Command, Expression, Facts, File, Line, Trace};
@@ -50,7 +50,7 @@ fn difference(kept: &str, now: &str) -> String {
     "only the ends of lines".to_string()
 }
 
-/// Plays one file and compares its trace, or writes it.
+/// Runs one scenario file and compares it with its golden trace, or rewrites the trace.
 fn check(path: &Path, rewrite: bool) -> Result<(), String> {
     let file = read(path)?;
     let id = file.id.clone();

@@ -17,7 +17,7 @@ fn assert_opens(run: &Run) {
         (history.position(), history.hash()),
         (claim.event, claim.hash)
     );
-    // Violations found by the final check of everything are not visible before.
+    // A violation found by the final full check is not visible during the replay.
     if let Some(seen) = history.world().violation() {
         let claimed = (claim.check.as_str(), &claim.detail);
         assert_eq!((seen.check, &seen.detail), claimed);

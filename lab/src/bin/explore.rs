@@ -1,9 +1,9 @@
 //! The model checker's command line.
 //!
-//! `explore [--scope NAME] [--states N] [--json]` searches all scopes, or the named ones. On a
-//! violation it prints the shortest path to it, with what every node did and why, and exits with
-//! status 1. It also exits with 1 when a scope has more states than the default limit; a limit
-//! given with `--states` is the caller's choice. With `--json` the last line is one object.
+//! `explore [--scope NAME] [--states N] [--json]` searches all scopes, or the named ones. On a violation it
+//! prints the shortest path, with each node's actions and their reasons, and exits with status 1. It also
+//! exits with status 1 if a scope exceeds the default state limit, but not if it exceeds an explicit
+//! `--states` limit. With `--json` the last line is a JSON object.
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, value_parser};
@@ -67,7 +67,7 @@ struct SearchRun {
 }
 
 impl Options {
-    /// The scopes to search, changed as the options ask.
+    /// The scopes to search, with the command-line overrides applied.
     fn scopes(&self) -> Result<Vec<Scope>, String> {
         let mut chosen = if self.broken {
             broken_scopes()
@@ -99,9 +99,9 @@ impl Options {
         self.states.map_or(MAX_STATES, usize::from)
     }
 
-    /// Why a finished search fails, or `None` if it passes. A sound scope must have no violation
-    /// and a broken one must have one. Some node must have led, or nothing could have gone wrong.
-    /// And the search must be complete, unless the caller limited it.
+    /// Why a finished search fails, or `None` if it passes. A sound scope must have no violation, and a
+    /// broken scope must have one. Some node must have become leader, or the search was vacuous. The search
+    /// must also be complete, unless the caller limited it.
     fn lacks(&self, report: &Report) -> Option<String> {
         match &report.violation {
             Some(violation) => (!self.broken).then(|| violation.finding.check.to_string()),
@@ -202,7 +202,7 @@ fn search(scope: &Scope, states: usize) -> SearchRun {
     }
 }
 
-/// One scope in one line.
+/// Formats a scope's result as one line.
 fn line(searched: &SearchRun) -> String {
     let (scope, seconds) = (searched.scope, searched.seconds);
     let report = match &searched.result {

@@ -45,7 +45,7 @@ fn main() {
     }
 }
 
-/// Both panels, for each set of rules.
+/// Runs both panels of the figure for each set of voting rules.
 fn figure(most: u64) -> Value {
     let mut panels = Vec::new();
     for (rules, name) in [

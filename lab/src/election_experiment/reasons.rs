@@ -5,10 +5,10 @@
 
 use super::{Assumptions, Line, Rules, line};
 
-/// A line with one changed assumption.
+/// A series with one changed assumption.
 #[derive(Clone, Copy, Debug)]
 pub struct Reason {
-    /// The line.
+    /// The series.
     pub line: Line,
     /// The changed assumption, in words; empty if there is none.
     pub what: &'static str,
@@ -18,14 +18,14 @@ pub struct Reason {
 
 const PAPER: Assumptions = Rules::Paper.assumed();
 
-/// A third of the usual time for everything.
+/// Latencies are a third of the default.
 const FAST: Assumptions = Assumptions {
     message: (300, 1_300),
     write: (700, 2_000),
     ..PAPER
 };
 
-/// The voters' writes take the time that the candidate's own write no longer takes.
+/// Writes are slower, to make up for the candidate's write no longer delaying its requests.
 const ASKS_FIRST: Assumptions = Assumptions {
     write: (6_000, 10_000),
     asks_first: true,
@@ -57,7 +57,7 @@ const SPREAD_5: Line = line(150, 155, 1_000);
 const SPREAD_50: Line = line(150, 200, 1_000);
 const SHORTEST: Line = line(12, 24, 1_000);
 
-/// All lines; each group starts with the unchanged one.
+/// All variants. Each group starts with its baseline.
 pub const REASONS: [Reason; 23] = [
     reason(NO_SPREAD, "", PAPER),
     reason(NO_SPREAD, "everything up to 0.1 ms late", late(100)),

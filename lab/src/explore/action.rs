@@ -1,15 +1,15 @@
-//! The events of a world, packed into one word so that millions of them can be stored.
+//! The model checker's actions. Each packs into one word, so that millions can be stored.
 
 use raftwerk_core::ReadPath;
 
-/// One step of a world. Nodes are numbered from zero; messages are numbers in the table.
+/// One step of a world. Nodes are numbered from zero, and messages by their index in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Action {
-    /// A message arrives and is gone.
+    /// A message is delivered and leaves the network.
     Deliver(u32),
     /// A message arrives, and a copy stays in flight.
     Duplicate(u32),
-    /// Delays the next message in order: it may now arrive at any time, or never.
+    /// Delays the next message in the queue: it may now arrive at any time, or never.
     Delay(u32),
     /// Delays a node's pending writes in the same way.
     Stall(u8),
@@ -25,9 +25,9 @@ pub(crate) enum Action {
     Silence(u8),
     /// A leadership transfer times out.
     Wait(u8),
-    /// A client proposes; the number is both ticket and command.
+    /// A client proposes a command. The number serves as both ticket and command.
     Propose { node: u8, ticket: u8 },
-    /// A request to change the members, to one of the scope's targets.
+    /// A request to change the membership to one of the scope's targets.
     Change { node: u8, target: u8, ticket: u8 },
     /// A request to a leader to transfer leadership.
     Transfer { node: u8, to: u8, ticket: u8 },
@@ -43,7 +43,7 @@ pub(crate) enum Action {
     Fail { node: u8, kept: u8 },
     /// The host reports that a connection broke.
     LinkDown { node: u8, peer: u8 },
-    /// The host reports that the connection is back.
+    /// The host reports that the connection is restored.
     LinkUp { node: u8, peer: u8 },
 }
 
@@ -111,7 +111,7 @@ impl Action {
         }
     }
 
-    /// The same action of another node.
+    /// The same action at another node.
     pub fn at(mut self, other: u8) -> Action {
         match &mut self {
             Action::Deliver(_)
@@ -212,12 +212,12 @@ const PATHS: [ReadPath; 4] = [
     ReadPath::Lease,
 ];
 
-/// The read path with a number.
+/// Decodes a read path.
 pub(crate) fn path(number: u8) -> ReadPath {
     PATHS[usize::from(number)]
 }
 
-/// The number of a read path.
+/// Encodes a read path.
 pub(crate) fn number_of(path: ReadPath) -> u8 {
     let place = PATHS.iter().position(|one| *one == path);
     place.expect("every way has a number") as u8

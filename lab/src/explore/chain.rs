@@ -9,10 +9,10 @@ use super::index::Index;
 use super::table::{Part, Table, part};
 use raftwerk_core::Term;
 
-/// A committed position.
+/// A committed log index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Link {
-    /// The entry there, and all entries before it.
+    /// The entry at this index, with a digest of the log up to it.
     pub row: Row,
     /// Term of the node that committed it first.
     pub in_term: Term,
@@ -43,12 +43,12 @@ impl Chains {
         chains
     }
 
-    /// The positions of a sequence.
+    /// The entries of a sequence.
     pub fn links(&self, chain: u32) -> &[Link] {
         &self.chains[chain as usize].links
     }
 
-    /// What a sequence contributes to the fingerprint of its world under a permutation.
+    /// A sequence's contribution to its world's fingerprint under a permutation.
     pub fn part(&self, chain: u32, perm: usize) -> u128 {
         self.chains[chain as usize].parts[perm]
     }
@@ -58,7 +58,7 @@ impl Chains {
         self.chains[chain as usize].twins[perm]
     }
 
-    /// Extends the sequence by what a node has committed.
+    /// Extends the sequence with a node's committed entries.
     pub fn extend(&mut self, chain: u32, table: &Table, state: u32) -> u32 {
         let perms = table.group.len();
         let longer = |perm: usize| {

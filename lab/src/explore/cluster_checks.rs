@@ -1,17 +1,17 @@
 //! Cross-node safety invariants (paper Figure 3).
 //!
-//! | check                      | statement                                                       |
-//! |----------------------------|-----------------------------------------------------------------|
-//! | `ElectionSafety`           | a term has at most one leader                                   |
-//! | `StateMachineSafety`       | no two nodes commit different entries at a position             |
-//! | `LeaderCompleteness`       | leaders of later terms have all committed entries               |
-//! | `LogMatching`              | logs with the same term at a position are equal up to it        |
-//! | `CommittedOnQuorumOfDisks` | a committed entry is on most disks, also of crashed nodes (X2); |
-//! |                            | a suspect node counts, whatever it has lost                     |
-//! | `ReadCovers`               | a read point covers what was committed when the read began      |
-//! | `OneLease`                 | one node at a time may serve reads from a lease                 |
-//! | `HandsOverToCaughtUp`      | a node that is asked to campaign has the leader's log on disk   |
-//! | `AnsweredOnce`             | a ticket ends once, and as committed only if that is true       |
+//! | check                      | invariant                                                                 |
+//! |----------------------------|---------------------------------------------------------------------------|
+//! | `ElectionSafety`           | a term has at most one leader                                             |
+//! | `StateMachineSafety`       | no two nodes commit different entries at an index                         |
+//! | `LeaderCompleteness`       | leaders of later terms have all committed entries                         |
+//! | `LogMatching`              | logs with the same term at an index are equal up to that index            |
+//! | `CommittedOnQuorumOfDisks` | a committed entry is on a quorum of disks, including crashed nodes' (X2); |
+//! |                            | a suspect node counts even if it has lost the entry                       |
+//! | `ReadCovers`               | a read index covers everything committed when the read began              |
+//! | `OneLease`                 | at most one node at a time may serve lease reads                          |
+//! | `HandsOverToCaughtUp`      | the target of TimeoutNow has the leader's log on disk                     |
+//! | `AnsweredOnce`             | a request completes once, and is reported as committed only if it is      |
 //!
 //! Single-node violations are detected during the node's step (`host`, `durability`).
 
@@ -98,7 +98,7 @@ fn note_commit(
     Ok(())
 }
 
-/// A node reports the result of a request.
+/// Records and checks a request outcome that a node reports.
 fn note_response(
     world: &mut World,
     table: &Table,
@@ -134,7 +134,7 @@ fn note_response(
         } => has_led(world, ticket, *to),
         Output::ReadAt { index, .. } => read_covers(world, table, node, ticket, *index),
         _ => {
-            // A failed read has ended too.
+            // A failed read is no longer pending either.
             if ticket.0 >= u64::from(FIRST_READ) {
                 world.set_read(ticket.0 as u8, None);
             }
@@ -143,8 +143,7 @@ fn note_response(
     }
 }
 
-/// A request reported as committed is committed at the node that reports it, and the entry is the
-/// requested one.
+/// A request reported as committed must be committed at the reporting node, and the entry must match the request.
 fn is_committed(
     world: &World,
     table: &Table,
@@ -242,7 +241,7 @@ fn matches_ticket(body: &EntryBody, ticket: Ticket) -> bool {
     }
 }
 
-/// Checks a world in which one node has just moved.
+/// Checks a world after a step of `node`.
 pub(crate) fn check(
     world: &World,
     table: &Table,

@@ -17,11 +17,11 @@ use std::fmt;
 /// A shortest path to a violation.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// The violation at its end.
+    /// The violation at the end of the path.
     pub finding: Finding,
-    /// How the scope's starting point was reached.
+    /// The steps that lead to the scope's initial state.
     pub prelude: Vec<PathStep>,
-    /// The path from there.
+    /// The steps from the initial state to the violation.
     pub path: Vec<PathStep>,
     /// Why the reference machine rejects the path, or `None` if it accepts it. It validates each
     /// node's actions, but cannot see network or disk faults.
@@ -195,7 +195,7 @@ fn words(table: &Table, action: Action) -> String {
     }
 }
 
-/// A message in one line.
+/// Formats a message as one line.
 fn describe(message: &Message) -> String {
     let Message {
         from,
@@ -272,7 +272,7 @@ fn describe(message: &Message) -> String {
     )
 }
 
-/// Members in a few words.
+/// Formats a membership briefly.
 pub(crate) fn members(members: &Members) -> String {
     let list = |nodes: &[NodeId]| {
         let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();

@@ -1,7 +1,7 @@
 //! Durability checks for outgoing messages (thesis 3.8; pitfalls E1, D1, R15, R18).
 //!
-//! The core holds a message back until its state is durable. This module checks the host's disk,
-//! whenever a message leaves and after every step, and never relies on the core's own account.
+//! The core holds a message back until the state it depends on is durable. This module checks the host's disk
+//! on every send and after every step, instead of trusting the core's own bookkeeping.
 
 use super::host::{Finding, Host};
 use raftwerk_core::{AppendResult, Body, Durable, EntryBody, HardState, Index, Message};
@@ -9,7 +9,7 @@ use raftwerk_core::{AppendResult, Body, Durable, EntryBody, HardState, Index, Me
 const LEAVES: &str = "PromisesAreDurable";
 const COUNTS: &str = "DurableIsDurable";
 
-/// Whether the disk covers what a message promises.
+/// Checks that the state a message depends on is on disk.
 pub(crate) fn may_leave(host: &Host, message: &Message) -> Result<(), Finding> {
     let (term, disk) = (message.term, &host.disk);
     let ballot = |vote| HardState {
@@ -18,7 +18,7 @@ pub(crate) fn may_leave(host: &Host, message: &Message) -> Result<(), Finding> {
     };
     let kept = match &message.body {
         Body::VoteReply { granted: true } => disk.hard_state == ballot(message.to),
-        // A candidate promises a log besides its own vote.
+        // RequestVote depends on the candidate's log as well as its own vote.
         Body::Vote { last, .. } => {
             disk.hard_state == ballot(message.from) && agrees(host, last.index)
         }

@@ -5,7 +5,7 @@ use super::host::Host;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Entry, EntryBody, Members, Term};
 
-/// One position of a log: its entry's term, and a digest of everything up to it.
+/// One log entry: its term, and a digest of the log up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Row {
     pub term: Term,
@@ -28,13 +28,13 @@ pub(crate) struct Facts {
     pub disk: Box<[Row]>,
     /// The active membership.
     pub members: Members,
-    /// Writes that are not on disk.
+    /// The number of pending writes.
     pub writes: usize,
     /// Whether the node has detected log corruption and has not yet recovered.
     pub suspect: bool,
     /// Whether the node holds a valid lease by its own clock.
     pub leased: bool,
-    /// How often its clock advanced.
+    /// The number of clock steps so far.
     pub ticks: u8,
 }
 

@@ -1,10 +1,10 @@
 //! 128-bit fingerprints for nodes, messages and worlds.
 //!
-//! They are deterministic on every platform. Everything in a core's `Hash` counts except one word:
-//! the state of the generator that draws timeouts. Timers fire here when the search decides, so the
-//! drawn values have no effect, and two paths that reset a timer a different number of times lead
-//! to one state. The position of that word is found by experiment ([`Blind`]), not assumed. If it
-//! cannot be found, nothing is left out; that costs more states but is still correct.
+//! Fingerprints are deterministic on every platform. They cover everything in a core's `Hash` except one
+//! word: the state of the RNG that draws timeouts. The search decides when timers fire, so the drawn values
+//! have no effect, and two paths that reset a timer a different number of times should reach the same state.
+//! The word's position is found by experiment ([`Blind`]), not assumed. If it cannot be found, nothing is
+//! omitted, which costs more states but is still correct.
 
 use raftwerk_core::{Config, Durable, NodeId, Raft, Time, trace::Timer};
 use std::hash::{Hash, Hasher};
@@ -14,7 +14,7 @@ const FACTOR: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 /// An id that no node has.
 pub(crate) const NOBODY: NodeId = NodeId(0);
 
-/// Hash over a stream of words, not finished yet.
+/// An incremental hash over a stream of words.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Fingerprint {
     state: u128,
@@ -42,7 +42,7 @@ impl Fingerprint {
         value.hash(&mut Stream(|word| self.word(word)));
     }
 
-    /// Adds a core, except for the word that is irrelevant here.
+    /// Adds a core, except for its RNG state.
     pub fn add_core(&mut self, raft: &Raft, blind: Blind) {
         let mut at = 0;
         raft.hash(&mut Stream(|word| {
@@ -73,17 +73,17 @@ pub(crate) fn mix(value: u128) -> u128 {
     folded ^ (folded >> 64)
 }
 
-/// Which word of a core's hash is the state of its generator.
+/// The position of the RNG state among the words of a core's hash.
 ///
-/// A node that no membership names as voter only draws a new timeout when its timer fires. So two
-/// such nodes that differ by one firing differ only in the generator, apart from times. The word
-/// found is used only if nothing but the configuration comes before it, so that it has the same
-/// position in every node.
+/// When the election timer fires on a node that is not a voter in any membership, the node only draws a new
+/// timeout. So two such nodes that differ by one firing differ only in their RNG state, apart from
+/// timestamps. The position is used only if nothing but the configuration precedes it, so that it is the same
+/// in every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Blind(Option<usize>);
 
 impl Blind {
-    /// Locates the generator's word by experiment.
+    /// Locates the RNG state by experiment.
     pub fn find(config: &Config, now: Time) -> Blind {
         let Ok(mut fresh) = Raft::boot(config.clone(), Durable::default(), now) else {
             return Blind(None);

@@ -24,7 +24,7 @@ impl Group {
         Group::of(vec![(0..nodes as u8).collect()])
     }
 
-    /// All permutations among nodes with the same mark.
+    /// All permutations that exchange only nodes with the same mark.
     pub fn within(marks: &[u8]) -> Group {
         let mut perms: Vec<Vec<u8>> = vec![Vec::new()];
         for place in 0..marks.len() {

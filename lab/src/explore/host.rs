@@ -1,17 +1,16 @@
-//! One node with its disk, driven by the search: every input is one step, and every step ends
-//! drained.
+//! One node with its disk, driven by the search. Every input is one step, and every step drains the core's outputs.
 //!
-//! The core is the real one. The host around it is as small as the contract of `core::io` allows:
-//! it applies entries at once, a write waits until the search completes it, and a crash keeps any
-//! number of the oldest waiting writes, because writes that were not reported may have reached the
-//! disk. A node that is down behaves like one that has restarted and hears nothing, so a crash and
-//! the following start are one step.
+//! The core is the real implementation. Its host is as small as the `core::io` contract allows: it applies
+//! entries immediately, and a write stays pending until the search completes it. A crash keeps any prefix of
+//! the pending writes, because unreported writes may have reached the disk. A node that is down behaves like
+//! a restarted node that receives nothing, so a crash and the following restart are one step.
 //!
-//! Time stands still. All timestamps inside a core are equal, so leaving times out of a fingerprint
-//! loses nothing; `explore` explains the consequences. Two steps move a clock: [`Input::Silence`]
-//! lets an election timeout pass at a leader that hears no node, [`Input::Wait`] lets a moment pass
-//! that only a transfer notices. Afterwards every relevant timestamp equals the new time, except
-//! for the submission times of pending writes. Whether those are earlier is part of the state.
+//! Time stands still. All timestamps in a core are equal, so omitting them from a fingerprint loses nothing;
+//! `explore` explains the consequences. Two steps advance a clock: [`Input::Silence`] lets an election
+//! timeout pass at a leader that receives no responses, and [`Input::Wait`] lets just enough time pass for a
+//! leadership transfer to time out. Afterwards every relevant timestamp equals the new time, except for the
+//! submission times of pending writes. Whether a write was submitted before the current time is part of the
+//! state.
 
 use super::fingerprint::{Blind, Fingerprint, NOBODY};
 use super::scope::Clocks;
@@ -29,7 +28,7 @@ const START: Time = Time(1_000_000_000);
 /// A violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Name of the rule that does not hold.
+    /// The name of the failed check.
     pub check: &'static str,
     /// What was observed.
     pub detail: String,
@@ -58,7 +57,7 @@ pub enum HostFault {
     KeepsLaterWrites,
     /// Uses the same seed in every incarnation (pitfall L3).
     SameSeed,
-    /// The network delivers a granted vote as that of another voter (pitfall E3).
+    /// The network delivers a granted vote under another voter's ID (pitfall E3).
     ForgesVotes,
 }
 
@@ -81,7 +80,7 @@ pub(crate) struct Setting {
     pub listen: bool,
     /// The fault of the host or network.
     pub broken: Option<HostFault>,
-    /// What a fingerprint leaves out.
+    /// The word that fingerprints omit.
     pub blind: Blind,
 }
 
@@ -90,23 +89,23 @@ pub(crate) struct Setting {
 pub(crate) struct Host {
     pub raft: Raft,
     pub disk: Durable,
-    /// Submitted but not on disk, each with the time on the clock.
+    /// Pending writes, each with its submission time.
     pub writes: VecDeque<(Write, Time)>,
     /// The incarnation number.
     pub incarnation: u8,
     /// The local time.
     pub now: Time,
-    /// How often the clock advanced by a step.
+    /// The number of clock steps so far.
     pub ticks: u8,
     /// The last applied index.
     pub applied: Index,
-    /// Snapshots on its disk and under way.
+    /// Snapshots on disk and in transit.
     pub snapshot_state: SnapshotState,
     /// This incarnation's unresolved requests.
     pub open: Vec<Ticket>,
     /// The disk failed, so this incarnation must not write or send anything (pitfall D2).
     pub failed: bool,
-    /// A membership in which it is a learner, and under which its log has blocked a candidate.
+    /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
     pub blocked_under: Option<LogId>,
 }
 
@@ -150,8 +149,7 @@ impl Host {
         for (write, issued) in &self.writes {
             sum.add(&(write, *issued < self.now));
         }
-        // Only where clocks advance do times matter, and then only those that timers and leases
-        // depend on.
+        // Times matter only in scopes where clocks advance, and then only the times that timers and leases depend on.
         if setting.clocks.is_some() {
             let view = self.raft.view();
             let times = [Some(self.now), view.lease(), view.quiet()];
@@ -198,8 +196,8 @@ impl Host {
         }
     }
 
-    /// Performs a write. A snapshot that is not there and entries that would leave a hole are lost;
-    /// only a broken host asks for them.
+    /// Performs a write. Drops a snapshot that is not staged and entries that would leave a gap in the log;
+    /// both happen only with a faulty host.
     fn write(&mut self, mut write: Write) {
         write.install = write.install.filter(|meta| self.take_staged(meta));
         let last = write

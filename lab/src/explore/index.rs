@@ -1,15 +1,15 @@
 //! A growing set of 128-bit keys, numbered in the order of insertion.
 //!
-//! It uses open addressing over the numbers, with some bits of the key next to each number, so that
-//! most slots of other keys are skipped without a lookup. A key takes about 32 bytes. Keys are
-//! fingerprints, so all of their bits are equally good.
+//! It uses open addressing. Each slot holds a key's number and some of its bits, so that most non-matching
+//! slots are skipped without loading the key. A key takes about 32 bytes. Keys are fingerprints, so their
+//! bits are uniformly distributed.
 
 /// Keys and their numbers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     keys: Vec<u128>,
-    /// Number of a key plus one, and its highest bits; zero is a free slot. The length is a power
-    /// of two, at most three quarters full.
+    /// Each slot holds a key's number plus one (zero if the slot is free) and the key's highest bits. The
+    /// length is a power of two, and the load factor is at most 3/4.
     slots: Vec<(u32, u32)>,
 }
 
@@ -19,7 +19,7 @@ impl Index {
         self.keys.len()
     }
 
-    /// Number of a key.
+    /// Looks up a key's number.
     pub fn find(&self, key: u128) -> Option<u32> {
         if self.slots.is_empty() {
             return None;
@@ -27,7 +27,7 @@ impl Index {
         self.slots[self.slot(key)].0.checked_sub(1)
     }
 
-    /// Number of a key, and whether it is new.
+    /// Inserts a key. Returns its number and whether it is new.
     pub fn insert(&mut self, key: u128) -> (u32, bool) {
         if 3 * self.slots.len() <= 4 * self.keys.len() {
             self.grow();

@@ -1,12 +1,12 @@
 //! The transition function: applies an action to a state.
 //!
-//! If messages arrive in any order, three kinds of steps are left out, because whatever follows
-//! from them also follows without them: losing a message (it may as well never arrive), a delivery
-//! that changes nothing and gets no response (equivalent to a loss), and being down (equivalent to
-//! hearing nothing). With `Scope::forget`, replies that can never matter again are removed: those
-//! of a term below the receiver's term *on disk*, and those to a candidacy that has ended
-//! permanently. That the core ignores them is a rule of the core itself (pitfall E4), so it is
-//! verified: a reply that the receiver does not ignore stays.
+//! If messages arrive in any order, three kinds of steps are omitted because they reach no new behavior: a
+//! message loss (equivalent to never delivering it), a delivery that changes nothing and gets no response
+//! (equivalent to a loss), and downtime (equivalent to receiving nothing).
+//!
+//! With `Scope::forget`, obsolete replies are removed: replies with a term below the receiver's term *on
+//! disk*, and replies to a candidacy that has ended permanently. The core is required to ignore them (pitfall
+//! E4), and the search verifies this: a reply that the receiver does not ignore stays in flight.
 
 use super::action::Action;
 use super::chain::Chains;
@@ -19,7 +19,7 @@ use super::world::{Budget, LATE, TERMS, WRITE, World};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Body, Message};
 
-/// A scope with everything known about it so far.
+/// A scope, with the states and steps interned so far.
 pub(crate) struct Moves {
     pub scope: Scope,
     pub table: Table,
@@ -55,7 +55,7 @@ impl Moves {
         }
     }
 
-    /// Whether no message or write is due first.
+    /// Whether no queued message or write must be handled first.
     pub fn is_quiescent(&self, world: &World) -> bool {
         self.scope.order == Order::Any || world.first_fifo().is_none()
     }
@@ -105,7 +105,7 @@ impl Moves {
         number(to).expect("messages are for nodes")
     }
 
-    /// Takes the cost of an action from the budgets.
+    /// Charges an action to its budget.
     fn pay(&self, world: &mut World, action: Action) {
         let budget = match action {
             Action::Deliver(_) | Action::Persist { .. } | Action::Tick(_) => None,
@@ -204,8 +204,7 @@ impl Moves {
         world.sort_late();
     }
 
-    /// Removes replies that can never matter again, after a node moved and sent the messages from
-    /// `first_new` on.
+    /// Removes obsolete replies after a step of `node`. Its new messages start at index `first_new`.
     fn forget(&mut self, world: &mut World, node: u8, first_new: usize) {
         let mut states = [0; 8];
         states[..world.states().len()].copy_from_slice(world.states());
@@ -227,7 +226,7 @@ impl Moves {
     }
 }
 
-/// Whether a reply answers a request that its receiver will never repeat, even after a crash.
+/// Whether a reply belongs to a request that its receiver will never repeat, even after a crash.
 fn is_over(table: &Table, message_record: &Message, state: u32) -> bool {
     let facts = table.facts(state);
     let asking = |role| facts.role == role && facts.term == message_record.term;

@@ -1,4 +1,4 @@
-//! Rules for a single node, besides its own invariants and those of its disk.
+//! Single-node checks, in addition to the core's own invariants and the durability checks.
 
 use super::host::{Finding, Host};
 use super::world::{FIRST_READ, FIRST_TRANSFER};
@@ -54,7 +54,7 @@ fn nobody_is_forgotten(host: &Host) -> Result<(), Finding> {
     let reads = host.open.iter().filter(is_read).count();
     let waiting: usize = view.reads().iter().map(|waiting| waiting.count).sum();
     let leads = view.role() == Role::Leader;
-    // A leader also counts the reads of followers.
+    // A leader also counts reads forwarded by followers.
     let reads_fit = if leads {
         reads <= waiting
     } else {

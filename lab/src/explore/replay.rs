@@ -15,7 +15,7 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// Nodes at their first start, and the trace of that start: what the disk held.
+    /// Boots the nodes for the first time. Also returns their boot events, which describe the initial disks.
     pub fn new(table: &Table, nodes: u8) -> (Replay, Vec<Event>) {
         let mut events = Vec::new();
         let first = |node| {

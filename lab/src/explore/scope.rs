@@ -10,14 +10,14 @@ use raftwerk_core::{Body, ClusterId, Config, Members, NodeId, ReadPath, Span, Ti
 /// Number of random walks through each scope.
 const WALKS: u64 = 500;
 
-/// In which order messages arrive.
+/// The message delivery order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// In any order; a message that never arrives is a lost one.
+    /// Any order. A message that is never delivered models a loss.
     Any,
-    /// In the order of sending, each as soon as possible, with nothing else in between.
-    /// `Budgets::delays` grants exceptions: a message or a write is late and may come at any later
-    /// time, or never; or something else happens while messages are in flight.
+    /// Messages are delivered in the order sent, before any other event. `Budgets::delays` limits the
+    /// exceptions: a message or write is delayed and may complete at any later time or never, or another
+    /// event happens while messages are in flight.
     Fifo,
 }
 
@@ -26,22 +26,21 @@ pub enum Order {
 pub enum Validation {
     /// Nothing.
     Nothing,
-    /// Every step between two worlds once, on the first path to the world where it starts.
+    /// Each transition once, on the first path to its source state.
     Steps,
     /// Every step on every path. Paths to a world are merged only if they leave the machine in the
     /// same state, so everything that can happen in a completely searched scope is validated.
     Paths,
 }
 
-/// Clocks that advance in steps, no two of them further apart than allowed. Within that bound,
-/// every possible drift is tried.
+/// Clocks that advance in discrete steps, with a bounded skew. Every drift within the bound is explored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clocks {
-    /// One step.
+    /// The length of one step.
     pub step: Span,
     /// How many steps a clock may be ahead of the slowest.
     pub apart: u8,
-    /// How many steps each may take.
+    /// The maximum number of steps per clock.
     pub most: u8,
 }
 
@@ -54,7 +53,7 @@ pub struct Target {
     pub learners: &'static [u8],
 }
 
-/// A small cluster and what may happen to it.
+/// A small cluster and the events that the search may apply to it.
 #[derive(Clone, Debug)]
 pub struct Scope {
     /// Its name on the command line.
@@ -73,7 +72,7 @@ pub struct Scope {
     pub terms: u64,
     /// How often each event may happen.
     pub budgets: Budgets,
-    /// In which order messages arrive.
+    /// The message delivery order.
     pub order: Order,
     /// The read paths to try. If empty, each node uses the leader or follower path for its role.
     pub paths: &'static [ReadPath],
@@ -81,17 +80,17 @@ pub struct Scope {
     pub clocks: Option<Clocks>,
     /// The prelude that leads to the initial state.
     pub start: &'static [PreludeStep],
-    /// Writes complete when the search says so; otherwise at once.
+    /// Whether writes stay pending until the search completes them, instead of completing immediately.
     pub slow_disk: bool,
     /// Changes to the configuration of every node.
     pub configure: fn(&mut Config),
     /// Selects messages that are always dropped, to shrink the state space.
     pub lost: fn(&Body) -> bool,
-    /// Replies that can never matter again are forgotten (see `moves`).
+    /// Whether obsolete replies are pruned (see `moves`).
     pub forget: bool,
     /// Whether states that differ only in node IDs are merged.
     pub symmetric: bool,
-    /// Outgoing messages are compared with the sender's disk.
+    /// Whether outgoing messages are checked against the sender's disk.
     pub promises: bool,
     /// How much of the search the reference machine validates: nothing in scopes with a deliberate
     /// fault, unless a test asks for it.
@@ -106,7 +105,7 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Three nodes without any events; each scope states what differs.
+    /// The defaults that each scope overrides: three nodes and empty budgets.
     #[must_use]
     pub fn new(name: &'static str, about: &'static str) -> Scope {
         Scope {
@@ -166,8 +165,8 @@ impl Scope {
 
     pub(crate) fn setting(&self) -> Setting {
         let mut config = Config::demo(NodeId(1), ClusterId(7), 1);
-        // Both rules only prevent elections, and as no time passes, a leader that was heard once
-        // would be kept for ever. Scopes about these rules turn them on.
+        // Both rules only prevent elections. Since no time passes, a follower would stay with the first
+        // leader it hears forever. The scopes that test these rules enable them.
         config.switches.stickiness = false;
         config.switches.pre_vote = false;
         // Shorter than any other limit, so that waiting for it triggers nothing else.

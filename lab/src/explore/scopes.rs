@@ -1,8 +1,8 @@
 //! The named scopes, one file per family.
 //!
-//! Their sizes are chosen so that all searches finish within minutes. A family that is too large as
-//! a whole has several scopes that leave something out and are exhausted, and one named `-far` that
-//! leaves nothing out and is not exhausted: its messages arrive in order, except for a few.
+//! Scopes are sized so that all searches finish within minutes. A family that is too large to exhaust is
+//! split into several restricted scopes that can be exhausted, plus an unrestricted `-far` scope. The `-far`
+//! scope is not exhaustive: it delivers all but a few messages in order.
 
 mod broken;
 mod corruption;
@@ -55,13 +55,13 @@ const A_FIFTH_VOTER: &[Target] = &[
     },
 ];
 
-/// Appends: without them, only elections are left.
+/// Selects all appends. Dropping them leaves only elections.
 fn appends(body: &Body) -> bool {
     matches!(body, Body::Append { .. })
 }
 
-/// Appends without entries: heartbeats and commit notices. Appends with entries carry the commit
-/// index too, so what is left are elections and logs.
+/// Selects empty appends: heartbeats and commit notices. Dropping them leaves elections and log replication,
+/// since non-empty appends carry the commit index too.
 fn empty_appends(body: &Body) -> bool {
     matches!(body, Body::Append { entries, .. } if entries.is_empty())
 }

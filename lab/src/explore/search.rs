@@ -1,11 +1,11 @@
 //! Breadth-first search over every world of a scope, nearest first.
 //!
-//! If the reference machine validates every path (`validator`), a world is expanded once for each
-//! state in which the paths to it leave the machine. Otherwise the first path stands for all.
+//! If the reference machine validates every path (`validator`), a world is expanded once for each machine
+//! state it is reached with. Otherwise it is expanded only on the first path to it.
 //!
-//! Of each path seen, only its fingerprint, the number of its predecessor, and the action are
-//! stored; the worlds of one layer are kept until the next layer is complete. So a violation comes
-//! with a shortest path, and a path costs about 40 bytes, as does a world.
+//! For each visited path, the search stores only its fingerprint, its predecessor's number and the last
+//! action. A layer's worlds are kept until the next layer is complete. So a violation comes with a shortest
+//! path, and each path or world costs about 40 bytes.
 
 use super::action::Action;
 use super::cluster_checks;
@@ -28,7 +28,7 @@ pub struct Report {
     pub scope: &'static str,
     /// The number of distinct states, after symmetry reduction.
     pub states: u64,
-    /// Number of steps between them, on every path.
+    /// The number of transitions taken, over all paths.
     pub steps: u64,
     /// Every path with this many actions was searched.
     pub depth: u32,
@@ -38,15 +38,15 @@ pub struct Report {
     pub delays: Option<u8>,
     /// Coverage maxima, which show that the search was not vacuous.
     pub reached: Maxima,
-    /// Numbers of different node states, messages and node steps.
+    /// The number of distinct node states, messages and node steps.
     pub parts: [usize; 3],
-    /// How many renamings of the nodes count as the same world.
+    /// The number of node permutations used for symmetry reduction.
     pub symmetries: usize,
     /// The trace validation mode.
     pub validation: Validation,
     /// Trace validation totals.
     pub validated: Coverage,
-    /// The nearest violation.
+    /// The violation with the shortest path, if any.
     pub violation: Option<Counterexample>,
 }
 
@@ -65,7 +65,7 @@ pub struct Maxima {
     pub leaders: u32,
     /// Committed entries.
     pub committed: usize,
-    /// Requests that ended.
+    /// Completed requests.
     pub ended: u32,
 }
 
@@ -80,9 +80,8 @@ pub struct Progress {
     pub waiting: u64,
 }
 
-/// Searches a scope, at most `limit` worlds, then takes random walks through it for the reference
-/// machine. `watch` is called now and then with the progress; it returns `false` to stop the
-/// search.
+/// Searches up to `limit` worlds of a scope, then validates random walks through it with the reference
+/// machine. `watch` is called periodically with the progress, and returns `false` to stop the search.
 pub fn explore(scope: &Scope, limit: usize, watch: &mut dyn FnMut(Progress) -> bool) -> Report {
     let mut search = Search::new(scope);
     match start::prepare(&mut search.moves) {
@@ -96,7 +95,7 @@ pub fn explore(scope: &Scope, limit: usize, watch: &mut dyn FnMut(Progress) -> b
     search.report()
 }
 
-/// The worlds of one layer, each with its state of the reference machine.
+/// The worlds of one layer, each with its reference machine state.
 #[derive(Default)]
 struct Layer {
     words: Vec<u32>,
@@ -122,12 +121,12 @@ impl Layer {
 struct Search {
     moves: Moves,
     worlds: Index,
-    /// Pairs of a world and a machine; empty if each world has only one path.
+    /// Visited pairs of a world and a machine state; empty if only the first path to each world is tracked.
     ways: Index,
     reading: TraceValidator,
     /// For each path its predecessor and the last action.
     from: Vec<(u32, u32)>,
-    /// How the start was reached.
+    /// The actions that lead to the initial state.
     prelude: Vec<Action>,
     steps: u64,
     depth: u32,
@@ -192,7 +191,7 @@ impl Search {
         self.complete = true;
     }
 
-    /// The reference machine at the start, if it is used.
+    /// The reference machine's initial state, or 0 if validation is disabled.
     fn first_machine(&mut self) -> Result<u32, Finding> {
         if self.moves.scope.validation == Validation::Nothing {
             return Ok(0);
@@ -302,7 +301,7 @@ impl Search {
         let violation = self.found.take().map(|(path, mut finding)| {
             let (nodes, prelude) = (self.moves.scope.nodes, &self.prelude);
             let rejected = walks::read(&self.moves, prelude, &path, &mut self.validated);
-            // A machine that was kept for several paths numbers its events as on the first of them.
+            // A machine state shared by several paths has the first path's event count, so use the replay's message.
             if let ("Refinement", Some(why)) = (finding.check, &rejected) {
                 finding.detail.clone_from(why);
             }

@@ -1,12 +1,12 @@
 //! Snapshots in the model checker (paper 7).
 //!
-//! The state machine is the list of applied entries, so a snapshot is a list of entries and the
-//! checks can look inside it: to them a log always reaches back to its first position.
+//! The state machine is the list of applied entries, so a snapshot is a list of entries too. The checks can
+//! therefore treat every log as complete from its first index.
 //!
-//! The host takes a snapshot as soon as the core asks for one. All bytes travel in one message that
-//! no core sends: an append of round [`BYTES`] with all entries from the start. It is lost, delayed
-//! or duplicated like any other; when it has arrived, the snapshot is staged on disk. The sender's
-//! host reports at once that everything was delivered. A restart drops staged snapshots.
+//! The host takes a snapshot as soon as the core requests one. A snapshot is transferred in one synthetic
+//! message: an append with round [`BYTES`] that holds all of its entries. This message can be lost, delayed
+//! or duplicated like any other. On arrival, the snapshot is staged on disk. The sender's host immediately
+//! reports the transfer as delivered. A restart discards staged snapshots.
 
 use super::host::{Finding, Host};
 use raftwerk_core::{
@@ -81,7 +81,7 @@ impl Host {
         true
     }
 
-    /// The core wants a snapshot sent: returns the message that carries it.
+    /// Handles the core's request to send a snapshot. Returns the message that carries it.
     pub fn stream(
         &mut self,
         to: NodeId,
@@ -110,7 +110,7 @@ impl Host {
         })
     }
 
-    /// A snapshot has arrived and is staged on disk.
+    /// Stages a received snapshot on disk.
     pub fn stage(&mut self, message: &Message) {
         let Body::Append { lane, entries, .. } = &message.body else {
             return;

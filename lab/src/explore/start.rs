@@ -21,10 +21,9 @@ pub enum PreludeStep {
     Heartbeat(u8),
     /// A client proposes at the leader.
     Propose(u8),
-    /// The leader is asked for one of the scope's targets.
+    /// The leader is asked to change the membership to one of the scope's targets.
     Change(u8, u8),
-    /// All messages between these nodes arrive, and everything that follows from them; their writes
-    /// complete.
+    /// Delivers all messages between these nodes, including any sent as a result, and completes their writes.
     Between(&'static [u8]),
     /// Like `Between`, for votes and pre-votes only.
     VotesBetween(&'static [u8]),
@@ -66,7 +65,7 @@ pub(crate) fn prepare(moves: &mut Moves) -> Result<(World, Vec<Action>), Finding
         world: World::new(&states),
         done: Vec::new(),
     };
-    // Tickets from the end of their ranges: the search uses those from the beginning.
+    // The prelude takes tickets from the end of each range, because the search takes them from the start.
     let (mut proposal, mut change) = (FIRST_CHANGE, FIRST_TRANSFER);
     for step in steps {
         let node = |name: u8| name - 1;
@@ -116,7 +115,7 @@ pub(crate) fn prepare(moves: &mut Moves) -> Result<(World, Vec<Action>), Finding
 
 impl Preparing<'_> {
     fn act(&mut self, action: Action) -> Result<(), Finding> {
-        // Grants one of everything, anew for each step.
+        // Reset the budgets, so that every prelude step is allowed.
         self.world.grant(&Budgets {
             timeouts: 1,
             heartbeats: 1,

@@ -15,7 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub(crate) enum Input<'a> {
     /// A message arrives.
     Deliver(&'a Message),
-    /// The oldest writes, as many as given, reach the disk, and one report covers them.
+    /// This many of the oldest pending writes reach the disk, and are reported together.
     Persist(usize),
     /// The election timer fires.
     Timeout,
@@ -27,7 +27,7 @@ pub(crate) enum Input<'a> {
     Wait,
     /// The clock advances by one step.
     Tick,
-    /// A request to change the members.
+    /// A membership change request.
     Change(Ticket, &'a Members),
     /// A request to transfer leadership.
     Transfer(Ticket, NodeId),
@@ -42,7 +42,7 @@ pub(crate) enum Input<'a> {
     Rot(usize),
     /// The disk fails permanently; this many pending writes survive.
     Fail(usize),
-    /// The host reports that a connection broke, or is back.
+    /// The host reports that a connection broke or was restored.
     Link(NodeId, bool),
 }
 

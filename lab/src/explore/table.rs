@@ -113,7 +113,7 @@ impl Table {
         [self.nodes.len(), self.messages.len(), self.steps.len()]
     }
 
-    /// States in which the nodes start.
+    /// Interns the nodes' initial states.
     pub fn first(&mut self, nodes: u8) -> Result<Vec<u32>, Finding> {
         let mut states = Vec::new();
         for node in 0..nodes {
@@ -128,7 +128,7 @@ impl Table {
         Ok(states)
     }
 
-    /// The step that a node takes. The action must belong to a single node.
+    /// Returns the memoized step for a state and action, running it if needed. The action must belong to a single node.
     pub fn take(&mut self, state: u32, action: Action) -> u32 {
         match self.step_index.find(step_key(state, action)) {
             Some(step) => step,
@@ -279,7 +279,7 @@ impl Table {
                 to: other(to),
                 ticket,
             },
-            // Targets are the same whatever the nodes are called (see `Scope::group`).
+            // Membership targets need no renaming: scopes with targets use no symmetry (see `Scope::group`).
             _ => action.at(other(action.node().unwrap_or_default())),
         }
     }
@@ -337,7 +337,7 @@ impl NodeRecord {
     }
 }
 
-/// The kinds of summands in the fingerprint of a world.
+/// The kinds of parts that are summed into a world's fingerprint.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Part {
     Node = 1,
@@ -346,7 +346,7 @@ pub(crate) enum Part {
     Leaders,
 }
 
-/// A summand. The sum depends on which summands it has, not on their order.
+/// One part of a fingerprint. Summing the parts makes the fingerprint independent of their order.
 pub(crate) fn part(kind: Part, number: u32) -> u128 {
     mix((kind as u128) << 64 | u128::from(number))
 }

@@ -51,17 +51,17 @@ impl TraceValidator {
         number
     }
 
-    /// What a machine contributes to the fingerprint of a path, under a permutation.
+    /// A machine state's contribution to a path's fingerprint under a permutation.
     pub fn part(&self, machine: u32, perm: usize) -> u128 {
         self.machines[machine as usize].parts[perm]
     }
 
-    /// How many machines there are.
+    /// The number of distinct machine states.
     pub fn len(&self) -> usize {
         self.machines.len()
     }
 
-    /// The machine after a step of a node, unless it rejects the step.
+    /// The machine state after a node step, or the violation if the machine rejects the step.
     pub fn follow(&mut self, table: &Table, machine: u32, step: u32) -> Result<u32, Finding> {
         let events = &table.step(step).events;
         if events.is_empty() {

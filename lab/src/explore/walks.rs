@@ -17,17 +17,17 @@ use super::world::World;
 use crate::refine::Machine;
 use raftwerk_sim::{Purpose, Stream};
 
-/// Most steps of a walk.
+/// The maximum length of a walk.
 const STEPS: usize = 200;
 
 /// Trace validation totals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Paths of the search: worlds, also distinguished by the state of the machine.
+    /// Paths searched: distinct pairs of a world and a machine state.
     pub ways: u64,
-    /// Different states of the machine.
+    /// Distinct machine states.
     pub machines: usize,
-    /// Walks, and the path to a violation.
+    /// Walks validated. A counterexample's path counts as one.
     pub walks: u64,
     /// Node steps validated, on paths and walks.
     pub steps: u64,
@@ -66,12 +66,12 @@ impl Reader {
     }
 }
 
-/// The machine where the search begins.
+/// The reference machine after the prelude.
 pub(crate) fn first(moves: &Moves, prelude: &[Action]) -> Result<Machine, Finding> {
     Reader::new(moves, prelude).map(|reader| reader.machine)
 }
 
-/// Walks through a scope from the start of its search; the first violation ends it.
+/// Runs a scope's random walks from its initial state, stopping at the first violation.
 pub(crate) fn walk(
     moves: &mut Moves,
     start: &World,

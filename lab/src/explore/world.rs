@@ -1,16 +1,16 @@
-//! A world as a row of numbers: node states, history, budgets, messages.
+//! A world packed into an array of words: node states, history, budgets and messages.
 //!
-//! | words          | content                                                              |
-//! |----------------|----------------------------------------------------------------------|
-//! | one per node   | number of its state in the table                                     |
-//! | leaders        | the leaders of terms 1 to 8, four bits each, zero for none           |
-//! | chain          | number of the committed sequence (`chain`)                           |
-//! | reads          | what was committed when reads 0 to 3 began, plus one; zero: not open |
-//! | ended          | one bit for each ticket that has ended                               |
-//! | lost           | one bit for each proposal that was reported as lost                  |
-//! | budgets, twice | what the search may still do, four bits each                         |
-//! | the rest       | in-flight messages, sorted; or in order, with the writes between     |
-//! |                | them and the late ones at the end                                    |
+//! | words         | content                                                                             |
+//! |---------------|-------------------------------------------------------------------------------------|
+//! | one per node  | the node state's number in the table                                                |
+//! | leaders       | the leaders of terms 1 to 8, four bits each, zero for none                          |
+//! | chain         | the committed sequence's number (`chain`)                                           |
+//! | reads         | for reads 0 to 3: the committed length at their start plus one; zero if not pending |
+//! | ended         | one bit for each completed request                                                  |
+//! | lost          | one bit for each proposal that was reported as lost                                 |
+//! | budgets (two) | the remaining budgets, four bits each                                               |
+//! | the rest      | in-flight messages, sorted; with ordered delivery, a queue of messages and          |
+//! |               | pending writes, with delayed items at the end                                       |
 
 /// How often each event may happen in a scope; at most fifteen times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Budgets {
     pub failures: u8,
     /// Messages that arrive twice.
     pub duplicates: u8,
-    /// Reports that a connection broke or is back.
+    /// Reports that a connection broke or was restored.
     pub links: u8,
     /// With ordered messages: how many may be out of order.
     pub delays: u8,
@@ -67,15 +67,15 @@ pub(crate) enum Budget {
     Corruptions,
 }
 
-/// Most terms of a world.
+/// The maximum number of terms in a world.
 pub(crate) const TERMS: u64 = 8;
-/// The first ticket of a change; those below belong to proposals.
+/// The first ticket for membership changes. Lower tickets belong to proposals.
 pub(crate) const FIRST_CHANGE: u8 = 8;
 /// The first ticket of a transfer.
 pub(crate) const FIRST_TRANSFER: u8 = 12;
 /// The first ticket of a read.
 pub(crate) const FIRST_READ: u8 = 16;
-/// Marks a word that stands for a waiting write of a node.
+/// Marks a word that stands for a node's pending write.
 pub(crate) const WRITE: u32 = 1 << 31;
 /// Marks a delayed item, which may arrive at any time or never.
 pub(crate) const LATE: u32 = 1 << 30;
@@ -96,7 +96,7 @@ const BUDGETS: usize = 5;
 const FIXED: usize = 7;
 
 impl World {
-    /// Nodes in these states and nothing else.
+    /// A world with these node states, and no history, budgets or messages.
     pub fn new(states: &[u32]) -> World {
         let mut words = states.to_vec();
         words.resize(states.len() + FIXED, 0);
@@ -170,7 +170,7 @@ impl World {
         self.words[self.nodes + CHAIN] = chain;
     }
 
-    /// How much was committed when a read began, if the read is open.
+    /// The committed length when a read began, if the read is pending.
     pub fn read_began(&self, ticket: u8) -> Option<usize> {
         let shift = 8 * u32::from(ticket - FIRST_READ);
         let began = self.words[self.nodes + READING] >> shift & 255;
@@ -185,7 +185,7 @@ impl World {
         *word = *word & !(255 << shift) | began << shift;
     }
 
-    /// Records that a ticket has ended; false if it had already.
+    /// Marks a request as completed. Returns false if it already was.
     pub fn end_ticket(&mut self, ticket: u8) -> bool {
         let word = &mut self.words[self.nodes + ENDED];
         let before = *word;
@@ -193,7 +193,7 @@ impl World {
         *word != before
     }
 
-    /// One bit for each ticket that has ended.
+    /// One bit for each completed request.
     pub fn ended(&self) -> u32 {
         self.words[self.nodes + ENDED]
     }
@@ -208,13 +208,13 @@ impl World {
         self.words[self.nodes + LOST] |= 1 << ticket;
     }
 
-    /// What is left of a budget.
+    /// The remaining amount of a budget.
     pub fn left(&self, budget: Budget) -> u8 {
         let (word, shift) = self.budget_place(budget);
         (self.words[word] >> shift & 15) as u8
     }
 
-    /// Takes one from a budget that is not empty.
+    /// Decrements a budget, which must not be zero.
     pub fn spend(&mut self, budget: Budget) {
         assert!(self.left(budget) > 0, "{budget:?} are spent");
         let (word, shift) = self.budget_place(budget);
@@ -300,13 +300,13 @@ impl World {
             .filter(|item| item & LATE == 0)
     }
 
-    /// The late items, without the mark.
+    /// The delayed items, without the `LATE` bit.
     pub fn late(&self) -> impl Iterator<Item = u32> {
         let late = self.pending().iter().filter(|item| **item & LATE != 0);
         late.map(|item| item & !LATE)
     }
 
-    /// Makes a message or a write late; with `all`, every equal one.
+    /// Delays a message or write. With `all`, delays every copy of it.
     pub fn make_late(&mut self, item: u32, all: bool) {
         let first = self.nodes + FIXED;
         for pending in &mut self.words[first..] {
@@ -320,7 +320,7 @@ impl World {
         self.sort_late();
     }
 
-    /// Puts late items behind the others, sorted because their order does not matter.
+    /// Moves delayed items to the end, and sorts them because their order does not matter.
     pub fn sort_late(&mut self) {
         let first = self.nodes + FIXED;
         let fifo = |item: u32| item & LATE == 0;

@@ -19,7 +19,7 @@ pub(super) fn report(operation: &Operation, state: &State) -> String {
     )
 }
 
-/// A time with its unit, exact.
+/// Formats microseconds as milliseconds, without rounding.
 fn moment(micros: u64) -> String {
     format!("{}.{:03} ms", micros / 1_000, micros % 1_000)
 }
@@ -75,7 +75,7 @@ fn content(state: &State) -> String {
 fn range(range: Range) -> String {
     match (range.low, range.high) {
         (low, high) if low == high => low.to_string(),
-        // Without a known bound, the high end is only the largest number minus the later versions.
+        // An unbounded range ends slightly below `u64::MAX`, because narrowing subtracts the later writes.
         (low, high) if high > u64::MAX / 2 => format!("{low} or later"),
         (low, high) => format!("{low} to {high}"),
     }

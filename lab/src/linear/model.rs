@@ -1,8 +1,8 @@
 //! How an operation changes one key: the rules of `raftwerk_kv`, as far as a client can know them.
 //!
-//! A client sees one key of a store with many, so it does not know every revision: a write without
-//! a response has some revision above all earlier ones. A [`State`] therefore keeps revisions as
-//! ranges, and stands for every store that fits. A response that names a revision narrows its
+//! The checker sees one key of a store with many, so it does not know every revision. A write without a
+//! response is only known to have a revision above all earlier ones. A [`State`] therefore keeps revisions as
+//! ranges, and represents every store consistent with them. A response that contains a revision narrows its
 //! range.
 
 use super::{Action, Expect, Observation, Payload, Response};
@@ -55,9 +55,9 @@ pub(super) struct Present {
 /// What is known about a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {
-    /// `None`: it does not exist.
+    /// `None` if the key does not exist.
     pub key: Option<Present>,
-    /// The lowest revision at which the store can be.
+    /// A lower bound on the store revision.
     pub floor: u64,
 }
 
@@ -81,7 +81,7 @@ impl State {
                 .showing(shown),
             Action::CompareAndSet { expect, .. } => {
                 let state = self.showing(shown)?.unchanged(revision)?;
-                // The comparison was wrong to fail only if every store in this state meets it.
+                // A failed comparison is impossible only if every store that this state represents satisfies it.
                 (state.clone().meeting(expect).as_ref() != Some(&state)).then_some(state)
             }
         }
@@ -99,7 +99,7 @@ impl State {
         }
     }
 
-    /// Whether every store that fits the other state also fits this one.
+    /// Whether this state represents every store that `other` does.
     pub fn covers(&self, other: &State) -> bool {
         let key = match (&self.key, &other.key) {
             (Some(mine), Some(theirs)) => {
@@ -160,7 +160,7 @@ impl State {
         self.narrowed()
     }
 
-    /// A comparison succeeded, so the key was as expected.
+    /// Constrains the state by a successful comparison.
     fn meeting(mut self, expect: &Expect) -> Option<State> {
         match (expect, &mut self.key) {
             (Expect::Absent | Expect::Revision(0), None) => {}

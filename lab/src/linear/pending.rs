@@ -13,7 +13,7 @@ use super::{Action, Observation, Response};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Candidate {
     pub state: State,
-    /// How often each of the key's unanswered writes, by its number, can still happen.
+    /// How many more times each unknown-outcome write can take effect, indexed by write number.
     pending: Vec<u32>,
 }
 
@@ -24,7 +24,7 @@ impl Candidate {
         pending: Vec::new(),
     };
 
-    /// The unanswered write with this number has been called, perhaps not for the first time.
+    /// Adds one pending call of this unknown-outcome write. Identical writes share a number.
     pub fn with_pending(&self, write: usize) -> Candidate {
         let mut next = self.clone();
         next.pending.resize(self.pending.len().max(write + 1), 0);
@@ -71,7 +71,7 @@ pub(super) fn after(
         if let Some(state) = candidate.state.clone().answered(action, response) {
             let pending = candidate.pending.clone();
             add(&mut explained, Candidate { state, pending });
-            // More writes could only lead to the same record, with fewer of them left.
+            // Applying more writes could only lead to the same record with fewer writes still pending.
             if is_complete(&response.shown) {
                 continue;
             }
@@ -104,7 +104,7 @@ fn is_complete(shown: &Observation) -> bool {
     }
 }
 
-/// The highest revision that a change of the key before this response can have.
+/// An upper bound on the revision of any change to the key before this response.
 fn latest_change(response: &Response) -> u64 {
     let shown = match &response.shown {
         Observation::Present(record) => record.mod_revision,

@@ -93,7 +93,7 @@ impl Response {
 }
 
 impl Observation {
-    /// The whole record.
+    /// An observation of the full record.
     #[must_use]
     pub fn of(item: Option<&KeyValue>) -> Observation {
         item.map_or(Observation::Absent, |item| {
@@ -106,7 +106,7 @@ impl Observation {
         })
     }
 
-    /// Only the value, or its absence.
+    /// An observation of only the value, or its absence.
     #[must_use]
     pub fn value(value: Option<&[u8]>) -> Observation {
         value.map_or(Observation::Absent, |value| {

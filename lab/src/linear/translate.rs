@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-/// About how many bytes the search stores for a state, beside one bit for each operation.
+/// The approximate bytes stored per search state, in addition to one bit per operation.
 const STATE_BYTES: u64 = 400;
 
 /// Checks the operations at these indexes of the history, which all have the same key.
@@ -60,11 +60,11 @@ pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) 
 enum Event {
     /// The completed operation with this index in the history.
     Answered(usize),
-    /// The unanswered write with this number is called, and is pending from then on.
+    /// The call of the unknown-outcome write with this number, which is pending from then on.
     Pending(usize),
 }
 
-/// The events with their earliest and latest time, and the distinct unanswered writes.
+/// Returns the events with their earliest and latest time, and the distinct unknown-outcome writes.
 fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, Vec<Action>) {
     let mentioned: BTreeSet<&Payload> = indexes
         .iter()
@@ -120,7 +120,7 @@ fn mentioned_values(operation: &Operation) -> impl Iterator<Item = &Payload> {
 #[derive(Debug)]
 struct Search<'a> {
     history: &'a [Operation],
-    /// The distinct unanswered writes, by their numbers.
+    /// The distinct unknown-outcome writes, indexed by write number.
     writes: Vec<Action>,
     state_bytes: u64,
     progress: Mutex<Progress>,
@@ -135,7 +135,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// Takes this much from the limit; false if the search must end.
+    /// Charges states and bytes to the limit. Returns false if the search must stop.
     fn spend(&mut self, states: u64, bytes: u64) -> bool {
         self.gave_up |= states > self.left.states || bytes > self.left.bytes;
         if !self.gave_up {
@@ -159,7 +159,7 @@ struct DeadEnd {
 /// One key, as `porcupine-rs` sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Key {
-    /// How many events are in the order so far.
+    /// The number of events linearized so far.
     ordered: usize,
     candidates: Vec<Candidate>,
 }

@@ -1,5 +1,5 @@
-//! The rules that a learner can switch off in the web UI. Each has a scenario in `static/rules`, a target
-//! check, and the event at which that check fails.
+//! The rules that a user can switch off in the web UI. Each has a scenario in `static/rules`, a target check,
+//! and the event at which that check fails.
 //!
 //! A scenario is scripted message by message, so all of its failing checks are known. Checks other than the
 //! target may fail too, because they detect the cause earlier or the same safety violation in another form.
@@ -16,13 +16,13 @@ use raftwerk_sim::scenario::{Directive, File, Player};
 use rows::{ROWS, Row};
 use std::sync::Arc;
 
-/// The check of the clients' history when a run has ended.
+/// The name of the linearizability check, which runs after the scenario.
 const LINEAR: &str = "Linearizable history";
 
 /// How a rule is switched off, and which checks must fail.
 #[derive(Clone, Copy, Debug)]
 pub struct Lesson {
-    /// Its number in the list of the playground.
+    /// The lesson's number in the playground's list.
     pub number: u32,
     /// The mutant, which a lesson applies to every node.
     pub mutant: Mutant,
@@ -30,7 +30,7 @@ pub struct Lesson {
     pub about: &'static [&'static str],
     /// Every check that fails, with its event, in order.
     pub fails: &'static [(&'static str, u64)],
-    /// Why the others fail too; empty if there are none.
+    /// Why checks other than the targets fail too; empty if none do.
     pub why: &'static str,
     scenario: &'static str,
 }
@@ -85,7 +85,7 @@ impl Lesson {
         fails.filter(|(check, _)| wanted(check)).collect()
     }
 
-    /// Plays the scenario, with the rule broken or kept.
+    /// Runs the scenario, with the mutant active if `broken` is set.
     ///
     /// # Panics
     /// If the scenario is invalid; a test plays every one.
@@ -114,7 +114,7 @@ impl Lesson {
         }
     }
 
-    /// How the lesson differs from its description when it is played both ways.
+    /// Runs the scenario with and without the mutant, and describes any deviation from the expected failures.
     #[must_use]
     pub fn mismatch(&self) -> Option<String> {
         let name = self.mutant.name;
@@ -129,7 +129,7 @@ impl Lesson {
     }
 }
 
-/// Whether the check is about a guarantee of Raft, or about something that a client sees.
+/// Whether the check covers a Raft safety guarantee or client-visible behavior.
 fn is_guarantee(check: &str) -> bool {
     check == LINEAR || SAFETY_CHECKS.contains(&check)
 }
@@ -177,9 +177,8 @@ mod tests {
         assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
     }
 
-    /// A lesson is about harm. (A term that falls is the exception: it is a promise of a single
-    /// node, and the harm follows.) Checks of how a promise is kept fail earlier, or at the same
-    /// event.
+    /// A lesson's last target check is a safety violation. (An earlier target may be a single node's
+    /// guarantee, such as monotonic terms.) Checks that detect the cause fail earlier, or at the same event.
     #[test]
     fn lessons_show_safety_violations_and_stricter_checks_fail_earlier() {
         for lesson in lessons() {
@@ -194,8 +193,7 @@ mod tests {
         }
     }
 
-    /// The checks that a lesson is about are among those that fail, in that order, and any other
-    /// failure has a reason.
+    /// A lesson's target checks fail in the listed order, and any other failure has an explanation.
     #[test]
     fn a_lesson_reaches_its_violation() {
         for lesson in lessons() {

@@ -6,7 +6,7 @@ use raftwerk_sim::statements;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-/// The page's path.
+/// The path of the generated document.
 pub const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/SABOTAGE.md");
 
 const INTRODUCTION: &str = "\
@@ -51,7 +51,7 @@ Numbers in parentheses are the events at which the checks fail. No other check f
 |---|---|---|---|---|---|---|
 ";
 
-/// The whole page.
+/// Renders the document.
 #[must_use]
 pub fn render(rows: &[Mutant]) -> String {
     let total = BTreeSet::from_iter(rows.iter().map(|it| it.name)).len();

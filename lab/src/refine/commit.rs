@@ -87,7 +87,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// P5.3, P5.4.2: the commit index moves.
+/// P5.3, P5.4.2: the commit index advances.
 fn committed(
     state: &mut State,
     id: NodeId,
@@ -151,7 +151,7 @@ fn started_at(state: &mut State, id: NodeId, at: Index) -> RuleResult {
     Ok(())
 }
 
-/// P figure 2, Leaders: a majority of matchIndex at or above it, and log[N].term == currentTerm.
+/// P figure 2, Leaders: a majority has matchIndex >= N, and log[N].term == currentTerm.
 fn by_counting(state: &State, id: NodeId, to: Index, matched: &[(NodeId, Index)]) -> RuleResult {
     let node = state.node(id);
     must(state.leader_state_of(id).is_some(), LEADER_COUNTS, || {
@@ -209,7 +209,7 @@ fn by_leader_commit(state: &State, id: NodeId, to: Index, leader: NodeId) -> Rul
     )
 }
 
-/// P5.4.3, State Machine Safety: compared with everything that was ever committed.
+/// P5.4.3, State Machine Safety: the node's committed entries must match every entry ever committed.
 fn agrees_with_all(state: &mut State, id: NodeId, to: Index) -> RuleResult {
     let log = &state.nodes[&id].log;
     let (known, new) = (state.committed.len(), to.0 as usize);
@@ -226,7 +226,7 @@ fn agrees_with_all(state: &mut State, id: NodeId, to: Index) -> RuleResult {
     Ok(())
 }
 
-/// P5.4.2: a majority holds an entry of an older term, which does not commit it.
+/// P5.4.2: an entry from an older term is not committed just because a majority holds it.
 fn withheld(state: &State, id: NodeId, at: LogId, own: Index) -> RuleResult {
     let node = state.node(id);
     let leader_state = state.leader_state_of(id);
@@ -237,7 +237,7 @@ fn withheld(state: &State, id: NodeId, at: LogId, own: Index) -> RuleResult {
     })
 }
 
-/// P figure 2, All servers: if commitIndex > lastApplied, apply the next.
+/// P figure 2, All servers: if commitIndex > lastApplied, apply the next entries.
 fn applying(state: &mut State, id: NodeId, from: Index, to: Index) -> RuleResult {
     started_at(state, id, Index(from.0.saturating_sub(1)))?;
     let node = state.node_mut(id);
@@ -264,7 +264,7 @@ fn read_confirmed(state: &State, id: NodeId, index: Index) -> RuleResult {
     })
 }
 
-/// HotCloud 2017: the longest log of a majority, in a membership known to be committed.
+/// HotCloud 2017: a quorum read uses the highest last index in a majority of a membership known to be committed.
 fn marked(
     state: &State,
     id: NodeId,
@@ -287,7 +287,7 @@ fn marked(
     })
 }
 
-/// T6.4: when the read may be served.
+/// T6.4: a read may be served once its read index is applied.
 fn read_served(state: &State, id: NodeId, index: Index) -> RuleResult {
     let applied = state.node(id).highest_applied();
     must(index <= applied, READ_APPLIED, || {

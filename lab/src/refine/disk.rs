@@ -1,8 +1,8 @@
-//! What a node can find on its disk after a crash (P figure 2, "persistent state"; T3.8).
+//! The possible disk contents after a crash (P figure 2, "persistent state"; T3.8).
 //!
-//! The disk follows memory in order, with a delay. So it holds what memory held at some time: not
-//! before the last state that the disk reported or the node relied upon, and not later than now. A
-//! crash may interrupt a write, so every single entry is a step.
+//! Writes reach the disk in order, with a delay. So the disk holds some past in-memory state, no older than
+//! the last state that was reported durable or that the node relied on. A crash may interrupt a write, so
+//! each entry counts as a separate change.
 
 use super::state::{Log, has, last};
 use raftwerk_core::{HardState, Index, LogId, Term};
@@ -50,7 +50,7 @@ impl Disk {
         self.changes.push((change, self.newest()));
     }
 
-    /// Term or vote changed.
+    /// Records a change of term or vote.
     pub fn hard_state(&mut self, hard: HardState) {
         if self.hard.last() != Some(&hard) {
             self.hard.push(hard);
@@ -66,7 +66,7 @@ impl Disk {
         self.hard.iter_mut().for_each(|hard| *hard = renamed(*hard));
     }
 
-    /// The disk holds the newest term and vote, because a promise relied on it.
+    /// Records that the newest term and vote are on disk, because a sent message depended on them.
     pub fn relied_on_hard_state(&mut self) {
         self.forget_hard(self.newest());
     }
@@ -119,7 +119,7 @@ impl Disk {
         found
     }
 
-    /// The beginning, up to this entry, of a log that the disk can hold.
+    /// A log that the disk may hold, truncated after this entry.
     pub fn log_cut_to(&self, id: LogId) -> Option<Log> {
         let mut log = self.base.clone();
         let cut = |log: &Log| has(log, id).then(|| log[..id.index.0 as usize].to_vec());

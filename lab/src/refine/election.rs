@@ -183,7 +183,7 @@ fn timed_out(state: &State, id: NodeId) -> RuleResult {
     must(role != Role::Leader, LEADER_WAITS, || format!("{role:?}"))
 }
 
-/// T9.6: asks whether a campaign could succeed; changes neither term nor vote.
+/// T9.6: a pre-vote asks whether a campaign could succeed, and changes neither term nor vote.
 fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> RuleResult {
     may_campaign(state, id, last)?;
     let term = state.node(id).term;
@@ -208,7 +208,8 @@ fn may_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
     })?;
     let newest = state.membership(id);
     let votes = |members: &Members| members.is_voter(id);
-    // Only a removed voter may have the log that commits its removal (T4.2.2).
+    // A removed voter may campaign until its removal is committed, because no other node may have a log that
+    // can win (T4.2.2).
     let open = newest.is_some_and(|(entry, _)| entry.index > node.commit);
     let before = state.membership_before(id).filter(|_| open);
     let may = newest.is_some_and(|(_, members)| votes(members)) || before.is_some_and(votes);
@@ -218,7 +219,7 @@ fn may_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
     })
 }
 
-/// P5.2: a new term, a vote for itself, and requests to all others.
+/// P5.2: a candidate increments its term, votes for itself and sends RequestVote to its peers.
 fn started_election(
     state: &mut State,
     id: NodeId,
@@ -263,7 +264,7 @@ fn asked_to_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
     must(asked, ASKED_TO_CAMPAIGN, || format!("log ends at {last}"))
 }
 
-/// P5.2: more than half voted for it, so no other node can have as many.
+/// P5.2: a leader needs votes from a majority, so no other node can win the same term.
 fn became_leader(state: &mut State, id: NodeId, votes: &[NodeId]) -> RuleResult {
     let node = state.node(id);
     let term = node.term;

@@ -86,8 +86,8 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
     }
 }
 
-/// T4.1, and the bug of 2015: no other change is under way, and the leader has committed an entry
-/// of its own.
+/// T4.1, and the single-server change bug of 2015: no other change may be in progress, and the leader must
+/// have committed an entry of its own term.
 fn announced(state: &mut State, id: NodeId, entry: LogId, step: Step) -> RuleResult {
     let commit = state.node(id).commit;
     let before = state.membership(id).map(|(entry, _)| entry.index);
@@ -106,8 +106,8 @@ fn announced(state: &mut State, id: NodeId, entry: LogId, step: Step) -> RuleRes
     Ok(())
 }
 
-/// P6: a node uses the newest membership in its log. A follower's entry may be among those that it
-/// is just accepting.
+/// P6: a node uses the newest membership in its log. On a follower, the entry may be part of the append that
+/// it is currently accepting.
 fn in_force(state: &mut State, id: NodeId, entry: LogId, members: &Members) -> RuleResult {
     let announced = state
         .leader_state_of_mut(id)
@@ -116,7 +116,7 @@ fn in_force(state: &mut State, id: NodeId, entry: LogId, members: &Members) -> R
         must(announced == entry, IN_THE_LOG, || {
             format!("{entry}, appended was {announced}")
         })?;
-        // The entry is there already, so the previous membership is the second newest.
+        // The new entry is not in `memberships` yet, so this is still the previous membership.
         let before = state.membership(id).map(|(_, members)| members.clone());
         overlaps(&before.unwrap_or_default(), members, step)?;
         let fresh = !state.memberships.contains_key(&entry);
@@ -143,8 +143,8 @@ fn readmit(state: &mut State, id: NodeId, members: &Members) {
     node.matched.retain(|peer, _| stays(peer));
 }
 
-/// T4.1: one voter is added or removed. P6, T4.3: otherwise both sets decide together, and then the
-/// new one.
+/// T4.1: a single-server change adds or removes one voter. P6, T4.3: any other change goes through joint
+/// consensus before the new voter set decides alone.
 fn overlaps(before: &Members, after: &Members, step: Step) -> RuleResult {
     let (old, new) = (&before.voters, &after.voters);
     let come = new.iter().filter(|voter| !old.contains(voter)).count();

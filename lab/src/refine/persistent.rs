@@ -60,7 +60,7 @@ pub(super) fn validate(state: &mut State, id: NodeId, kind: &Kind) -> RuleResult
         Kind::Released { what } => released(state, id, what),
         Kind::Persisted { durable, .. } => persisted(state, id, durable),
         Kind::Fenced { .. } => {
-            // T3.8: a node that cannot trust itself any more stops.
+            // T3.8: a node that can no longer trust its state fences itself.
             let node = state.node_mut(id);
             (node.runs, node.role) = (false, Role::Follower);
             Ok(())
@@ -143,7 +143,7 @@ pub(super) fn booted(
     Ok(())
 }
 
-/// P figure 2: the log is empty at first; here it starts with the entry that names the members.
+/// P figure 2: the log is initially empty. Here, an initial member starts with the membership entry.
 fn first_log(state: &State, id: NodeId, hard: HardState, end: LogId) -> Result<Log, RuleViolation> {
     let log: Log = if state.first.contains(id) {
         vec![Term(0)]
@@ -182,7 +182,7 @@ fn log_kept(before: &Node, last: LogId) -> Result<Log, RuleViolation> {
     })
 }
 
-/// T10.2.1: the disk follows memory.
+/// T10.2.1: the durable index only advances, and never passes the end of the log.
 fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
     let node = state.node_mut(id);
     let fits = durable >= node.durable && durable <= node.last().index;
@@ -198,7 +198,7 @@ fn persisted(state: &mut State, id: NodeId, durable: Index) -> RuleResult {
     Ok(())
 }
 
-/// A message starts to wait for the disk.
+/// A message is held back until the state it depends on is durable.
 fn held(state: &State, id: NodeId, what: Held) -> RuleResult {
     let node = state.node(id);
     match what {
@@ -208,7 +208,7 @@ fn held(state: &State, id: NodeId, what: Held) -> RuleResult {
     }
 }
 
-/// A message that waited for the disk leaves: from now on another node may rely on it.
+/// A held message is sent. From now on, another node may rely on it.
 fn released(state: &mut State, id: NodeId, what: Held) -> RuleResult {
     let node = state.node_mut(id);
     let term = node.term;

@@ -142,7 +142,7 @@ fn append(state: &mut State, id: NodeId, entry: LogId) -> RuleResult {
     Ok(())
 }
 
-/// P figure 2, AppendEntries: prevLogIndex and prevLogTerm match; what is new is appended.
+/// P figure 2, AppendEntries: if prevLogIndex and prevLogTerm match, append any new entries.
 fn accepted(
     state: &mut State,
     id: NodeId,
@@ -186,7 +186,7 @@ fn follows(state: &State, id: NodeId, leader: NodeId) -> RuleResult {
         .map_err(|RuleViolation(_, detail)| RuleViolation(FOLLOWER_ACCEPTS, detail))
 }
 
-/// P figure 2, AppendEntries: false if the log has no such entry.
+/// P figure 2, AppendEntries: reject if the log has no entry matching prevLogIndex and prevLogTerm.
 fn refused(
     state: &State,
     id: NodeId,
@@ -248,7 +248,7 @@ fn matched(state: &mut State, id: NodeId, peer: NodeId, to: Index) -> RuleResult
     Ok(())
 }
 
-/// P5.3: nextIndex falls back until the logs meet, but never to what is known to match.
+/// P5.3: nextIndex decreases until the logs match, but stays above matchIndex.
 fn next_index(state: &State, id: NodeId, peer: NodeId, next: Index) -> RuleResult {
     let matched = state.node(id).matched.get(&peer).copied();
     let leads = state.leader_state_of(id).is_some();

@@ -78,13 +78,13 @@ fn taken(state: &mut State, id: NodeId, last: LogId) -> RuleResult {
     Ok(())
 }
 
-/// The snapshot is on disk: the node does not start from an older one.
+/// Records that a snapshot is on disk, so the node cannot restart from an older snapshot.
 pub(super) fn in_force(snapshots: &mut std::collections::BTreeSet<Index>, end: Index) {
     *snapshots = snapshots.split_off(&end);
     snapshots.insert(end);
 }
 
-/// P7: what a snapshot covers may be dropped from the log.
+/// P7: entries covered by a snapshot may be compacted.
 fn trimmed(state: &State, id: NodeId, base: LogId) -> RuleResult {
     let node = state.node(id);
     let newest = node.snapshots.last().copied().unwrap_or_default();
@@ -106,10 +106,10 @@ fn ignored(state: &State, id: NodeId, end: LogId, why: SnapshotUseless) -> RuleR
     must(fits || node.starting, USELESS, || format!("{end}: {why:?}"))
 }
 
-/// T5.1: for a peer that needs trimmed entries.
+/// T5.1: a leader sends its snapshot to a peer that needs compacted entries.
 fn sent(state: &State, id: NodeId, end: LogId) -> RuleResult {
     let node = state.node(id);
-    // The trace may not have named the snapshot that it started from yet.
+    // The trace may not have revealed the node's startup snapshot yet.
     let started = node.starting && end.index <= node.untold;
     let own = (node.snapshots.contains(&end.index) || started) && has(&node.log, end);
     must(

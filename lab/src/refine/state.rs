@@ -1,5 +1,5 @@
-//! The state of the machine: for each node the state of Figure 2, for each term its leader and that
-//! leader's log, for the cluster the committed log and the messages that can exist.
+//! The reference machine's state: each node's Figure 2 state, each term's leader and its log, the committed
+//! log, and the messages that may exist.
 
 use super::disk::Disk;
 use raftwerk_core::trace::{Role, Step};
@@ -7,7 +7,7 @@ use raftwerk_core::{Index, LogId, Members, NodeId, Span, Suspicion, Term, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Terms of the entries, from position 1 on.
+/// The term of each entry, starting at index 1.
 pub(super) type Log = Vec<Term>;
 
 /// A node (P figure 2, "State").
@@ -24,26 +24,26 @@ pub(super) struct Node {
     pub applied: Index,
     /// Whether commit and applied depend on a startup snapshot that the trace has not yet revealed.
     pub starting: bool,
-    /// On disk, as far as the disk has reported.
+    /// The last index that the disk has reported as durable.
     pub durable: Index,
     pub disk: Disk,
     /// The vote responses in its current campaign.
     pub votes: BTreeMap<NodeId, bool>,
-    /// A membership in which it is a learner, and under which its log has blocked a candidate.
+    /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
     pub blocked_under: Option<LogId>,
     /// For a leader: how much each peer is known to have on disk (matchIndex).
     pub matched: BTreeMap<NodeId, Index>,
-    /// Ends of snapshots that may be active on its disk; 0 if there may be none. It does not start
-    /// from one older than the first.
+    /// The last indexes of the snapshots that may be active on disk; 0 if there may be none. The node cannot
+    /// restart from a snapshot older than the first.
     pub snapshots: BTreeSet<Index>,
     /// Whether its host was asked for a snapshot in this incarnation.
     pub asked: bool,
-    /// The last possible end of a snapshot that its host had finished, but not reported, when it
-    /// stopped.
+    /// An upper bound on the last index of a snapshot that the host had finished, but not reported, when the
+    /// node stopped.
     pub untold: Index,
     /// The snapshot that replaced the log and was not handed to the state machine yet.
     pub installing: Option<LogId>,
-    /// The highest term it ever had: its messages may carry it.
+    /// The highest term that the node ever had. In-flight messages may still carry it.
     pub highest: Term,
     /// The range lost to log corruption, until the node is trusted again.
     pub suspect: Option<Suspicion>,
@@ -57,15 +57,15 @@ pub(super) struct Node {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct LeaderState {
     pub leader: NodeId,
-    /// Everything the leader had and appended, which its messages carry.
+    /// The leader's log, including every entry it appended. Its messages may carry any part of it.
     pub log: Log,
     /// The index of the term's no-op entry, once appended.
     pub noop: Option<Index>,
-    /// Highest commit index it had while leading: its messages may carry it.
+    /// The leader's highest commit index in this term. In-flight messages may still carry it.
     pub commit: Index,
-    /// The target of its transfer.
+    /// The leadership transfer target.
     pub transfer: Option<NodeId>,
-    /// The nodes that were asked to campaign, and where both logs ended then.
+    /// The nodes that were sent TimeoutNow, each with the last entry of both logs at that time.
     pub handed: BTreeSet<(NodeId, LogId)>,
     /// The purpose of the membership entry that was just announced.
     pub announced: Option<(LogId, Step)>,
@@ -75,7 +75,7 @@ pub(super) struct LeaderState {
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Campaign {
     pub last: LogId,
-    /// Term and own vote are on disk, so the others are asked.
+    /// Whether the candidate's term and vote are on disk, so that RequestVote has been sent.
     pub asks: bool,
     /// Whether the campaign is a leadership transfer.
     pub handed: bool,
@@ -91,13 +91,13 @@ pub(super) struct State {
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
     pub leader_states: BTreeMap<Term, Arc<LeaderState>>,
     pub campaigns: Arc<BTreeMap<(Term, NodeId), Campaign>>,
-    /// Requests for pre-votes: the proposed term, the node, and its logs.
+    /// Pre-vote requests: the last log entries that a node has advertised, by proposed term and node.
     pub pre_campaigns: Arc<BTreeMap<(Term, NodeId), BTreeSet<LogId>>>,
-    /// Votes that left their voter: term, voter, candidate.
+    /// Granted votes that have been sent: term, voter, candidate.
     pub votes: Arc<BTreeSet<(Term, NodeId, NodeId)>>,
     /// Granted pre-votes: proposed term, voter, candidate.
     pub pre_votes: Arc<BTreeSet<(Term, NodeId, NodeId)>>,
-    /// How far a node's disk ever agreed with the leader of a term, as of the end of that term.
+    /// For each term and node, the highest index up to which its disk matched that term's leader during the term.
     pub claims: Arc<BTreeMap<(Term, NodeId), Index>>,
     /// The committed log.
     pub committed: Arc<Log>,
@@ -164,9 +164,9 @@ impl State {
         here.nth(1).map(|(_, members)| members)
     }
 
-    /// Records how far a node's disk agrees with the leader of its term, because its
-    /// acknowledgements may have said so. Within a term that only grows, unless a snapshot is about
-    /// to replace the log. So this is called then, and at the end of a term.
+    /// Records how far a node's disk matches the log of its term's leader, because the node may have
+    /// acknowledged that much. This index only grows within a term, unless a snapshot replaces the log. So it
+    /// must be recorded before such a replacement, and at the end of a term.
     pub fn note_claim(&mut self, id: NodeId) {
         let node = self.node(id);
         if let Some(leader_state) = self.leader_states.get(&node.term) {
@@ -184,7 +184,7 @@ impl Node {
         last(&self.log)
     }
 
-    /// The highest commit index it can have.
+    /// An upper bound on the node's commit index.
     pub fn highest_commit(&self) -> Index {
         if !self.starting {
             return self.commit;
@@ -193,7 +193,7 @@ impl Node {
         newest.max(self.untold).max(self.commit)
     }
 
-    /// The highest position its state machine can be at.
+    /// An upper bound on the node's applied index.
     pub fn highest_applied(&self) -> Index {
         if self.starting {
             self.highest_commit()
@@ -210,7 +210,7 @@ impl Node {
         self.snapshots.insert(end);
     }
 
-    /// Changes the log, in memory now and on disk later.
+    /// Appends an entry, in memory now and on disk later.
     pub fn append(&mut self, term: Term) {
         self.log.push(term);
         self.disk.append(term);
@@ -244,7 +244,7 @@ pub(super) fn has(log: &Log, id: LogId) -> bool {
     term_at(log, id.index) == Some(id.term)
 }
 
-/// How far two logs agree. The same term at a position means that they are equal up to it (P5.3).
+/// The last index at which two logs match. Equal terms at an index imply equal prefixes (P5.3).
 pub(super) fn agreement(one: &Log, other: &Log) -> Index {
     let mut index = one.len().min(other.len());
     while index > 0 && one[index - 1] != other[index - 1] {

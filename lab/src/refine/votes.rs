@@ -1,4 +1,4 @@
-//! Giving votes and counting them (P5.2, P5.4.1; P figure 2, "RequestVote RPC"; T9.6, T4.2.3).
+//! Granting and counting votes (P5.2, P5.4.1; P figure 2, "RequestVote RPC"; T9.6, T4.2.3).
 
 use super::state::{Node, State};
 use super::{Rule, RuleResult, must};
@@ -120,7 +120,7 @@ fn granted(state: &mut State, id: NodeId, to: NodeId, proposed: Term, theirs: Lo
     Ok(())
 }
 
-/// T9.6: the same comparison, but without a promise.
+/// T9.6: a pre-vote uses the same log comparison, but does not bind the voter.
 fn granted_pre_vote(
     state: &mut State,
     id: NodeId,
@@ -147,7 +147,7 @@ fn up_to_date(node: &Node, theirs: LogId) -> RuleResult {
     must(fits, LOG_UP_TO_DATE, || format!("{theirs} against {mine}"))
 }
 
-/// P5.2, P5.4.1: the reason must be true.
+/// P5.2, P5.4.1: the reason given for a rejection must be true.
 fn refused(
     state: &mut State,
     id: NodeId,
@@ -188,7 +188,7 @@ fn refused(
     })
 }
 
-/// P5.2: responses count in the campaign that asked for them, each voter once.
+/// P5.2: a response counts only in the campaign that requested it, and only once per voter.
 fn counted(
     state: &mut State,
     id: NodeId,

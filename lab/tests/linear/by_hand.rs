@@ -214,7 +214,7 @@ fn of_two_racing_comparisons_one_wins() {
     let loses = race(failed_cas(2, cas(Some("0"), "2"), 10, 20));
     assert!(has_order(&loses));
     let wins_too = race(done(2, cas(Some("0"), "2"), 10, 20));
-    // There was only one 0 to find: after the first of them, the second is impossible.
+    // The value 0 was written only once, so only one of the two comparisons can succeed.
     assert_eq!(contradiction(&wins_too).operation, 2);
     let loses_against_nobody = [
         done(1, put("0"), 0, 5),
@@ -297,8 +297,8 @@ fn keys_are_checked_independently() {
 
 #[test]
 fn a_search_over_its_limit_is_inconclusive() {
-    // Sixteen concurrent comparisons that change the key back and forth, and a read of something
-    // else: every possible subset of them is searched.
+    // Sixteen concurrent comparisons toggle the key, and a read returns a value that was never written. The
+    // search must try every subset of the comparisons.
     let turn = |at: u64| {
         let (from, to) = if at < 8 { ("0", "1") } else { ("1", "0") };
         done(at, cas(Some(from), to), 10, 100)

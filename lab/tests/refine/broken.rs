@@ -15,8 +15,8 @@ use raftwerk_core::{Index, LogId, NodeId, ReadPath, Round, Span, Suspicion, Term
 use raftwerk_lab::refine::{Machine, rules};
 use std::collections::BTreeSet;
 
-/// Broken only together with another rule, which is then reported: these guarantees of Raft follow
-/// from its rules (P5.4.3).
+/// These Raft guarantees follow from the other rules (P5.4.3). A trace that violates one of them also
+/// violates another rule, which is reported instead.
 const IMPLIED: [&str; 2] = [
     "a term has at most one leader",
     "what is committed at a position is the same everywhere and for ever",

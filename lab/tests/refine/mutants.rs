@@ -1,6 +1,6 @@
-//! Traces of runs with one change: a term, an index, a vote, a missing event. Most are rejected.
-//! Some cannot be, because other events say the same, or because no rule is about the changed
-//! number.
+//! Mutates real traces with one change each: a term, an index, a vote or a missing event. Most mutated traces
+//! are rejected. Some cannot be, because other events carry the same information, or because no rule
+//! constrains the changed value.
 
 use super::simulated::{machine, trace};
 use raftwerk_core::trace::{CommitReason, Event, Kind};
@@ -9,7 +9,7 @@ use raftwerk_sim::{Setup, World};
 
 const EVENTS: u64 = 2_500;
 const SEEDS: u64 = 12;
-/// Places tried in each trace, for each kind of change.
+/// The number of events mutated per trace, for each kind of change.
 const PLACES: usize = 40;
 
 /// A way to change an event; `None` where there is nothing to change.
@@ -56,7 +56,7 @@ fn index(event: &Event) -> Option<Vec<Event>> {
     with(event, kind)
 }
 
-/// A vote is for another node, from another node, or of another kind.
+/// A vote is for or from another node, or a leader wins with only half of its votes.
 fn vote(event: &Event) -> Option<Vec<Event>> {
     let mut kind = event.kind.clone();
     let other = |node: &mut NodeId| node.0 = node.0 % 3 + 1;
@@ -90,7 +90,7 @@ fn entry(event: &Event) -> Option<Vec<Event>> {
     with(event, kind)
 }
 
-/// One copy fewer counts for a commit, or a follower commits on its own.
+/// A leader commits with no replica past the old commit index, or a follower commits on its own.
 fn commit(event: &Event) -> Option<Vec<Event>> {
     let Kind::Committed { from, to, reason } = &event.kind else {
         return None;

@@ -19,7 +19,7 @@ pub(super) fn scopes() -> Vec<Scope> {
     ]
 }
 
-/// A vote leaves before it is on disk: the check on promises detects it at once.
+/// A vote is sent before it is on disk, which the durability check detects immediately.
 fn promises_early() -> Scope {
     let scope = two_candidates(
         "promises-early",
@@ -46,7 +46,7 @@ fn forgets_vote() -> Scope {
     scope.broken(HostFault::ForgetsVote)
 }
 
-/// A disk that does not keep the order of its writes ends up with a hole in its log.
+/// A disk that reorders writes ends up with a gap in its log.
 fn keeps_later_writes() -> Scope {
     let scope = Scope {
         terms: 2,
@@ -80,7 +80,7 @@ fn same_seed() -> Scope {
     scope.broken(HostFault::SameSeed)
 }
 
-/// Two votes of five are counted as three.
+/// In a five-node cluster, two votes are counted as three.
 fn forges_votes() -> Scope {
     let scope = Scope {
         nodes: 5,

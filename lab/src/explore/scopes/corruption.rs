@@ -1,7 +1,7 @@
 //! Log corruption (pitfalls D3, E16, L13; FAST 2018).
 //!
-//! S1 leads term 1 and has committed an entry with S2. S3 does not have it. So if S2 loses the
-//! entry, S2 and S3 together must do nothing that would require S1's knowledge.
+//! S1 leads term 1 and has committed an entry with S2. S3 does not have it. If S2 loses the entry, only S1
+//! knows of it, so S2 and S3 must not act as a quorum without S1.
 
 use super::empty_appends;
 use crate::explore::scope::{Order, Scope};

@@ -37,7 +37,7 @@ fn election() -> Scope {
     }
 }
 
-/// Whether a vote is on disk before it is sent, and still there after a crash.
+/// A vote must be on disk before it is sent, and must survive a crash.
 fn votes() -> Scope {
     Scope {
         terms: 3,
@@ -72,7 +72,7 @@ fn votes_kept() -> Scope {
     }
 }
 
-/// A node that lost its disk does not know what it promised, and must be silent (pitfall M10).
+/// A node that lost its disk has forgotten its votes and acknowledgements, so it must abstain (pitfall M10).
 fn lost_disk() -> Scope {
     let scope = Scope {
         budgets: Budgets {
@@ -145,7 +145,7 @@ fn sticky() -> Scope {
     }
 }
 
-/// The whole family, with messages in order.
+/// The unrestricted election scope, with ordered delivery.
 fn election_far() -> Scope {
     Scope {
         terms: 3,

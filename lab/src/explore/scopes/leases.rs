@@ -1,8 +1,8 @@
-//! Reads from a lease (thesis 6.4.1; pitfalls L6 to L9): however clocks drift within their bound,
-//! only one node at a time may serve them.
+//! Lease reads (thesis 6.4.1; pitfalls L6 to L9). Under any clock drift within the bound, at most one node at
+//! a time may serve them.
 //!
-//! An election timeout is five steps of a clock, and two clocks may drift apart by two steps
-//! meanwhile. So a lease is valid for less than three steps.
+//! An election timeout is five clock steps, during which two clocks may drift apart by two steps. So a lease
+//! is valid for less than three steps.
 //!
 //! Pre-vote and leader stickiness are on by default but add messages, so the two largest scopes
 //! disable them. Each has a smaller variant that keeps them.
@@ -13,7 +13,7 @@ use crate::explore::start::{ALL, PreludeStep};
 use crate::explore::world::Budgets;
 use raftwerk_core::{Config, ReadPath, Span};
 
-/// Any clock may be one step ahead of the slowest: from one behind to one ahead are two steps.
+/// A clock may be one step ahead of the slowest. Going from one behind to one ahead is a drift of two steps.
 const CLOCKS: Clocks = Clocks {
     step: Span::millis(30),
     apart: 1,
@@ -29,7 +29,7 @@ const RESTED_AND_LED: &[PreludeStep] = &[
     PreludeStep::Between(ALL),
 ];
 
-/// Three steps of a clock are an election timeout.
+/// Coarser clocks: an election timeout is three steps.
 const LONG_STEPS: Clocks = Clocks {
     step: Span::millis(50),
     apart: 1,
@@ -54,8 +54,8 @@ fn leases(config: &mut Config) {
     config.timing.lease_safety = Span::millis(5);
 }
 
-/// Two long steps of three are more drift than two short ones of five, so the lease is valid for
-/// less than one.
+/// A drift of two long steps in three is larger than two short steps in five, so the lease is valid for less
+/// than one long step.
 fn long_steps(config: &mut Config) {
     leases(config);
     config.timing.drift_ppm = 320_000;
@@ -234,7 +234,7 @@ fn lease_pre_vote() -> Scope {
     }
 }
 
-/// Two terms, reads from leases, and clocks that drift apart by two steps of five.
+/// Two terms, lease reads, and a clock drift of two steps in five.
 fn drifting(name: &'static str, about: &'static str) -> Scope {
     Scope {
         terms: 2,

@@ -30,7 +30,7 @@ const A_THIRD_VOTER: &[Target] = &[
     },
 ];
 
-/// Consecutive leaders that change the members, from an even number of voters.
+/// Consecutive leaders change the membership, starting from an even number of voters.
 fn single_server_change() -> Scope {
     Scope {
         nodes: 4,
@@ -54,7 +54,7 @@ fn single_server_change() -> Scope {
     }
 }
 
-/// S1 has put "S5 votes" into its own log and that of S5. S2 leads term 2, and S6 knows it too.
+/// Only S1 and S5 have the entry that promotes S5. S2 leads term 2, and S6 follows it.
 const AN_OPEN_CHANGE: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::Between(ALL),
@@ -69,8 +69,8 @@ const AN_OPEN_CHANGE: &[PreludeStep] = &[
     PreludeStep::Lose,
 ];
 
-/// The bug of single-server changes found in 2015: a leader may change members only after an entry
-/// of its own term is committed (pitfall M1).
+/// The single-server change bug found in 2015: a leader may change the membership only after committing an
+/// entry of its own term (pitfall M1).
 fn schedule_of_2015() -> Scope {
     Scope {
         nodes: 6,
@@ -94,8 +94,8 @@ fn schedule_of_2015() -> Scope {
     }
 }
 
-/// Only S1 has the promotion of S4. S3 leads term 2, and only S4 has its first entry. S4 has just
-/// rejected S1 as a candidate.
+/// Only S1 has the entry that promotes S4. S3 leads term 2 and has replicated its first entry only to S4. S4
+/// has just rejected S1 as a candidate.
 const A_BLOCKING_LEARNER: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::Between(ALL),
@@ -169,7 +169,7 @@ const TWO_OTHERS: &[Target] = &[Target {
     learners: &[],
 }];
 
-/// Elections and entries need a majority of both halves (paper 6, pitfall M4).
+/// Elections and commits need a majority of both voter sets (paper 6, pitfall M4).
 fn joint_change() -> Scope {
     Scope {
         budgets: Budgets {
@@ -186,7 +186,7 @@ fn joint_change() -> Scope {
     }
 }
 
-/// S1, S4 and S5 have the joint membership; S2 leads term 2 with S3, and both do not have it.
+/// S1, S4 and S5 have the joint membership. S2 leads term 2 with S3's vote, and neither of them has it.
 const HALF_TOLD: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::Between(ALL),
@@ -200,7 +200,7 @@ const HALF_TOLD: &[PreludeStep] = &[
     PreludeStep::Lose,
 ];
 
-/// A read, too, needs both halves.
+/// A read also needs a majority of both voter sets.
 fn joint_read() -> Scope {
     Scope {
         start: HALF_TOLD,
@@ -216,8 +216,8 @@ fn joint_read() -> Scope {
     }
 }
 
-/// S1 has left a joint membership with S4 and S5, and committed a write with them. S2 and S3, the
-/// old half, have the joint entry and nothing after it.
+/// S1 has completed a joint change with S4 and S5, and committed a write with them. S2 and S3, the outgoing
+/// voters, have the joint entry and nothing after it.
 const LEFT_BEHIND: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::Between(ALL),

@@ -1,6 +1,6 @@
-//! What the disk must hold before a message leaves (thesis 3.8 and 10.2.1; pitfalls E1, D1, R15).
+//! Durability of the state that outgoing messages depend on (thesis 3.8 and 10.2.1; pitfalls E1, D1, R15).
 //!
-//! Two writes may be under way; a crash keeps none, one or both of them.
+//! Two writes may be pending; a crash keeps none, one or both of them.
 
 use super::empty_appends;
 use crate::explore::scope::{Order, Scope};

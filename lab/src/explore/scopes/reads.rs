@@ -45,7 +45,7 @@ fn two_reads() -> Scope {
     }
 }
 
-/// The whole family, with messages in order.
+/// The unrestricted ReadIndex scope, with ordered delivery.
 fn read_index_far() -> Scope {
     Scope {
         terms: 2,
@@ -66,7 +66,7 @@ fn read_index_far() -> Scope {
     }
 }
 
-/// The marks of a majority cover what any leader has committed.
+/// The highest last log index in a majority covers everything that any leader has committed.
 fn quorum_read() -> Scope {
     Scope {
         terms: 2,
@@ -106,10 +106,10 @@ fn two_quorum_reads() -> Scope {
     }
 }
 
-/// Shows why a quorum read must not use an uncommitted membership; this is the state before the
-/// read. S1 has put "S5 votes" into its own log and that of S5. S3 leads term 2, makes S6 a voter
-/// without S2 and commits a write. A majority of the five voters that S1 believes in knows nothing
-/// of that, and one append of S3 is still in flight to S1.
+/// The state before a quorum read that shows why it must not use an uncommitted membership. Only S1 and S5
+/// have the entry that promotes S5. S3 leads term 2, promotes S6 without S2 and commits a write. A majority
+/// of the five voters in S1's membership has seen none of this, and one append from S3 is still in flight to
+/// S1.
 const TWO_FIFTH_VOTERS: &[PreludeStep] = &[
     PreludeStep::Timeout(1),
     PreludeStep::Between(ALL),

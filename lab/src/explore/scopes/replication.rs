@@ -18,7 +18,7 @@ pub(super) fn scopes() -> Vec<Scope> {
     ]
 }
 
-/// Two leaders with two client entries: logs that diverge and are brought together.
+/// Two leaders and two client entries: logs diverge and are reconciled.
 fn replication() -> Scope {
     Scope {
         terms: 2,
@@ -69,7 +69,7 @@ fn links() -> Scope {
     }
 }
 
-/// A heartbeat names a commit index, and must not commit entries that it has overtaken.
+/// A heartbeat carries a commit index, but must not commit entries whose append it has overtaken.
 fn heartbeats() -> Scope {
     Scope {
         terms: 2,
@@ -89,7 +89,7 @@ fn heartbeats() -> Scope {
     }
 }
 
-/// A third leader deals with what two earlier ones left.
+/// A third leader reconciles the logs left by two earlier leaders.
 fn three_leaders() -> Scope {
     Scope {
         terms: 3,
@@ -139,8 +139,8 @@ const EACH_ALONE: &[PreludeStep] = &[
     PreludeStep::Lose,
 ];
 
-/// Figure 8 of the paper: an entry of an older term is not committed by counting copies (paper
-/// 5.4.2). Entries travel one by one, or the leader's own entry would always come along.
+/// Figure 8 of the paper: an entry from an older term is not committed by counting replicas (paper 5.4.2).
+/// Each append carries one entry; otherwise it would always include the leader's own entry.
 fn old_terms() -> Scope {
     Scope {
         terms: 4,
@@ -158,7 +158,7 @@ fn old_terms() -> Scope {
     }
 }
 
-/// The whole family, with messages in order.
+/// The unrestricted replication scope, with ordered delivery.
 fn replication_far() -> Scope {
     Scope {
         terms: 3,

@@ -1,7 +1,7 @@
 //! Snapshots (paper 7 and figure 13; thesis 5; pitfalls S1, S2, S3).
 //!
-//! S3 led term 1 alone and has entries that no other node has. S1 leads term 2, has committed as
-//! many with S2, and has dropped them after a snapshot, which S3 needs.
+//! S3 led term 1 and has entries that no other node has. S1 leads term 2, has committed the same number of
+//! entries with S2, and has compacted them into a snapshot, which S3 needs.
 
 use crate::explore::scope::{Order, Scope};
 use crate::explore::start::{ALL, PreludeStep};

@@ -8,7 +8,7 @@ fn setting() -> Setting {
     scopes()[0].setting()
 }
 
-/// A step of the first node in which nothing has happened yet.
+/// An empty step result for the first node.
 fn ran(setting: &Setting) -> StepResult {
     StepResult {
         host: Host::first(NodeId(1), setting).expect("it starts"),

@@ -1,4 +1,4 @@
-//! The lessons: which checks a scenario fails and when, and why others than the named one fail.
+//! The lesson table: which checks each scenario fails and when, and why non-target checks fail too.
 
 use super::LINEAR;
 
@@ -25,7 +25,7 @@ macro_rules! row {
     };
 }
 
-/// In the order of the page's cards.
+/// In the order of the web UI's cards.
 pub(super) const ROWS: [Row; 14] = [
     row!(
         1,

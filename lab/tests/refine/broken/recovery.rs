@@ -104,7 +104,7 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     let machine = Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100)));
     let mut trace = TraceBuilder::of(machine);
     let ask = |proposed| Kind::StartedPreVote { proposed, last };
-    // They have just started.
+    // The nodes have just started, so they are in their quiet period.
     trace.now = Time(50);
     trace.broken(1, 0, ask(proposed), promises);
     trace.broken(1, 1, started(last), promises);
@@ -134,8 +134,8 @@ pub fn quiet_period() -> BTreeSet<&'static str> {
     }
     later.now = Time(250);
     later.accept(2, 2, granted(3, 2, last, last));
-    // S1 leads and is heard by S2, then transfers leadership to it: S3 was silent too and votes for
-    // it.
+    // S1 leads, then transfers leadership to S2. Both followers are in their quiet period, but S2 may
+    // campaign and S3 may vote for it.
     let mut trace = TraceBuilder {
         broken: trace.broken,
         ..TraceBuilder::of(Machine::new(&voters(&[1, 2, 3])).with_quiet_period(Some(Span(100))))
