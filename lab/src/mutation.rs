@@ -8,7 +8,7 @@ pub mod manifest;
 pub mod page;
 
 use crate::profiles::Profile;
-use crate::runner::{Outcome, Script, catch_panic};
+use crate::runner::{Outcome, Script, catch_panic, check_title};
 pub use lessons::{Lesson, lessons};
 use raftwerk_core::Rule;
 use raftwerk_kv::sabotage::{Guard, Patch, activate};
@@ -25,7 +25,7 @@ pub struct Mutant {
     pub on_all_nodes: bool,
     /// The simulation profile that catches it.
     pub profile: &'static str,
-    /// The check that must fail, or part of its message. Empty if only the model checker catches it.
+    /// The title of the check that must fail, or part of its message. Empty if only the model checker catches it.
     pub check: &'static str,
     /// The seed to try first.
     pub seed: Option<u64>,
@@ -199,6 +199,7 @@ impl Mutant {
             .broken_checks()
             .into_iter()
             .find(|check| SAFETY_CHECKS.contains(check))
+            .map(check_title)
     }
 
     /// A failing seed as a run for the web UI, shrunk in at most `tries` attempts.

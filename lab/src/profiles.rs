@@ -35,8 +35,26 @@ use raftwerk_sim::{Purpose, Setup, Stream, World};
 
 pub use groups::GROUP_PROFILES;
 
-/// The default length of a single-group fault phase, in events.
+/// The default length of a single-group fault phase, in events. Other values scale a cluster's fault phase.
 pub const DEFAULT_STEPS: u64 = 20_000;
+
+/// Released profile names, and the current ones.
+pub const ALIASES: [(&str, &str); 14] = [
+    ("storm", "classic"),
+    ("return", "follower-rejoins"),
+    ("deaf", "one-way-partition"),
+    ("aside", "minority-leader"),
+    ("told", "early-commit-notice"),
+    ("late-answer", "late-response"),
+    ("late-word", "late-timeout-now"),
+    ("hole", "log-gap"),
+    ("handed-over", "leadership-transfer"),
+    ("lied", "lying-disk"),
+    ("half", "joint-staleness"),
+    ("unheard", "isolated-leader"),
+    ("forgotten", "lost-entries"),
+    ("overtaken", "outdated-snapshots"),
+];
 
 /// The profiles that run whole nodes.
 pub static CLUSTER_PROFILES: &[Profile] = &[
@@ -256,10 +274,11 @@ impl Profile {
         CLUSTER_PROFILES.iter().chain(GROUP_PROFILES)
     }
 
-    /// Looks up a profile. `storm` is an alias for `classic`.
+    /// Looks up a profile by its name or one of the [`ALIASES`].
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Profile> {
-        let name = if name == "storm" { "classic" } else { name };
+        let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
+        let name = alias.map_or(name, |(_, current)| current);
         Profile::all().find(|it| it.name == name)
     }
 

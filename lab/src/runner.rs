@@ -17,7 +17,7 @@ mod shrink;
 mod ticks;
 
 pub use context::{Context, Counters, Phase};
-pub use outcome::Outcome;
+pub use outcome::{Outcome, check_title};
 pub use script::Script;
 
 use crate::profiles::{DEFAULT_STEPS, Driver, Profile, clusters};

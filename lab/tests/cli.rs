@@ -75,9 +75,9 @@ fn invalid_arguments_are_named() {
 #[test]
 fn a_timed_search_uses_fresh_seeds() {
     let [first, second] = [(); 2].map(|()| {
-        let output = run_binary(&["--profile", "deaf", "--duration", "1s", "--seeds", "1"]);
+        let output = run_binary(&["--profile", "log-gap", "--duration", "1s", "--seeds", "1"]);
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(text.starts_with("deaf: 1 seeds from "), "{text}");
+        assert!(text.starts_with("log-gap: 1 seeds from "), "{text}");
         text.split(',').next().unwrap().to_string()
     });
     assert_ne!(first, second);
@@ -89,6 +89,7 @@ fn older_flags_select_profiles() {
         ("--order 0", vec!["ranges", "classic"]),
         ("--ranges 0 --hand-overs 1", vec!["migrations", "classic"]),
         ("--course storm", vec!["classic"]),
+        ("--course hole", vec!["log-gap"]),
     ] {
         let line = format!("--seed 7 --steps 2000 {flags}");
         let output = run_binary(&Vec::from_iter(line.split(' ')));

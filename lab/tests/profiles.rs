@@ -1,6 +1,6 @@
 //! The profiles pass, and reach the situations that they exist for.
 
-use raftwerk_lab::profiles::{DEFAULT_STEPS, GROUP_PROFILES, Profile, run};
+use raftwerk_lab::profiles::{ALIASES, DEFAULT_STEPS, GROUP_PROFILES, Profile, run};
 use raftwerk_lab::runner::Counters;
 use raftwerk_sim::Action;
 use raftwerk_sim::ranges::Event;
@@ -39,9 +39,24 @@ fn single_group_profiles_pass_under_their_checkers() {
             total.merge(&outcome.counters);
         }
         for counter in ["clients.responses", "linearizability.operations"] {
-            assert_eq!(total.get(counter) > 0, name != "deaf", "{name}");
+            assert_eq!(
+                total.get(counter) > 0,
+                name != "one-way-partition",
+                "{name}"
+            );
         }
-        assert_eq!(total.get("trace.seeds") == 8, name != "lied", "{name}");
+        assert_eq!(
+            total.get("trace.seeds") == 8,
+            name != "lying-disk",
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn released_profile_names_still_select_a_profile() {
+    for (alias, name) in ALIASES {
+        assert_eq!(Profile::named(alias).unwrap().name, name);
     }
 }
 

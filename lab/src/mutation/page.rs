@@ -2,6 +2,7 @@
 
 use super::{Lesson, Mutant, lessons, manifest};
 use crate::profiles::Profile;
+use crate::runner::check_title;
 use raftwerk_sim::statements;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -76,6 +77,7 @@ pub fn render(rows: &[Mutant]) -> String {
     }
     page += "\n## Checks\n\n";
     for (check, statement) in statements() {
+        let check = check_title(check);
         if rows
             .iter()
             .any(|row| row.check == check || row.consequence.is_some_and(|it| it.0 == check))
@@ -109,7 +111,7 @@ fn lesson_row(lesson: &Lesson) -> String {
         Vec::from_iter(
             checks
                 .iter()
-                .map(|(check, event)| format!("{check} ({event})")),
+                .map(|(check, event)| format!("{} ({event})", check_title(check))),
         )
         .join(", ")
     });

@@ -38,30 +38,30 @@ pub static GROUP_PROFILES: &[Profile] = &[
         plugins: CHECKERS,
     },
     Profile {
-        name: "return",
+        name: "follower-rejoins",
         about: "An isolated follower reconnects. The leader must not change.",
         setup: availability::setup,
-        driver: Driver::Scenario(availability::comes_back),
+        driver: Driver::Scenario(availability::follower_rejoins),
         plugins: CHECKERS,
     },
     Profile {
-        name: "deaf",
+        name: "one-way-partition",
         about: "A follower in an idle cluster stops receiving messages. The leader must not \
                 change.",
         setup: availability::idle,
-        driver: Driver::Scenario(availability::is_deaf),
+        driver: Driver::Scenario(availability::one_way_partition),
         plugins: CHECKERS,
     },
     Profile {
-        name: "aside",
+        name: "minority-leader",
         about: "The leader is partitioned with a minority. It must step down, and another node \
                 must be elected.",
         setup: availability::setup,
-        driver: Driver::Scenario(availability::is_aside),
+        driver: Driver::Scenario(availability::minority_leader),
         plugins: CHECKERS,
     },
     Profile {
-        name: "told",
+        name: "early-commit-notice",
         about: "A commit notification arrives before its entry. The entry must be applied on \
                 arrival.",
         setup: commit_notice::setup,
@@ -69,7 +69,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
         plugins: CHECKERS,
     },
     Profile {
-        name: "late-answer",
+        name: "late-response",
         about: "A response arrives after the leader learns that the sender's log is corrupted. \
                 It must be ignored.",
         setup: late::setup,
@@ -77,7 +77,7 @@ pub static GROUP_PROFILES: &[Profile] = &[
         plugins: CHECKERS,
     },
     Profile {
-        name: "late-word",
+        name: "late-timeout-now",
         about: "TimeoutNow arrives after its leadership transfer was abandoned. The leader must \
                 not change.",
         setup: late::setup,
@@ -85,35 +85,35 @@ pub static GROUP_PROFILES: &[Profile] = &[
         plugins: CHECKERS,
     },
     Profile {
-        name: "hole",
+        name: "log-gap",
         about: "AppendEntries arrives with a gap. It must be rejected, and the entries sent \
                 again.",
         setup: late::setup,
-        driver: Driver::Scenario(late::hole),
+        driver: Driver::Scenario(late::log_gap),
         plugins: CHECKERS,
     },
     Profile {
-        name: "handed-over",
+        name: "leadership-transfer",
         about: "Leadership is transferred. The target must take over immediately.",
         setup: late::setup,
         driver: Driver::Scenario(hard::transferred),
         plugins: CHECKERS,
     },
     Profile {
-        name: "lied",
+        name: "lying-disk",
         about: "A disk loses acknowledged entries despite an fsync. The leader must stop \
                 counting that node.",
         setup: hard::three,
-        driver: Driver::Scenario(hard::lied),
+        driver: Driver::Scenario(hard::lying_disk),
         // Figure 2 assumes that fsync works.
         plugins: &[LINEARIZABILITY],
     },
     Profile {
-        name: "half",
+        name: "joint-staleness",
         about: "During joint consensus, a leader reaches only the new voters while the old \
                 voters have another leader. It must not report its state as fresh.",
         setup: staleness::setup,
-        driver: Driver::Scenario(staleness::half),
+        driver: Driver::Scenario(staleness::joint_consensus),
         plugins: CHECKERS,
     },
     Profile {
@@ -132,26 +132,26 @@ pub static GROUP_PROFILES: &[Profile] = &[
         plugins: CHECKERS,
     },
     Profile {
-        name: "unheard",
+        name: "isolated-leader",
         about: "All clients write to an isolated leader.",
         setup: hard::many_clients,
-        driver: Driver::Scenario(hard::unheard),
+        driver: Driver::Scenario(hard::isolated_leader),
         plugins: CHECKERS,
     },
     Profile {
-        name: "forgotten",
+        name: "lost-entries",
         about: "A follower loses entries in a crash. They must be sent again, even without new \
                 writes.",
         setup: late::setup,
-        driver: Driver::Scenario(hard::forgotten),
+        driver: Driver::Scenario(hard::lost_entries),
         plugins: CHECKERS,
     },
     Profile {
-        name: "overtaken",
+        name: "outdated-snapshots",
         about: "Each snapshot reaches a lagging node after a newer one was taken. The node must \
                 still catch up.",
-        setup: hard::often,
-        driver: Driver::Scenario(hard::overtaken_snapshots),
+        setup: hard::frequent_snapshots,
+        driver: Driver::Scenario(hard::outdated_snapshots),
         plugins: CHECKERS,
     },
     Profile {

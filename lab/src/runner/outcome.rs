@@ -1,10 +1,20 @@
 //! The result of a run.
 
 use super::{Context, Counters, Script, catch_panic};
-use raftwerk_sim::{Claim, History, PANIC, Run, Violation};
+use raftwerk_sim::{Claim, History, PANIC, Run, Violation, describe_check};
 
 /// The check name for violations outside a single group.
 pub(super) const CLUSTER_CHECK: &str = "Ranges";
+
+/// The title of a check, as the web UI shows it. Links and JSON output keep the released name.
+#[must_use]
+pub fn check_title(name: &str) -> &str {
+    match describe_check(name) {
+        Some((title, _)) => title,
+        None if name == CLUSTER_CHECK => "Cluster check",
+        None => name,
+    }
+}
 
 /// The result of a run.
 #[derive(Clone)]
@@ -91,7 +101,12 @@ impl Outcome {
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         match &self.violation {
-            Some(it) => Some(format!("{}, event {}: {}", it.check, it.event, it.detail)),
+            Some(it) => Some(format!(
+                "{}, event {}: {}",
+                check_title(it.check),
+                it.event,
+                it.detail
+            )),
             None => self.inconclusive.clone(),
         }
     }

@@ -6,7 +6,7 @@ mod search;
 
 use clap::{Args, Parser, value_parser};
 use raftwerk_lab::mutation::{Lesson, Mutant, lessons, manifest, page};
-use raftwerk_lab::profiles::GROUP_PROFILES;
+use raftwerk_lab::profiles::{GROUP_PROFILES, Profile};
 use raftwerk_sim::URL_FRAGMENT;
 use search::Outcome;
 use serde_json::{Value, json};
@@ -98,9 +98,9 @@ fn mutant_name(name: &str) -> Result<String, &'static str> {
 }
 
 fn profile_name(name: &str) -> Result<String, &'static str> {
-    let is_used = manifest::rows().iter().any(|it| it.profile == name);
-    is_used
-        .then(|| name.into())
+    Profile::named(name)
+        .filter(|profile| manifest::rows().iter().any(|it| it.profile == profile.name))
+        .map(|profile| profile.name.into())
         .ok_or("no mutant has this profile; see lab/mutants.txt")
 }
 

@@ -39,8 +39,8 @@ fn main() -> ExitCode {
 fn list() -> ExitCode {
     for profile in Profile::all() {
         let plugins = Vec::from_iter(profile.plugins.iter().map(|it| it.name));
-        println!("{:<16}{}", profile.name, profile.about);
-        println!("{:<16}Plug-ins: {}", "", plugins.join(", "));
+        println!("{:<21}{}", profile.name, profile.about);
+        println!("{:<21}Plug-ins: {}", "", plugins.join(", "));
     }
     ExitCode::SUCCESS
 }

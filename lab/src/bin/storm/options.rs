@@ -2,7 +2,7 @@
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, value_parser};
-use raftwerk_lab::profiles::{DEFAULT_STEPS, Profile};
+use raftwerk_lab::profiles::{ALIASES, DEFAULT_STEPS, Profile};
 use raftwerk_lab::runner::Outcome;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -12,7 +12,7 @@ pub const COMMAND: &str = "cargo xtask sim";
 
 /// Runs the deterministic simulator, and shrinks the failures that it finds.
 #[derive(Clone, Parser)]
-#[command(name = "storm", args_override_self = true)]
+#[command(name = "storm", bin_name = COMMAND, args_override_self = true)]
 pub struct Options {
     /// The profile to run, or `all` [default: classic and ranges]
     #[arg(long, alias = "course", value_name = "NAME", value_parser = profiles(), hide_possible_values = true)]
@@ -83,8 +83,8 @@ fn cores() -> u64 {
 
 fn profiles() -> PossibleValuesParser {
     let names = Profile::all().map(|it| it.name).chain(["all"]);
-    let alias = PossibleValue::new("storm").hide(true);
-    PossibleValuesParser::new(names.map(PossibleValue::new).chain([alias]))
+    let aliases = ALIASES.map(|(alias, _)| PossibleValue::new(alias).hide(true));
+    PossibleValuesParser::new(names.map(PossibleValue::new).chain(aliases))
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {

@@ -3,7 +3,7 @@
 use crate::options::{Batch, Options};
 use crate::report;
 use raftwerk_lab::profiles::Profile;
-use raftwerk_lab::runner::{Counters, Outcome};
+use raftwerk_lab::runner::{Counters, Outcome, check_title};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -46,7 +46,9 @@ impl Total {
             if let Some(it) = &outcome.violation {
                 lines.push(format!(
                     "seed {seed}, event {}: {}: {}",
-                    it.event, it.check, it.detail
+                    it.event,
+                    check_title(it.check),
+                    it.detail
                 ));
                 lines.push(format!(
                     "  reproduce: {}",

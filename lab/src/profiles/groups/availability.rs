@@ -42,7 +42,7 @@ pub(super) fn idle(seed: u64) -> Setup {
 }
 
 /// A follower is cut off for some election timeouts and comes back: the leader stays (9.6).
-pub(super) fn comes_back(world: &mut World) {
+pub(super) fn follower_rejoins(world: &mut World) {
     let Some((leader, node, mut rng)) = started(world) else {
         return;
     };
@@ -53,7 +53,7 @@ pub(super) fn comes_back(world: &mut World) {
 }
 
 /// A follower no longer hears the leader, all others do: the leader stays (4.2.3).
-pub(super) fn is_deaf(world: &mut World) {
+pub(super) fn one_way_partition(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -64,7 +64,7 @@ pub(super) fn is_deaf(world: &mut World) {
 
 /// The leader is cut off with less than half of the nodes: it must soon step down (6.2), and the
 /// others must elect another.
-pub(super) fn is_aside(world: &mut World) {
+pub(super) fn minority_leader(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };

@@ -63,7 +63,7 @@ pub(super) fn many_clients(seed: u64) -> Setup {
 }
 
 /// A leader is cut off, and all clients write through it.
-pub(super) fn unheard(world: &mut World) {
+pub(super) fn isolated_leader(world: &mut World) {
     let Some((leader, ..)) = started(world) else {
         return;
     };
@@ -82,7 +82,7 @@ pub(super) fn unheard(world: &mut World) {
 
 /// A follower has received an entry, and its leader knows it. The follower loses the entry in a
 /// crash before it is on disk, and nothing new is written. It must get the entry again.
-pub(super) fn forgotten(world: &mut World) {
+pub(super) fn lost_entries(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -115,7 +115,7 @@ pub(super) fn three(seed: u64) -> Setup {
 /// A follower acknowledges an entry, and its disk loses it in a crash although it had reported it
 /// as synced. The leader's own disk is slow, so nothing is committed yet. By the time it is, the
 /// leader has heard that the follower lacks the entry, and must not count it.
-pub(super) fn lied(world: &mut World) {
+pub(super) fn lying_disk(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
@@ -163,7 +163,7 @@ pub(super) fn transferred(world: &mut World) {
 
 /// Snapshots are taken often, the log before them is dropped at once, and lost chunks are resent
 /// late.
-pub(super) fn often(seed: u64) -> Setup {
+pub(super) fn frequent_snapshots(seed: u64) -> Setup {
     let mut setup = idle(seed);
     (setup.nodes, setup.clients) = (3, 1);
     (setup.limits.snapshot_entries, setup.limits.retained_entries) = (10, 0);
@@ -173,7 +173,7 @@ pub(super) fn often(seed: u64) -> Setup {
 
 /// For a node that was away, each snapshot arrives when the leader has already taken the next one.
 /// The first to arrive must suffice, or none ever would.
-pub(super) fn overtaken_snapshots(world: &mut World) {
+pub(super) fn outdated_snapshots(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };

@@ -123,7 +123,7 @@ pub(super) fn timeout_now(world: &mut World) {
 }
 
 /// An append has a hole: the follower must reject it, and then get the correct entries.
-pub(super) fn hole(world: &mut World) {
+pub(super) fn log_gap(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
     };

@@ -28,7 +28,7 @@ pub(super) fn setup(seed: u64) -> Setup {
 /// The leader and the learners are cut off together, and the leader is asked to replace the other
 /// voters by the learners. The other voters elect another leader, and a client writes. Then a
 /// client asks the first leader how old its state is.
-pub(super) fn half(world: &mut World) {
+pub(super) fn joint_consensus(world: &mut World) {
     let Some((leader, ..)) = started(world) else {
         return;
     };
