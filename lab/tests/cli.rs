@@ -103,21 +103,13 @@ fn older_flags_select_profiles() {
 }
 
 #[test]
-fn a_failing_script_is_shrunk_and_saved() {
+fn a_script_reports_skipped_actions_and_unmet_expectations() {
     let out = env!("CARGO_TARGET_TMPDIR");
-    let file = format!("{out}/failing.sim");
-    std::fs::write(&file, "profile ranges\nat 50ms Crash 1\nexpect nothing").unwrap();
+    let file = format!("{out}/unmet.sim");
+    std::fs::write(&file, "profile ranges\nat 50ms Crash 99\nexpect crash").unwrap();
     let output = run_binary(&["--script", &file, "--shrink", "--out", out]);
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stdout).unwrap();
-    let saved = text
-        .lines()
-        .find_map(|it| it.split_once("--script "))
-        .unwrap()
-        .1;
-    assert!(!std::fs::read_to_string(saved).unwrap().contains("Crash"));
-    assert_eq!(
-        run_binary(&["--script", saved, "--out", out]).status.code(),
-        Some(1)
-    );
+    let end = "already in effect:\n    50.000 ms: Crash(99)\nthe script does not reach `crash`\n";
+    assert!(text.ends_with(end), "{text}");
 }

@@ -21,7 +21,12 @@ fn regression_scripts_pass_and_reach_their_counters() {
     for text in regression_scripts() {
         let script: Script = text.parse().unwrap();
         assert!(!script.expected.is_empty(), "no `expect` line: {text}");
-        assert_eq!(script.run().failure(), None, "{text}");
+        let outcome = script.run();
+        assert_eq!(outcome.failure(), None, "{text}");
+        // After the timing has drifted, an action may name a node that no longer exists.
+        if !script.expected.contains(&"actions.rejected".into()) {
+            assert_eq!(outcome.skipped, [], "{text}");
+        }
     }
 }
 

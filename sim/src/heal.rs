@@ -139,7 +139,7 @@ fn accepts_write(world: &mut World, nodes: &[u64]) -> bool {
         false
     });
     if !proven {
-        stuck(world, "no new write was answered");
+        stuck(world, "no new write got a response");
     }
     proven
 }

@@ -50,7 +50,9 @@ pub struct Totals {
     /// Replica moves that started.
     pub moves: u64,
     /// Membership changes in `main`.
-    pub scalings: u64,
+    pub membership_changes: u64,
+    /// Operator requests whose node crashed before it responded.
+    pub interrupted_requests: u64,
     /// Key migrations that switched the range map.
     pub switches: u64,
     /// Aborted key migrations.

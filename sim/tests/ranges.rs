@@ -238,7 +238,7 @@ fn members_change_during_a_move() {
         act(&mut cluster, Event::Stop(leaver));
         act(&mut cluster, Event::Join);
         until(&mut cluster, |it| {
-            it.totals().scalings > 0 && it.map().ranges[0].moving > 0
+            it.totals().membership_changes > 0 && it.map().ranges[0].moving > 0
         });
         cluster.finish().unwrap();
         assert!(

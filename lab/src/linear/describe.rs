@@ -8,7 +8,7 @@ use raftwerk_wire::view::show_bytes;
 pub(super) fn report(operation: &Operation, state: &State) -> String {
     let (at, response) = operation.answer().expect("a violation has a response");
     format!(
-        "C{}'s {} ({} to {}) {}. But the longest order that explains the other answers leaves {} {}.",
+        "C{}'s {} ({} to {}) {}. But the longest order that explains the other responses leaves {} {}.",
         operation.client,
         operation.action.describe(&operation.key),
         moment(operation.called),

@@ -43,6 +43,8 @@ pub struct Ledger {
     generation: u64,
     /// Counts the changes of the keys.
     pub version: u64,
+    /// The groups of writes whose key had a new owner by the end of the same tick.
+    writes_before_switch: Vec<u32>,
 }
 
 /// Polls the clients, and keeps the context's ledger up to date.
@@ -58,6 +60,10 @@ impl Plugin for LedgerChecker {
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
         self.tick(cx)?;
         cx.count("leases.ended", cx.ledger.leases.count_ended());
+        let writes = &cx.ledger.writes_before_switch;
+        let (all, in_main) = (writes.len(), writes.iter().filter(|it| **it == 0).count());
+        cx.count("writes.before_switch_in_main", in_main as u64);
+        cx.count("writes.before_switch_in_range", (all - in_main) as u64);
         Ok(())
     }
 }
@@ -115,7 +121,7 @@ impl Ledger {
     }
 
     /// The keys that have left one group, and not yet arrived in another.
-    pub fn travelling(&self) -> impl Iterator<Item = &KeyValue> {
+    pub fn in_transit(&self) -> impl Iterator<Item = &KeyValue> {
         let away = self.keys.values().filter(|it| it.holder.is_none());
         away.filter_map(|it| it.item.as_ref())
     }
@@ -182,6 +188,9 @@ impl Ledger {
         if !is_migrated {
             history.item = after.cloned();
             self.version += 1;
+            if !is_stray(&item.key) && cluster.map().group_of(&item.key) != group {
+                self.writes_before_switch.push(group);
+            }
         }
         Ok(())
     }

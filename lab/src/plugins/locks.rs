@@ -151,7 +151,7 @@ impl Locks {
         let has_lease = state != State::NoLease && !cx.ledger.leases.has_ended(lease);
         if has_lease && state == State::Holding {
             check_first(cx.ledger.with_prefix(&self.name), lease)?;
-            let is_moving = cx.ledger.travelling().any(|it| it.lease == lease);
+            let is_moving = cx.ledger.in_transit().any(|it| it.lease == lease);
             cx.count("locks.held_during_migration", is_moving.into());
         }
         if cx.cluster.now() >= wake {

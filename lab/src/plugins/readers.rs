@@ -228,7 +228,7 @@ impl Read {
         let (mode, has_stayed) = (self.mode.name(), cluster.totals().switches == self.switches);
         if let Some(owner) = self.owner.filter(|owner| owner != group && has_stayed) {
             return Err(format!(
-                "a {mode} read is misrouted: group {group} answers for {key}, which is in group {owner}"
+                "a {mode} read is misrouted: group {group} responds for {key}, which is in group {owner}"
             ));
         }
         if revision < *floor {

@@ -23,7 +23,7 @@ const OWN_END: Rule = Rule {
     section: "P5.4.1",
 };
 const WAS_ASKED: Rule = Rule {
-    says: "a vote answers a request of that candidate with that log",
+    says: "a vote responds to a request of that candidate with that log",
     section: "P5.2, T9.6",
 };
 const VALID_REJECTION: Rule = Rule {

@@ -65,6 +65,7 @@ pub struct Context {
     pub(crate) load: u32,
     /// Why a checker could not decide.
     pub(crate) inconclusive: Option<String>,
+    pub(super) skipped: Vec<(u64, Event)>,
     pub(super) plugins: Vec<&'static str>,
     pub(super) counters: Counters,
     partition: Vec<u64>,
@@ -82,6 +83,7 @@ impl Context {
             clients: Clients::default(),
             load: 0,
             inconclusive: None,
+            skipped: Vec::new(),
             plugins: Vec::new(),
             counters: Counters::default(),
             partition: Vec::new(),
@@ -112,6 +114,9 @@ impl Context {
         match &action {
             Event::CutOff(nodes) => self.partition.clone_from(nodes),
             Event::Load(rate) => self.load = *rate,
+            Event::Start(node) if self.cluster.has_retired_replica(*node) => {
+                self.count("restarts.with_retired_replica", 1);
+            }
             // Corruption applies to the modeled disk, not to the real WAL's files.
             Event::Machine(
                 Action::Rot { .. }
@@ -165,7 +170,11 @@ impl Context {
         self.count("writes.acknowledged", totals.written);
         self.count("writes.redirected", totals.misrouted);
         self.count("placement.moves", totals.moves);
-        self.count("placement.membership_changes", totals.scalings);
+        self.count("placement.membership_changes", totals.membership_changes);
+        self.count(
+            "placement.requests_interrupted",
+            totals.interrupted_requests,
+        );
         self.count("migrations.completed", totals.switches);
         self.count("migrations.aborted", totals.aborts);
     }

@@ -1,6 +1,7 @@
 //! The result of a run.
 
 use super::{Context, Counters, Script, catch_panic};
+use raftwerk_sim::ranges::Event;
 use raftwerk_sim::{Claim, History, PANIC, Run, Violation, describe_check};
 
 /// The check name for violations outside a single group.
@@ -25,8 +26,10 @@ pub struct Outcome {
     pub counters: Counters,
     /// The first failed check or panic.
     pub violation: Option<Violation>,
-    /// Why a checker could not decide. Such a run does not pass.
+    /// Why a checker could not decide, or which expected counter was not reached. Such a run does not pass.
     pub inconclusive: Option<String>,
+    /// The actions that were impossible or already in effect, with their times.
+    pub skipped: Vec<(u64, Event)>,
     /// The final state hash of `main`, or 0 after a panic.
     pub hash: u64,
     run: Option<Run>,
@@ -41,14 +44,8 @@ impl Outcome {
     ) -> Outcome {
         cx.count_totals();
         let has_panicked = matches!(error, Some((PANIC, _)));
-        let missed = script
-            .expected
-            .iter()
-            .find(|name| cx.counters.get(name) == 0);
-        let missed =
-            missed.map(|name| (CLUSTER_CHECK, format!("the script does not reach `{name}`")));
         let event = cx.counters.get("run.events");
-        let other = error.or(missed).map(|(check, detail)| Violation {
+        let other = error.map(|(check, detail)| Violation {
             check,
             detail,
             event,
@@ -67,6 +64,9 @@ impl Outcome {
         for (class, count) in cx.cluster.in_world(0, |it| it.injected()).each() {
             cx.count(class, count);
         }
+        let mut expected = script.expected.iter();
+        let missed = expected.find(|name| cx.counters.get(name) == 0);
+        let missed = missed.map(|name| format!("the script does not reach `{name}`"));
         Outcome {
             script,
             violation: in_group.or(other),
@@ -76,7 +76,8 @@ impl Outcome {
                 cx.cluster.world(0).hash()
             },
             counters: cx.counters,
-            inconclusive: cx.inconclusive,
+            inconclusive: cx.inconclusive.or(missed),
+            skipped: cx.skipped,
             run,
         }
     }
@@ -92,6 +93,7 @@ impl Outcome {
                 event: 0,
             }),
             inconclusive: None,
+            skipped: Vec::new(),
             hash: 0,
             run: None,
         }

@@ -44,11 +44,16 @@ impl Runner<'_> {
     }
 
     fn record(&mut self, action: Event) {
-        // A rejected action is recorded too, because it may have consumed random numbers.
+        let timed = (self.now(), action.clone());
         if !self.cx.is_redundant(&action) {
-            self.script.actions.push((self.now(), action.clone()));
-            self.cx.act(action);
+            // A rejected action is recorded too, because it may have consumed random numbers.
+            self.script.actions.push(timed.clone());
+            if self.cx.act(action) {
+                return;
+            }
+            self.cx.count("actions.rejected", 1);
         }
+        self.cx.skipped.push(timed);
     }
 
     pub(super) fn replay_ticks(&mut self) -> Result<(), String> {

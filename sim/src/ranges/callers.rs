@@ -39,6 +39,7 @@ impl Cluster {
             match notice {
                 Notice::Crashed(node) => {
                     let machine = &mut self.machines[node as usize - 1];
+                    self.totals.interrupted_requests += u64::from(machine.request.is_some());
                     (machine.request, machine.is_adding, machine.is_stopping) =
                         (None, false, false);
                 }
@@ -97,7 +98,7 @@ impl Cluster {
                 self.apply_action(Action::Crash(id));
             }
         }
-        self.totals.scalings += u64::from(members != self.members);
+        self.totals.membership_changes += u64::from(members != self.members);
         self.members = members;
     }
 

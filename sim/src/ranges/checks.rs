@@ -9,7 +9,7 @@
 
 use super::writers::Receipt;
 use super::{Cluster, Event, FLOOR, Member};
-use crate::node::{Node, Stage};
+use crate::node::Stage;
 use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
@@ -171,17 +171,18 @@ impl Cluster {
             let known = &self.view_of(node).map;
             known.hand_overs == map.hand_overs && known.hand_over.is_none()
         };
-        let is_gone = |host: &Node| {
-            matches!(host.stage, Stage::Planned | Stage::Destroyed)
-                || self.machine(host.machine).is_gone
-        };
-        let retired = self
-            .world
-            .group
-            .all
-            .iter()
-            .filter(|it| it.lost_at.is_none() && map.is_retired(it.number));
-        self.nodes().all(knows) && retired.flat_map(|it| &it.nodes).all(is_gone)
+        self.nodes()
+            .all(|node| knows(node) && !self.has_retired_replica(node.0))
+    }
+
+    /// Whether a node still has a replica of a range that no longer exists.
+    #[must_use]
+    pub fn has_retired_replica(&self, node: u64) -> bool {
+        let groups = self.world.group.all.iter();
+        let retired = groups.filter(|it| it.lost_at.is_none() && self.map().is_retired(it.number));
+        let mut replicas = retired.flat_map(|it| &it.nodes);
+        replicas
+            .any(|it| it.machine == node && !matches!(it.stage, Stage::Planned | Stage::Destroyed))
     }
 
     fn has_all_writes(&self) -> bool {

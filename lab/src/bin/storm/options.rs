@@ -33,7 +33,7 @@ pub struct Options {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub duration: Option<Duration>,
     /// Replay a script
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["run", "profile", "seed", "seeds", "first", "duration"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["run", "profile", "seed", "seeds", "first", "duration", "json"])]
     pub script: Option<PathBuf>,
     /// The directory for the scripts of failing runs
     #[arg(long, value_name = "DIR", default_value = "target/sim")]

@@ -13,6 +13,10 @@ pub fn script(options: &Options, file: &Path) -> Result<ExitCode, String> {
     let script = read(file).map_err(|why| format!("cannot read {}: {why}", file.display()))?;
     let outcome = script.run();
     coverage(&outcome.counters).for_each(|line| println!("{line}"));
+    if !outcome.skipped.is_empty() {
+        println!("  skipped, because they were impossible or already in effect:");
+        println!("{}", report::list(&outcome.skipped).join("\n"));
+    }
     let Some(failure) = outcome.failure() else {
         println!("no check fails");
         return Ok(ExitCode::SUCCESS);

@@ -43,6 +43,13 @@ pub fn failure(options: &Options, failed: &Outcome, shrinks: bool) -> Vec<String
 
 /// The actions of a run, and its failure.
 pub fn describe(outcome: &Outcome) -> Vec<String> {
+    let mut lines = list(&outcome.script.actions);
+    lines.extend(outcome.failure().map(|it| format!("    {it}")));
+    lines
+}
+
+/// One line for each of the first actions.
+pub fn list(actions: &[(u64, Event)]) -> Vec<String> {
     let line = |(at, action): &(u64, Event)| {
         let action = match action {
             Event::Machine(action) => action.to_string(),
@@ -50,12 +57,10 @@ pub fn describe(outcome: &Outcome) -> Vec<String> {
         };
         format!("    {}.{:03} ms: {action}", at / 1_000, at % 1_000)
     };
-    let actions = &outcome.script.actions;
     let mut lines = Vec::from_iter(actions.iter().take(LISTED).map(line));
     if actions.len() > LISTED {
         lines.push(format!("    and {} more", actions.len() - LISTED));
     }
-    lines.extend(outcome.failure().map(|it| format!("    {it}")));
     lines
 }
 
@@ -81,12 +86,12 @@ fn save(options: &Options, script: &Script) -> Vec<String> {
         Ok(()) => hint,
         Err(why) => format!("  cannot write {}: {why}", file.display()),
     };
-    // A replayed script may be the very file that this would overwrite.
-    let prefix = options.script.as_ref().map_or("", |_| "replayed-");
-    let file = options.out.join(format!(
-        "{prefix}{}-{}.sim",
-        script.profile.name, script.setup.seed
-    ));
+    // The name of a replayed script gets a prefix, so that its file is never overwritten.
+    let name = match options.script.as_deref().and_then(Path::file_stem) {
+        Some(name) => format!("replayed-{}.sim", name.display()),
+        None => format!("{}-{}.sim", script.profile.name, script.setup.seed),
+    };
+    let file = options.out.join(name);
     let hint = format!("  reproduce: {COMMAND} --script {}", file.display());
     let mut lines = vec![write(&file, script.to_string(), hint)];
     if let Some(recording) = script.recording() {

@@ -1,7 +1,8 @@
 //! What is printed about failing seeds, and whether the links open.
 
 use super::*;
-use raftwerk_lab::profiles::Driver;
+use raftwerk_lab::profiles::{Driver, PluginEntry, plugin};
+use raftwerk_lab::runner::{Context, Plugin, Script};
 use raftwerk_sim::{History, Run, Setup, URL_FRAGMENT};
 
 /// The disks lose synced writes.
@@ -102,4 +103,42 @@ fn an_inconclusive_run_fails_without_a_violation() {
     assert_eq!(lines, ["seed 4 is inconclusive: too hard"]);
     assert_eq!(total.json()["searches_cut_off"], 1);
     assert_eq!(total.json()["violations"], 0);
+}
+
+/// Fails as soon as node 1 is down.
+struct NeedsFirstNode;
+
+impl Plugin for NeedsFirstNode {
+    fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
+        match cx.cluster.world(0).raft(1) {
+            Some(_) => Ok(()),
+            None => Err("node 1 is down".into()),
+        }
+    }
+}
+
+#[test]
+fn a_failing_script_is_shrunk_and_saved_beside_its_source() {
+    static PLUGINS: &[PluginEntry] = &[plugin("first-node", |_| Box::new(NeedsFirstNode))];
+    let text = "profile real-log\nat 50ms Crash 2\nat 100ms Crash 1\nheal 200ms";
+    let mut script: Script = text.parse().unwrap();
+    script.profile = Box::leak(Box::new(Profile {
+        plugins: PLUGINS,
+        ..*script.profile
+    }));
+    script.plugins.push("first-node");
+    let out = tempfile::tempdir().unwrap();
+    let source = out.path().join("replayed-real-log-0.sim");
+    std::fs::write(&source, text).unwrap();
+    let [out, source] = [out.path(), &source].map(|it| it.to_str().unwrap());
+    let options = Options::parse_from(["storm", "--script", source, "--out", out]);
+
+    let lines = report::failure(&options, &script.run(), true);
+    let saved = lines.iter().find_map(|it| it.split_once("--script "));
+    let saved = std::fs::read_to_string(saved.unwrap().1).unwrap();
+    assert!(
+        saved.contains("Crash 1") && !saved.contains("Crash 2"),
+        "{saved}"
+    );
+    assert_eq!(std::fs::read_to_string(source).unwrap(), text);
 }

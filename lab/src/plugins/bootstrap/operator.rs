@@ -111,6 +111,10 @@ impl Hosts {
             HostAction::EraseDisk if self.can_spare(world, id) && self.is_known_to_all(id) => {
                 return self.erase(id).map(drop);
             }
+            HostAction::EraseDisk if self.may_be_second_voter(id) => {
+                self.counters.add("bootstrap.second_voters_spared", 1);
+                return None;
+            }
             HostAction::WriteAnyFormat => return self.write(world),
             HostAction::Promote if self.lost_id().is_none() => {
                 self.promoted.insert(id);
@@ -164,14 +168,17 @@ impl Hosts {
     fn can_spare(&self, world: &World, id: u64) -> bool {
         let checker = &self.checker;
         let has_joined = |id| checker.active.contains(id) || checker.removed.contains(id);
-        // A promotion may still be queued at the leader, and two voters tolerate no loss.
-        let may_be_second_voter = checker.members.voters.len() == 1 && self.promoted.contains(&id);
         self.initial_members.iter().all(has_joined)
-            && !may_be_second_voter
+            && !self.may_be_second_voter(id)
             && checker.members.contains(NodeId(id))
             && self.lost_id().is_none()
             && self.last_machine < MAX_ID
             && world.selected().has_quorum_without(&[id])
+    }
+
+    /// A promotion may still be queued at the leader, and two voters tolerate no loss.
+    fn may_be_second_voter(&self, id: u64) -> bool {
+        self.checker.members.voters.len() == 1 && self.promoted.contains(&id)
     }
 
     /// A node that has never met a disk cannot reject its replacement.

@@ -103,7 +103,7 @@ impl Content {
         let promised = without(&parts.unwrap_or_default(), &self.missing);
         let is_promised = |item: &KeyValue| promised.iter().any(|keys| keys.contains(&item.key));
         match ledger
-            .travelling()
+            .in_transit()
             .find(|item| is_promised(item) && !self.has(item, survivor))
         {
             Some(item) => Err(format!("a recovery loses a key of its migration: {item:?}")),
