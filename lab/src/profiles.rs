@@ -72,6 +72,7 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             RECOVERIES.in_percent(75),
             LEDGER,
             WATCHES,
+            LEASE_FAILOVERS.in_percent(50),
             USERS.in_percent(25),
             READS.in_percent(75),
             LISTS.in_percent(40),
@@ -150,7 +151,7 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             DISK_FAULTS,
             LEDGER,
             WATCHES,
-            plugin("lease-failovers", |_| Box::new(LeaseFailovers)),
+            LEASE_FAILOVERS,
             USERS.in_percent(40),
             READS.in_percent(25),
             LISTS,
@@ -218,6 +219,8 @@ const RECOVERIES: PluginEntry = plugin("recoveries", |seed| Box::new(Recoveries:
 const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();
 /// Precedes the workloads, because it must have seen every event of the replicas that it reads.
 const WATCHES: PluginEntry = plugin("watches", |_| Box::<Watches>::default()).required();
+/// Precedes the workloads, so that its final check runs after theirs.
+const LEASE_FAILOVERS: PluginEntry = plugin("lease-failovers", |_| Box::new(LeaseFailovers));
 const READS: PluginEntry = plugin("reads", |seed| Box::new(Readers::linearizable(seed)));
 const LEASES: PluginEntry = plugin("leases", |seed| Box::new(Leases::new(seed)));
 const LOCKS: PluginEntry = plugin("locks", |seed| Box::new(Locks::new(seed)));
