@@ -1,4 +1,4 @@
-//! Mutation testing: injects one bug at a time, and requires a named check to fail (trap X6).
+//! Mutation testing: injects one bug at a time, and requires a named check to fail (pitfall X6).
 //!
 //! Mutants are diffs in the `sabotage` directory of each crate. The [`manifest`] says which profile
 //! catches each one, and [`page`] renders it as `lab/SABOTAGE.md`.

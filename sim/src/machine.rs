@@ -48,7 +48,7 @@ pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
         (placement.floor, placement.timing) = (Some(FLOOR), TIMING);
     }
     // Otherwise a key migration copies one key at a time, so that it is easy to watch.
-    if setup.pauses {
+    if setup.has_migrations {
         placement.migrates_new_ranges = true;
         options.confirmed_for = Some(Span(CONFIRMED));
         options.piece_bytes = setup.snapshots.chunk_bytes;

@@ -209,7 +209,7 @@ impl Node {
         Options {
             node: self.id,
             group: setup.group,
-            needs_confirmed_map: setup.pauses && setup.group != MAIN,
+            needs_confirmed_map: setup.has_migrations && setup.group != MAIN,
             last_ticket: self.last_ticket,
             starting: setup.as_server && now > 0,
             ..options

@@ -79,9 +79,10 @@ pub struct Setup {
     /// For a range: the cluster's time when the range was created.
     #[serde(skip)]
     pub born: u64,
-    /// Whether range replicas pause until their map is confirmed. Used by key migration runs.
+    /// Whether ranges work as in the server: a new range takes its keys from `main` in a migration, and
+    /// replicas pause until their map is confirmed.
     #[serde(skip)]
-    pub pauses: bool,
+    pub has_migrations: bool,
     /// Groups may use IDs above [`MAX_NODES`], which the web UI cannot replay.
     #[serde(skip)]
     pub has_more_ids: bool,
@@ -310,7 +311,7 @@ impl Setup {
             zones: None,
             group: 0,
             born: 0,
-            pauses: false,
+            has_migrations: false,
             has_more_ids: false,
             gone: 0,
             #[cfg(feature = "sabotage")]

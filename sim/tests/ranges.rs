@@ -1,5 +1,5 @@
 //! Clusters with ranges: the mistakes that other partitioned stores have made.
-//! Reads by an old map are in `lab/tests/ranges.rs`.
+//! Reads routed by a stale map are in `lab/tests/ranges.rs`.
 
 use raftwerk_core::{StableHasher, Time};
 use raftwerk_sim::ranges::{Cluster, Event};
@@ -337,7 +337,7 @@ fn each_group_replays_as_a_run_of_its_own() {
     }
 }
 
-/// The page puts a run into its address if that has at most 60,000 letters.
+/// The web UI puts a run into its URL if it has at most 60,000 characters.
 #[test]
 fn the_run_of_main_fits_into_a_link_after_many_changes_of_the_map() {
     let mut cluster = Cluster::playground(3, 4);

@@ -32,8 +32,8 @@ struct Options {
     /// Search this scope; may be repeated [default: all]
     #[arg(long = "scope", value_name = "NAME")]
     names: Vec<String>,
-    /// Most worlds of one scope. A world takes about 60 bytes, and each path to it another 40; paths
-    /// are not limited. Without this option, a scope with more than 10000000 worlds is a failure
+    /// Maximum number of worlds per scope. A world takes about 60 bytes, and each path to it another 40;
+    /// paths are not limited. Without this option, a scope with more than 10000000 worlds is a failure
     #[arg(long, value_name = "N")]
     states: Option<NonZeroUsize>,
     /// How often messages may arrive out of order, in scopes that deliver them in order [default:

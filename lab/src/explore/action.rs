@@ -220,7 +220,7 @@ pub(crate) fn path(number: u8) -> ReadPath {
 /// Encodes a read path.
 pub(crate) fn number_of(path: ReadPath) -> u8 {
     let place = PATHS.iter().position(|one| *one == path);
-    place.expect("every way has a number") as u8
+    place.expect("every variant is listed") as u8
 }
 
 #[cfg(test)]

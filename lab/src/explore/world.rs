@@ -269,7 +269,7 @@ impl World {
     /// Removes an item.
     pub fn remove(&mut self, item: u32) {
         let at = self.pending().iter().position(|pending| *pending == item);
-        let at = at.expect("what is taken is on the way");
+        let at = at.expect("the item is pending");
         self.words.remove(self.nodes + FIXED + at);
     }
 

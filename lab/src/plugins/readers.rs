@@ -146,7 +146,7 @@ impl Readers {
             self.wait(cluster)?;
             if self.answered < wanted {
                 let view = cluster.view();
-                return Err(format!("a read after healing gets no answer: {view:?}"));
+                return Err(format!("a read after healing gets no response: {view:?}"));
             }
         }
         Ok(())

@@ -126,7 +126,7 @@ pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
 /// Ranges may be created over existing keys, and replicas pause without a confirmed map.
 fn with_migrations(setup: Setup) -> Setup {
     Setup {
-        pauses: true,
+        has_migrations: true,
         ..setup
     }
 }
@@ -134,6 +134,10 @@ fn with_migrations(setup: Setup) -> Setup {
 /// Starts the nodes of a new world.
 pub fn start(mut world: World) -> Cluster {
     world.run_processes();
-    let keys: &[&str] = if world.setup().pauses { &KEYS } else { &[] };
+    let keys: &[&str] = if world.setup().has_migrations {
+        &KEYS
+    } else {
+        &[]
+    };
     Cluster::of(world).with_keys(keys)
 }

@@ -226,7 +226,7 @@ fn leases(seed: u64) -> Setup {
 }
 
 /// Clocks drift as far apart as the leases are configured for, and no farther. A lease that lasted
-/// too long would do harm only if an election and a write finish sooner.
+/// too long would cause a stale read only if an election and a write finish sooner.
 fn drift(setup: &mut Setup, rng: &mut Stream) {
     let bound = [200_000, 400_000][rng.below(2) as usize];
     setup.timing.drift_ppm = bound.into();

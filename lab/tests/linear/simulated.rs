@@ -76,8 +76,7 @@ fn a_write_lost_by_lying_disks_is_detected() {
     match check(&recorder.history(&world), Limit::default()) {
         Verdict::Impossible(found) => {
             assert_eq!(found.operation, 1);
-            let report =
-                "read nothing. But the longest order that explains the other answers leaves x at 1";
+            let report = "read nothing. But the longest order that explains the other responses leaves x at 1";
             assert!(found.report.contains(report), "{found}");
         }
         other => panic!("the write is lost: {other:?}"),

@@ -147,7 +147,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns false if the intervention is not possible now.
+    /// Returns false if the action is not possible now.
     pub(super) fn apply_action(&mut self, what: Action) -> bool {
         let has_acted = self.world.act(&what).is_ok();
         self.take_notices();

@@ -44,7 +44,7 @@ impl World {
         let to = attempt.node;
         let is_down = self.main_host(to).condition == Crashed;
         let can_connect = self.reaches(from, to) && self.reaches(to, from);
-        let least = u32::from(self.setup.pauses) * BROKEN_PER_MILLION;
+        let least = u32::from(self.setup.has_migrations) * BROKEN_PER_MILLION;
         let machine = &mut self.machines[from as usize - 1];
         let connection = &mut machine.peers.entry(to).or_default().connection;
         if is_down || (connection.is_none() && !can_connect) {

@@ -21,7 +21,7 @@ impl World {
         match what {
             Action::Crash(node) => self.must_not_be(*node, Crashed, "error.already_crashed"),
             Action::Restart(node) => {
-                self.must_be_here(*node)?;
+                self.require_present(*node)?;
                 self.must_be(*node, Crashed, "error.not_crashed")
             }
             Action::Wipe(node) => self.may_wipe(*node),
@@ -181,7 +181,7 @@ impl World {
         Err(t!("error.no_node", node, last = self.setup.nodes))
     }
 
-    pub(super) fn must_be_here(&self, node: u64) -> Result<(), String> {
+    pub(super) fn require_present(&self, node: u64) -> Result<(), String> {
         self.exists(node)?;
         match self.nodes[node as usize - 1].presence {
             Presence::Here => Ok(()),

@@ -204,17 +204,18 @@ impl World {
             .process
             .as_ref()
             .expect("its replica runs");
-        let steers = group != MAIN
+        let is_reconciling = group != MAIN
             && matches!(
                 process.next_work(group),
                 Some(Work::Request(Request::Admin(_)))
             );
-        if steers
+        if is_reconciling
             && !has_read
             && process.view().map.generation < self.sharding.maps.at(u64::MAX).generation
         {
-            self.sharding.violation =
-                Some(format!("node {machine} steers group {group} by an old map"));
+            self.sharding.violation = Some(format!(
+                "node {machine} changes the members of group {group} using a stale range map"
+            ));
         }
         self.in_replica(group, replica, |world| world.drain_inputs(replica));
     }

@@ -136,7 +136,7 @@ impl World {
         if range.recoveries > 0 {
             (setup.nodes, setup.gone) = (1, (2 << range.lost) - 1);
         }
-        if setup.as_server || setup.pauses {
+        if setup.as_server || setup.has_migrations {
             (setup.group, setup.born) = (range.group, self.now);
         }
         let index = self.add_group(&setup);
@@ -211,7 +211,7 @@ impl World {
 
     pub(super) fn mark_destroyed(&mut self, replica: u64) {
         self.nodes[replica as usize - 1].stage = Stage::Destroyed;
-        if self.setup.pauses {
+        if self.setup.has_migrations {
             Arc::make_mut(&mut self.setup).gone |= 1 << replica;
         }
     }

@@ -39,7 +39,7 @@ impl World {
     /// Handles a chunk acknowledgement. Returns the event that caused it.
     pub(super) fn got_arrives(&mut self, at: usize, from: u64, got: &ChunkAck, cause: u64) -> u64 {
         let (now, model) = (self.now, self.setup.snapshots);
-        if let Some(sending) = self.node_mut(at).hear_got(now, from, got, &model) {
+        if let Some(sending) = self.node_mut(at).on_chunk_ack(now, from, got, &model) {
             self.go_on(at, from, sending, cause);
         }
         cause

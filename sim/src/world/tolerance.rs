@@ -31,7 +31,7 @@ impl World {
 
     /// Requires a spare node ID for the machine, and a quorum without the node.
     fn may_lose(&self, node: u64, coming: PlannedChange) -> Result<(), String> {
-        self.must_be_here(node)?;
+        self.require_present(node)?;
         let waits = |node: &&Node| node.presence == Presence::NotYet;
         // A node that cannot restart has a spare ID reserved.
         let others = self.nodes.iter().filter(|other| other.id != node);
@@ -48,7 +48,7 @@ impl World {
 
     /// Whether the node's log may be corrupted.
     pub(super) fn may_damage(&self, node: u64) -> Result<(), String> {
-        self.must_be_here(node)?;
+        self.require_present(node)?;
         if self.survives(PlannedChange::Damage(node)) {
             Ok(())
         } else {
@@ -79,9 +79,9 @@ impl World {
             PlannedChange::Members(members) => target = Some(members),
         }
         let on_disk = self.members_on_disks();
-        let everybody = self.everybody();
+        let healed = self.voters_after_healing();
         let all: Vec<&Members> = (self.selected().members_in_force().chain(&on_disk))
-            .chain(everybody.as_ref())
+            .chain(healed.as_ref())
             .chain(target)
             .collect();
         let is_lost = |node: &Node| !node.is_here() || wiped == Some(node.id);
@@ -92,7 +92,8 @@ impl World {
             is && !is_lost(node)
         });
         let weak = weak.count();
-        survives_without(all.iter().copied(), lost, weak) && self.few_survive(&all, lost, weak)
+        survives_without(all.iter().copied(), lost, weak)
+            && self.smallest_voter_set_survives(&all, lost, weak)
     }
 
     /// The memberships that crashed nodes will load from disk.
@@ -103,7 +104,7 @@ impl World {
     }
 
     /// The voters after healing, or `None` if an autopilot chooses them.
-    fn everybody(&self) -> Option<Members> {
+    fn voters_after_healing(&self) -> Option<Members> {
         let all = Members::of_voters(self.present().map(NodeId));
         self.setup.autopilot.is_none().then_some(all)
     }
@@ -120,7 +121,12 @@ impl World {
 
     /// If both requests and an autopilot change the membership, checks that any voter set of the
     /// autopilot's target size keeps a quorum. Placement may demote voters down to [`FLOOR`].
-    fn few_survive(&self, all: &[&Members], lost: impl Fn(NodeId) -> bool, weak: usize) -> bool {
+    fn smallest_voter_set_survives(
+        &self,
+        all: &[&Members],
+        lost: impl Fn(NodeId) -> bool,
+        weak: usize,
+    ) -> bool {
         if self.machines.iter().any(|it| it.is_driven) {
             return survive_any(FLOOR as u64, weak as u64);
         }

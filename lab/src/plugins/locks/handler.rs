@@ -41,7 +41,7 @@ pub struct Handler {
     /// The handler takes steps between these times.
     pub starts_at: u64,
     stops_at: u64,
-    /// A cleanup can only do harm if it arrives after a later call has acquired the lock.
+    /// A cleanup is dangerous only if it arrives after a later call has acquired the lock.
     cleanup_delay: u64,
 }
 

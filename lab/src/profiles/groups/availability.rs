@@ -6,7 +6,7 @@ use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Action, NetworkModel, Op, Purpose, Setup, Stream, Workload, World};
 
-/// By now there must be a leader and everything is quiet, in election timeouts.
+/// The time to elect a leader and become idle, in election timeouts.
 const STARTED: u64 = 20;
 
 /// A fault-free world of 3, 5 or 7 nodes; clients write now and then.
@@ -33,7 +33,7 @@ pub(super) fn setup(seed: u64) -> Setup {
     }
 }
 
-/// The same, but no client writes: all logs are equal.
+/// Like [`setup`], but no client writes, so all logs are equal.
 pub(super) fn idle(seed: u64) -> Setup {
     Setup {
         workload: Workload::default(),
@@ -41,7 +41,7 @@ pub(super) fn idle(seed: u64) -> Setup {
     }
 }
 
-/// A follower is cut off for some election timeouts and comes back: the leader stays (9.6).
+/// A follower is isolated for several election timeouts, and reconnects. The leader must not change (9.6).
 pub(super) fn follower_rejoins(world: &mut World) {
     let Some((leader, node, mut rng)) = started(world) else {
         return;
@@ -52,14 +52,18 @@ pub(super) fn follower_rejoins(world: &mut World) {
     stays(world, leader, &format!("S{node} came back"));
 }
 
-/// A follower no longer hears the leader, all others do: the leader stays (4.2.3).
+/// One follower stops receiving the leader's messages. The leader must not change (4.2.3).
 pub(super) fn one_way_partition(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
         return;
     };
     let (from, to) = (leader, node);
     act(world, Action::Cut { from, to });
-    stays(world, leader, &format!("S{node} became deaf to it"));
+    stays(
+        world,
+        leader,
+        &format!("S{node} stopped receiving its messages"),
+    );
 }
 
 /// The leader is cut off with less than half of the nodes: it must soon step down (6.2), and the
@@ -69,20 +73,26 @@ pub(super) fn minority_leader(world: &mut World) {
         return;
     };
     let nodes = world.setup().nodes;
-    let mut aside = vec![leader];
-    aside.extend((nodes > 3).then_some(node));
-    act(world, Action::Partition(vec![aside.clone()]));
+    let mut minority = vec![leader];
+    minority.extend((nodes > 3).then_some(node));
+    act(world, Action::Partition(vec![minority.clone()]));
     // Responses that were in flight still count, and the last one may answer a heartbeat.
     let (timing, network) = (world.setup().timing, world.setup().network);
     let bound = timing.election_max.0 + timing.heartbeat.0 + 2 * network.delay_max;
     play(world, bound);
     if matches!(world.node_status(leader), Some((Role::Leader, ..))) {
-        let late = format!("S{leader} leads {aside:?} of {nodes} nodes on for {bound} us");
+        let late =
+            format!("S{leader} leads {minority:?} of {nodes} nodes for more than {bound} us");
         return world.report_unavailable(late);
     }
     play(world, long(world));
-    if !world.leaders().any(|NodeId(node)| !aside.contains(&node)) {
-        world.report_unavailable(format!("no node leads except {aside:?}, of {nodes} nodes"));
+    if !world
+        .leaders()
+        .any(|NodeId(node)| !minority.contains(&node))
+    {
+        world.report_unavailable(format!(
+            "no node leads except {minority:?}, of {nodes} nodes"
+        ));
     }
 }
 
@@ -121,7 +131,7 @@ pub(super) fn put(world: &mut World, node: u64, value: &str) {
     put_by(world, 1, node, value);
 }
 
-/// The same from a given client.
+/// Like [`put`], for a given client.
 pub(super) fn put_by(world: &mut World, client: u64, node: u64, value: &str) {
     let op = Op::Put {
         key: "x".into(),

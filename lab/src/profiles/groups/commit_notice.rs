@@ -1,8 +1,8 @@
-//! A commit notice that overtakes the entries it is about (trap R20).
+//! A commit notice that overtakes the entries it is about (pitfall R20).
 //!
 //! A leader that keeps rule R5 never sends a commit index beyond what its messages have proven.
 //! Then a follower has nothing to forget, and rule R5 hides this one; so the mutant
-//! `r20-forget-commit` breaks both. A leader that breaks only the first does no harm, since
+//! `r20-forget-commit` breaks both. A leader that breaks only the first is still correct, since
 //! followers remember the index. Heartbeats are rare here, because each would repeat it.
 
 use super::availability;

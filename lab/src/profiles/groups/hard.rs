@@ -1,7 +1,8 @@
-//! Hard cases that random runs reach too rarely: a log that only a removed node holds (trap M5), a
-//! leader that receives requests but is not heard (C5), a snapshot that arrives after the next one
-//! was taken (S10), an entry lost in a crash when nothing new is written (R11), a disk that lied
-//! (R5). And one that is common, but looks like any other election: a leadership transfer (E13).
+//! Cases that random runs reach too rarely: a log that only a removed node holds (pitfall M5), an isolated
+//! leader that receives requests (C5), a snapshot that arrives after the next one was taken (S10), an entry
+//! lost in a crash when nothing new is written (R11), and a disk that loses synced writes (R5).
+//!
+//! A leadership transfer (E13) is common, but in a random run it looks like any other election.
 
 use super::availability::{act, idle, play, put, put_by, started, until};
 use raftwerk_core::Limits;
@@ -48,7 +49,7 @@ pub(super) fn last_copy(world: &mut World) {
     }
 }
 
-/// Clients that write more than may wait to be committed.
+/// Enough clients to exceed the limit on uncommitted bytes.
 pub(super) fn many_clients(seed: u64) -> Setup {
     let idle = idle(seed);
     Setup {
@@ -171,7 +172,7 @@ pub(super) fn frequent_snapshots(seed: u64) -> Setup {
     setup
 }
 
-/// For a node that was away, each snapshot arrives when the leader has already taken the next one.
+/// At a lagging node, each snapshot arrives when the leader has already taken the next one.
 /// The first to arrive must suffice, or none ever would.
 pub(super) fn outdated_snapshots(world: &mut World) {
     let Some((leader, node, _)) = started(world) else {
@@ -193,7 +194,7 @@ pub(super) fn outdated_snapshots(world: &mut World) {
         for message in held {
             act(world, Action::Deliver(message));
         }
-        // It arrives, is installed and answered.
+        // Time to install and acknowledge the snapshot.
         play(world, 200_000);
     }
     play(world, 1_000_000);

@@ -1,5 +1,5 @@
-//! Late or malformed messages: a response from an earlier session (trap R4), the request to campaign
-//! of a transfer that is over (E13), an append with a hole (R7), a term that no node can have
+//! Late or malformed messages: a response from an earlier session (pitfall R4), the TimeoutNow of an
+//! abandoned transfer (E13), an AppendEntries with a gap (R7), and a term that no node can have
 //! reached (E18).
 //!
 //! Each profile has one such message in a fault-free world, so whatever follows is due to one missing
@@ -122,7 +122,7 @@ pub(super) fn timeout_now(world: &mut World) {
     );
 }
 
-/// An append has a hole: the follower must reject it, and then get the correct entries.
+/// An AppendEntries has a gap: the follower must reject it, and then get the correct entries.
 pub(super) fn log_gap(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
@@ -156,7 +156,7 @@ pub(super) fn log_gap(world: &mut World) {
     }
 }
 
-/// A response names a term far beyond any that there was: the leader must stay.
+/// A response carries an impossibly high term. The leader must not change.
 pub(super) fn term(world: &mut World) {
     let Some((leader, node)) = begun(world) else {
         return;
@@ -176,7 +176,7 @@ pub(super) fn term(world: &mut World) {
     );
 }
 
-/// A leader, another node, and a write that is done.
+/// Completes one write, and returns the leader and a follower.
 fn begun(world: &mut World) -> Option<(u64, u64)> {
     let (leader, node, _) = started(world)?;
     put(world, leader, "early");
@@ -212,7 +212,7 @@ fn of_link(message: &Message, link: Link) -> bool {
     (message.from, message.to) == (NodeId(link.from), NodeId(link.to))
 }
 
-/// Waits for such messages, and holds them.
+/// Waits for matching messages, and holds them.
 fn hold(world: &mut World, link: Link, wanted: impl Fn(&Message) -> bool) {
     until(world, 500_000, |world| {
         !between(world, link, &wanted).is_empty()

@@ -1,8 +1,7 @@
-//! A stale read at a leader that one half of a joint membership no longer follows (traps L14, M4).
+//! A stale read at a leader that one half of a joint membership no longer follows (pitfalls L14, M4).
 //!
-//! That half still goes by the old members and has elected another leader, which commits. If the
-//! new half alone could confirm a leader, the old leader would report a state as younger than it
-//! is.
+//! That half still uses the old membership and has elected another leader, which commits. If the
+//! new half alone could confirm a leader, the old leader would report stale state as fresh.
 
 use super::availability::{act, idle, play, put, started, until};
 use raftwerk_core::{Span, Timing};

@@ -50,7 +50,12 @@ pub fn elections() -> BTreeSet<&'static str> {
         "a term changes only upwards",
     );
     trace.accept(2, 1, higher(Role::Follower, 1, 0, 1));
-    trace.broken(2, 1, granted(1, 1, last, last), "a vote answers a request");
+    trace.broken(
+        2,
+        1,
+        granted(1, 1, last, last),
+        "a vote responds to a request",
+    );
     trace.accept(1, 1, released(Held::OwnVote));
     trace.broken(
         2,

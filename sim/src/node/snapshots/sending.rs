@@ -116,7 +116,7 @@ impl NodeMut<'_> {
     }
 
     /// Handles a chunk acknowledgement.
-    pub fn hear_got(
+    pub fn on_chunk_ack(
         &mut self,
         now: u64,
         from: u64,
