@@ -165,19 +165,19 @@ impl Mutant {
         self.run(seed, steps)?.failure()
     }
 
-    /// Omits the costly checkers, which could preempt the check that the manifest names.
+    /// Like [`Mutant::failure`], but without the mutant.
+    #[must_use]
+    pub fn control_failure(&self, seed: u64, steps: u64) -> Option<String> {
+        generate(Profile::named(self.profile)?.script(seed), steps).failure()
+    }
+
     fn run(&self, seed: u64, steps: u64) -> Option<Outcome> {
         let _active = self.activate();
         let script = match self.setup(seed) {
             Some((profile, setup)) => Script::new(profile, setup),
             None => Profile::named(self.profile)?.script(seed),
         };
-        Some(
-            script
-                .without("linearizability")
-                .without("trace")
-                .generate(steps),
-        )
+        Some(generate(script, steps))
     }
 
     /// Mutates every node, and continues a seed until one of Raft's guarantees is violated.
@@ -210,6 +210,12 @@ impl Mutant {
         self.setup(seed).filter(|_| self.is_in_setup())?;
         self.run(seed, steps)?.shrink(tries)?.playground_run()
     }
+}
+
+/// Omits the costly checkers, which could preempt the check that the manifest names.
+fn generate(script: Script, steps: u64) -> Outcome {
+    let script = script.without("linearizability").without("trace");
+    script.generate(steps)
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ To run one mutant and see its diff, replace `--update` with `--only NAME`. `carg
 | nodes | Whether all nodes are mutated, or one chosen by the seed. |
 | profile | The [simulation profile](#profiles). |
 | caught by | The [check](#checks) that must fail first, or part of its message. Empty if only the model checker catches the mutant. |
-| seed | A hint. If this seed no longer fails that check, the test searches from seed 0. `--update` records the new seed. |
+| seed | A run that fails with the mutant, and passes without it. It is only a hint: if this seed no longer fails that check, the test searches from seed 0. `--update` records the new seed. |
 | consequence | The Raft guarantee that is violated if every node is mutated and the run continues, with the seed. `--write` searches 200 seeds for one. |
 | model checker | The `explore` scope and check that find a violation, with the length of the shortest path. `NoPanic` means that only an assertion in the core failed. |
 | unit test | A test of the rule. For a core mutant, it is verified to fail. |

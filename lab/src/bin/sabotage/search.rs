@@ -76,7 +76,8 @@ fn update(row: &mut Mutant, options: &Options, progress: &dyn Fn(u64)) -> Result
     Ok(message)
 }
 
-/// Only the expected check counts, since another failure could be an unrelated bug.
+/// Only the expected check counts, and only if the seed passes without the mutant. Anything else could be an
+/// unrelated bug.
 fn failing_seed(
     row: &Mutant,
     seeds: impl Iterator<Item = u64>,
@@ -85,7 +86,12 @@ fn failing_seed(
     let mut other = String::new();
     for seed in seeds {
         match row.failure(seed, steps) {
-            Some(failure) if failure.contains(row.check) => return Ok((seed, failure)),
+            Some(failure) if failure.contains(row.check) => {
+                return match row.control_failure(seed, steps) {
+                    None => Ok((seed, failure)),
+                    Some(why) => Err(format!("seed {seed} also fails without the mutant: {why}")),
+                };
+            }
             Some(failure) if other.is_empty() => {
                 other = format!("; seed {seed} fails with: {failure}")
             }
@@ -117,6 +123,7 @@ fn counterexample(row: &Mutant, scope: Scope, states: usize) -> Option<Counterex
 mod tests {
     use super::*;
     use clap::Parser;
+    use raftwerk_lab::profiles::DEFAULT_STEPS;
 
     fn check(name: &str, change: impl Fn(&mut Mutant)) -> Outcome {
         let mut row = Mutant::named(name).unwrap();
@@ -151,6 +158,19 @@ mod tests {
             outcome.result.unwrap_err(),
             "OneLease does not fail in scope election"
         );
+    }
+
+    #[test]
+    fn a_failure_that_does_not_need_the_mutant_does_not_count() {
+        let unrelated = Mutant::named("keys-old-revision").unwrap();
+        let _active = unrelated.activate();
+        let row = Mutant {
+            profile: unrelated.profile,
+            check: unrelated.check,
+            ..Mutant::named("e2-twice").unwrap()
+        };
+        let error = failing_seed(&row, 0..20, DEFAULT_STEPS).unwrap_err();
+        assert!(error.contains("also fails without the mutant"), "{error}");
     }
 
     #[test]
