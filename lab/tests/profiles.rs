@@ -90,7 +90,8 @@ fn migrations_meet_crashes_backups_recoveries_leases_and_watches() {
     assert_reaches("migrations", 1, names);
     let more =
         "bootstrap.clusters_created wal.power_cuts_during_migration wal.torn_tails wal.io_errors
-        locks.held_during_migration locks.granted_after_migration leases.regranted";
+        locks.held_during_migration locks.granted_after_migration leases.regranted
+        transfers.delayed_after_election";
     assert_reaches("mixed", 1, &format!("{names} {more}"));
     assert_reaches(
         "migrations",

@@ -1,8 +1,8 @@
 //! A final check: abandoned leases must expire although the leader of `main` keeps changing.
 //!
-//! In a third of the seeds, each node restarts just before it becomes leader, as in a rolling upgrade. In
-//! another third, there is first no leader for a whole TTL, which must not expire the leases. In the
-//! rest, a renewal first races with a leadership transfer.
+//! In a third of the seeds, a restarted leader first gets its leadership back, and then each node restarts
+//! just before it becomes leader, as in a rolling upgrade. In another third, there is first no leader for a
+//! whole TTL, which must not expire the leases. In the rest, a renewal first races with a leadership transfer.
 
 use super::clients::{Response, leader_read, write};
 use super::ledger::{Incarnation, LedgerChecker};
@@ -17,16 +17,20 @@ const TTL: u64 = 2_000_000;
 const MAX_LIFETIME: u64 = 2 * TTL + 1_000_000;
 /// Half of the time between leadership transfers.
 const PAUSE: u64 = 200_000;
+/// A leader that needs longer than this to apply its entries transfers without the remaining TTLs.
+const MAX_TRANSFER_DELAY: u64 = 1_000_000;
 
 pub struct LeaseFailovers;
 
 impl Plugin for LeaseFailovers {
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
         LedgerChecker.tick(cx)?;
-        if cx.seed.is_multiple_of(3) {
-            check_renewal_during_transfer(cx)?;
+        match cx.seed % 3 {
+            0 => check_renewal_during_transfer(cx)?,
+            1 => check_transfer_after_election(cx)?,
+            _ => {}
         }
-        let leases = [grant(cx)?, grant(cx)?];
+        let leases = [grant(cx, TTL)?, grant(cx, TTL)?];
         renew(cx, leases[0])?;
         if cx.seed % 3 == 2 {
             check_outage(cx, leases.to_vec())?;
@@ -42,8 +46,8 @@ impl Plugin for LeaseFailovers {
     }
 }
 
-fn grant(cx: &mut Context) -> Result<i64, String> {
-    let (lease, seconds) = (cx.clients.next_id().cast_signed(), TTL / 1_000_000);
+fn grant(cx: &mut Context, ttl: u64) -> Result<i64, String> {
+    let (lease, seconds) = (cx.clients.next_id().cast_signed(), ttl / 1_000_000);
     cx.ledger.leases.register(lease, seconds);
     start_ttl(cx, lease, &write(Command::GrantLease { lease, seconds }))?;
     Ok(lease)
@@ -71,12 +75,48 @@ fn start_ttl(cx: &mut Context, lease: i64, request: &Request) -> Result<(), Stri
 
 /// The TTLs that a leader logs for its successor must not undo a later renewal.
 fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
-    let lease = grant(cx)?;
+    let lease = grant(cx, TTL)?;
     renew(cx, lease)?;
     sleep(cx, 2 * PAUSE)?;
     request_transfer(cx, None);
     renew(cx, lease)?;
     sleep(cx, TTL)
+}
+
+/// Restarts the leader, and asks its successor to transfer back at once. The successor must first pass on
+/// the remaining TTLs, which the restarted node no longer knows.
+fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
+    let counts = |cx: &Context| cx.cluster.world(0).counts();
+    let before = counts(cx);
+    let lease = grant(cx, 3 * TTL)?;
+    sleep(cx, 5 * TTL / 2)?;
+    let (node, elections) = (leader(cx), counts(cx).elections);
+    cx.act(Event::Crash(node));
+    cx.act(Event::Start(node));
+    run_until(cx, |cx| counts(cx).elections > elections)?;
+    if leader(cx) == node {
+        return Ok(());
+    }
+    let is_delayed = !leader_knows_ttls(cx, 0);
+    request_transfer(cx, Some(node));
+    sleep(cx, MAX_TRANSFER_DELAY)?;
+    let has_transferred = leader(cx) == node;
+    // Far more than the lease has left, but less than its full TTL.
+    let deadline = cx.cluster.now() + 2 * TTL;
+    run_until(cx, |cx| {
+        cx.ledger.leases.has_ended(lease) || cx.cluster.now() >= deadline
+    })?;
+    // A further election or an installed snapshot may restart the TTL.
+    let after = counts(cx);
+    if has_transferred
+        && (after.elections, after.installs) == (before.elections + 2, before.installs)
+    {
+        cx.count("transfers.delayed_after_election", is_delayed.into());
+        if !cx.ledger.leases.has_ended(lease) {
+            return Err(format!("a leadership transfer resets a TTL: lease {lease}"));
+        }
+    }
+    Ok(())
 }
 
 fn request_transfer(cx: &mut Context, to: Option<u64>) {
@@ -109,7 +149,8 @@ fn check_outage(cx: &mut Context, mut leases: Vec<i64>) -> Result<(), String> {
 fn transfer_leadership(cx: &mut Context, restarts: bool) -> Result<(), String> {
     let (node, voters) = (leader(cx), cx.cluster.world(0).members().voters);
     let next = voters.iter().find(|it| it.0 > node).unwrap_or(&voters[0]).0;
-    if restarts {
+    // The only voter would lose the remaining TTLs.
+    if restarts && next != node {
         cx.act(Event::Crash(next));
         cx.act(Event::Start(next));
     }

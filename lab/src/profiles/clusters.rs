@@ -59,12 +59,7 @@ pub fn migrations(seed: u64) -> Setup {
 }
 
 pub fn mixed(seed: u64) -> Setup {
-    let mut setup = random(seed, RECOVERABLE_SIZES, 100);
-    // A leader this slow can be asked to transfer before it has applied the first entry of its term.
-    if Stream::new(seed, Purpose::Ranges, 12).below(8) == 0 {
-        setup.host.apply_max = 400_000;
-    }
-    with_migrations(setup)
+    with_migrations(random(seed, RECOVERABLE_SIZES, 100))
 }
 
 /// Takes the network, disks, hosts and limits from the `classic` profile, which varies them more widely.
