@@ -88,6 +88,9 @@ fn check_renewal_during_transfer(cx: &mut Context) -> Result<(), String> {
 fn check_transfer_after_election(cx: &mut Context) -> Result<(), String> {
     let counts = |cx: &Context| cx.cluster.world(0).counts();
     let before = counts(cx);
+    // A node that started from a snapshot resets all TTLs, unless it has since applied a logged renewal.
+    let other = grant(cx, TTL)?;
+    renew(cx, other)?;
     let lease = grant(cx, 3 * TTL)?;
     sleep(cx, 5 * TTL / 2)?;
     let (node, elections) = (leader(cx), counts(cx).elections);
