@@ -24,10 +24,11 @@ const ROWS: &str = "const all = [...document.querySelectorAll('.log-row')], \
 
 /// Turns pages until the lesson says this.
 pub async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
-    // Looking and turning are one script, so that the page cannot arrive between them.
+    // Rendering can lag behind a playing lesson, so PageDown might pass the text unseen. The skip button cannot.
     let script = format!(
         "if (document.querySelector('#lesson .said')?.textContent.includes('{text}')) return true; \
-         document.body.dispatchEvent(new KeyboardEvent('keydown', \
+         const skip = document.querySelector('#lesson-skip'); \
+         if (skip) skip.click(); else document.body.dispatchEvent(new KeyboardEvent('keydown', \
             {{key: 'PageDown', bubbles: true, cancelable: true}})); return false"
     );
     browser.wait_for(&script).await.map(drop)
