@@ -32,6 +32,14 @@ fn a_mutant_is_caught_and_the_last_line_is_json() {
     assert_eq!(last["rules"][0]["caught_by"], "Elected by a majority");
 }
 
+#[test]
+fn json_output_keeps_the_released_check_names() {
+    let last = last(&run_binary(&["--only", "c1-no-sessions", "--json"]));
+    for field in ["caught_by", "harm"] {
+        assert_eq!(last["rules"][0][field], "Session answers identical");
+    }
+}
+
 /// The printed link includes the mutant, so it reproduces the failure.
 #[test]
 fn a_link_opens_the_run_with_its_mutant() {

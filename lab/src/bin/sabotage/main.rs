@@ -7,7 +7,8 @@ mod search;
 use clap::{Args, Parser, value_parser};
 use raftwerk_lab::mutation::{Lesson, Mutant, lessons, manifest, page};
 use raftwerk_lab::profiles::{GROUP_PROFILES, Profile};
-use raftwerk_sim::URL_FRAGMENT;
+use raftwerk_lab::runner::check_title;
+use raftwerk_sim::{URL_FRAGMENT, statements};
 use search::Outcome;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -102,6 +103,12 @@ fn profile_name(name: &str) -> Result<String, &'static str> {
         .filter(|profile| manifest::rows().iter().any(|it| it.profile == profile.name))
         .map(|profile| profile.name.into())
         .ok_or("no mutant has this profile; see lab/mutants.txt")
+}
+
+/// The released name of a check, for JSON output. The manifest has its title.
+fn check_name(title: &str) -> &str {
+    let found = statements().find(|(name, _)| check_title(name) == title);
+    found.map_or(title, |(name, _)| name)
 }
 
 fn main() -> ExitCode {
@@ -205,7 +212,7 @@ fn outcome_json(Outcome { mutant, result }: &Outcome) -> Value {
     let (seed, explored) = (mutant.seed.filter(|_| result.is_ok()), mutant.explored);
     let caught_by = match explored.filter(|_| mutant.check.is_empty()) {
         Some(it) => format!("explore, {}: {}", it.scope, it.check),
-        None => mutant.check.to_string(),
+        None => check_name(mutant.check).to_string(),
     };
     json!({
         "rule": mutant.name,
@@ -215,7 +222,7 @@ fn outcome_json(Outcome { mutant, result }: &Outcome) -> Value {
         "caught_by": result.is_ok().then_some(caught_by),
         "seed": seed,
         "seeds": seed.map(|seed| seed + 1),
-        "harm": mutant.consequence.map(|(check, _)| check),
+        "harm": mutant.consequence.map(|(check, _)| check_name(check)),
         "scope": explored.map(|it| it.scope),
         "scope_check": explored.map(|it| it.check),
         "scope_steps": explored.map(|it| it.steps),

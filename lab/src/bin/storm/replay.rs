@@ -3,7 +3,7 @@
 use crate::options::Options;
 use crate::report;
 use crate::summary::coverage;
-use raftwerk_lab::runner::Script;
+use raftwerk_lab::runner::{Script, check_title};
 use raftwerk_sim::{Claim, Recording, Run, decode, unfenced};
 use std::fs;
 use std::path::Path;
@@ -60,7 +60,7 @@ pub fn link(text: &str) -> Result<ExitCode, String> {
         (was, is) if was == is => {
             println!("reproduced: the same check, event and state")
         }
-        (Some((check, ..)), None) => println!("{check} does not fail here"),
+        (Some((check, ..)), None) => println!("{} does not fail here", check_title(&check)),
         _ => println!("not reproduced: this build behaves differently"),
     }
     let failed = done.claim.is_some();
