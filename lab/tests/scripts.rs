@@ -24,9 +24,8 @@ fn regression_scripts_pass_and_reach_their_counters() {
         let outcome = script.run();
         assert_eq!(outcome.failure(), None, "{text}");
         // After the timing has drifted, an action may name a node that no longer exists.
-        if !script.expected.contains(&"actions.rejected".into()) {
-            assert_eq!(outcome.skipped, [], "{text}");
-        }
+        let rejections = usize::from(script.expected.contains(&"actions.rejected".into()));
+        assert_eq!(outcome.skipped.len(), rejections, "{text}");
     }
 }
 

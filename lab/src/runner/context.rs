@@ -111,6 +111,7 @@ impl Context {
         if self.is_redundant(&action) {
             return false;
         }
+        let mut corrupts_member = false;
         match &action {
             Event::CutOff(nodes) => self.partition.clone_from(nodes),
             Event::Load(rate) => self.load = *rate,
@@ -124,6 +125,9 @@ impl Context {
                 | Action::LoseWrite(_)
                 | Action::RotSnapshot(_),
             ) if self.has_plugin("wal") => return false,
+            Event::Machine(Action::Rot { node, .. } | Action::Misdirect { node, .. }) => {
+                corrupts_member = self.cluster.nodes().any(|it| it.0 == *node);
+            }
             _ => {}
         }
         let is_crash = matches!(action, Event::Crash(_));
@@ -131,6 +135,9 @@ impl Context {
         let is_done = self.cluster.act(action).is_ok();
         if let Some(class) = class {
             self.count(class, is_done.into());
+        }
+        if corrupts_member && !is_done {
+            self.count("corruption.not_tolerated", 1);
         }
         if is_done && is_crash {
             let map = self.cluster.map();

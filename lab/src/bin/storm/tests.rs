@@ -140,5 +140,9 @@ fn a_failing_script_is_shrunk_and_saved_beside_its_source() {
         saved.contains("Crash 1") && !saved.contains("Crash 2"),
         "{saved}"
     );
+    // The parser does not know this test's plug-in.
+    let mut replay: Script = saved.replace("plugins first-node", "").parse().unwrap();
+    (replay.profile, replay.plugins) = (script.profile, script.plugins.clone());
+    assert!(replay.run().fails_like(&script.run()));
     assert_eq!(std::fs::read_to_string(source).unwrap(), text);
 }
