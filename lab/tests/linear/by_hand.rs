@@ -102,7 +102,7 @@ fn a_stale_read_contradicts_the_write_before_it() {
     assert_eq!(
         found.to_string(),
         "C2's get x (0.025 ms to 0.030 ms) read 1. But the longest order that explains the other \
-         answers leaves x at 2 (version 2, created at revision 2 or later, changed at \
+         responses leaves x at 2 (version 2, created at revision 2 or later, changed at \
          revision 3 or later), and the store at revision 3 or later."
     );
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use raftwerk_lab::profiles::{Driver, PluginEntry, plugin};
-use raftwerk_lab::runner::{Context, Plugin, Script};
+use raftwerk_lab::runner::{Context, Phase, Plugin, Script};
 use raftwerk_sim::{History, Run, Setup, URL_FRAGMENT};
 
 /// The disks lose synced writes.
@@ -105,14 +105,14 @@ fn an_inconclusive_run_fails_without_a_violation() {
     assert_eq!(total.json()["violations"], 0);
 }
 
-/// Fails as soon as node 1 is down.
+/// Fails if node 1 is down in the fault phase.
 struct NeedsFirstNode;
 
 impl Plugin for NeedsFirstNode {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         match cx.cluster.world(0).raft(1) {
-            Some(_) => Ok(()),
-            None => Err("node 1 is down".into()),
+            None if cx.phase == Phase::Faults => Err("node 1 is down".into()),
+            _ => Ok(()),
         }
     }
 }
