@@ -1,7 +1,7 @@
-//! Sets `RAFTWERK_VERSION`: the package version with build metadata, such as `0.4.0+1a2b3c4d`.
+//! Sets `RAFTWERK_VERSION`: the package version with build metadata, such as `0.5.0+1a2b3c4d`.
 //!
-//! The commit is omitted when the source is not a Git checkout. Unoptimized builds end in `debug`,
-//! which lets benchmarks recognize them.
+//! An unoptimized build has `debug` instead of the commit. Benchmarks recognize it by that, and a new
+//! commit does not rebuild it. The commit is also omitted when the source is not a Git checkout.
 
 use std::env;
 use std::path::Path;
@@ -9,11 +9,14 @@ use std::process::Command;
 
 pub fn main() {
     let debug = matches!(env::var("OPT_LEVEL").as_deref(), Ok("0" | "1"));
-    let metadata = commit().into_iter().chain(debug.then(|| "debug".into()));
-    let metadata = Vec::from_iter(metadata).join(".");
-    let plus = if metadata.is_empty() { "" } else { "+" };
+    let metadata = if debug {
+        Some("debug".to_owned())
+    } else {
+        commit()
+    };
+    let suffix = metadata.map_or_else(String::new, |metadata| format!("+{metadata}"));
     let version = env!("CARGO_PKG_VERSION");
-    println!("cargo::rustc-env=RAFTWERK_VERSION={version}{plus}{metadata}");
+    println!("cargo::rustc-env=RAFTWERK_VERSION={version}{suffix}");
 }
 
 fn commit() -> Option<String> {

@@ -393,6 +393,6 @@ mod tests {
     #[test]
     fn a_debug_build_is_not_measured() {
         require_optimized("raftwerk 0.4.0+1a2b3c4d (feature level 6)").unwrap();
-        require_optimized("raftwerk 0.4.0+1a2b3c4d.debug (feature level 6)").unwrap_err();
+        require_optimized("raftwerk 0.4.0+debug (feature level 6)").unwrap_err();
     }
 }
