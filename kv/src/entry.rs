@@ -39,7 +39,7 @@ use transaction::{read_transaction, write_transaction};
 
 /// The newest request format that this build reads. Use it only as an upper bound: a feature must
 /// test for the version that introduced it, or raising this constant would reinterpret stored data.
-pub const REQUEST_VERSION: u8 = LEASE_LOG_VERSION;
+pub const REQUEST_VERSION: u8 = 8;
 /// The version with the [lease log](crate::LeaseLog). From the first request of this version on, the
 /// store rejects [`Command::RevokeLeases`] for a shared lease.
 pub const LEASE_LOG_VERSION: u8 = 7;

@@ -5,7 +5,7 @@
 use std::fmt;
 
 /// What this version understands, as one number (`native/peers/src/level.rs`).
-pub const LEVEL: u8 = 7;
+pub const LEVEL: u8 = 8;
 
 /// Something that a newer version wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,6 +12,7 @@
 //! |       | values and transactions, hand-overs of keys; the leader compacts the history        |
 //! | 7     | request format 7: the lease log, for leases that key migrations have copied;        |
 //! |       | a summary of compacted deletions, so that idle watches can resume                   |
+//! | 8     | request format 8                                                                    |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:
