@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::steps::browser;
+use crate::steps::suite::BROWSER;
 use crate::workspace::{Workspace, must};
 use crate::{deb, package};
 
@@ -53,7 +53,7 @@ fn from_git(workspace: &Workspace, to: &Path) -> Result<()> {
 
 /// A browser opens the page of a cluster that this program runs.
 fn shows_its_page(workspace: &Workspace, program: &Path) -> Result<()> {
-    let mut test = browser::tests(workspace);
+    let mut test = BROWSER.command(workspace)?;
     // The tests start `raftwerk play` and a cluster of `raftwerk node`, outside the checkout.
     test.arg("story::play_opens_the_story_and_a_node_its_cluster");
     test.arg("nodes::the_page_of_one_node_shows_and_breaks_all_of_them");

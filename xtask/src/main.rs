@@ -42,10 +42,10 @@ Build and test commands for Raftwerk
 
   cargo xtask play [FLAGS]     open the playground, then build and start a local cluster;
                                `cargo xtask play --help` lists the flags
-  cargo xtask test [--fast | --all | --soak | --list | STEP...]
-                               run the default checks, installing the tools they need; --fast runs
-                               only lints and unit tests, --all adds the slower suites, --soak runs
-                               the weekly ones, and --list describes every step
+  cargo xtask test [--fast | --all | --soak | STEP...] [--skip STEP]... [--list]
+                               run the default checks; --fast runs only lints and the tests that need
+                               nothing but Rust, --all adds the slower suites, --soak runs the weekly
+                               ones, and --list describes every step
   cargo xtask sim [--profile NAME] [--seed N | --seeds N] [--duration TIME] [--script FILE]
                                run the deterministic simulator and shrink its failures; --list
                                describes the profiles, and `cargo xtask sim --help` all flags
@@ -79,7 +79,12 @@ Build and test commands for Raftwerk
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-OS.tar.gz for this system
   cargo xtask deb [BINARY]     build a Debian package in target/package
   cargo xtask figures [--json] repeat the Raft paper's election experiment; writes lab/FIGURES.md
+
+System packages are installed only with --install, or if CI=true. Without them, `test` skips the steps
+that need them, and other commands fail and name the packages.
 ";
+
+const INSTALL: &str = "--install";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -115,6 +120,8 @@ fn run(args: &[String]) -> Result<()> {
         return Ok(());
     }
     let mut workspace = Workspace::find()?;
+    workspace.may_install |= has(rest, INSTALL);
+    let rest = &Vec::from_iter(rest.iter().filter(|arg| *arg != INSTALL).cloned())[..];
     match command.as_str() {
         "play" => play::run(&workspace, rest),
         "test" => test::run(&workspace, rest),

@@ -4,13 +4,14 @@
 use anyhow::Result;
 
 use crate::setup;
-use crate::steps::browser;
+use crate::steps::suite::BROWSER;
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
 
 /// Writes `docs/leader-dies.gif` and `static/social.png`.
 pub fn run(workspace: &Workspace) -> Result<()> {
-    let needs = [browser::NEEDS, &[setup::FFMPEG]].concat();
+    let mut needs = BROWSER.needs(workspace)?;
+    needs.push(setup::FFMPEG);
     setup::require(workspace, &needs)?;
     ui::build(workspace, Profile::Quick)?;
     let mut cargo = workspace.cargo();

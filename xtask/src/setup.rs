@@ -1,7 +1,7 @@
 //! What builds and tests need beyond Rust and a C compiler, and how it is installed.
 //!
-//! Only Debian packages and rustup components are installed system-wide. etcd and tools from crates.io,
-//! conda-forge and PyPI go below `target/`, so they never replace the user's own.
+//! Debian packages are installed only with `--install` or `CI=true`, and rustup components always. etcd
+//! and tools from crates.io, conda-forge and PyPI go below `target/`, so they never replace the user's own.
 
 mod debian;
 mod etcd;
@@ -111,6 +111,7 @@ pub const PROTOC: Need = program("protoc", &["protobuf-compiler", "libprotobuf-d
 pub const OPENSSL: Need = program("openssl", &["openssl"]);
 pub const NODEJS: Need = program("node", &["nodejs"]);
 pub const PYTHON3: Need = program("python3", &["python3"]);
+const SCRIPT: Need = program("script", &["bsdutils"]);
 /// `unshare` and `nsenter`.
 pub const UNSHARE: Need = program("unshare", &["util-linux"]);
 const PYTHON: Need = Need::Debian(Sign::Module("ensurepip"), &["python3", "python3-venv"]);
@@ -154,6 +155,27 @@ pub fn require(workspace: &Workspace, needs: &[Need]) -> Result<()> {
 }
 
 impl Need {
+    /// Looks up a requirement that a test target declares in its manifest.
+    pub fn named(name: &str) -> Option<Need> {
+        Some(match name {
+            "unix" => UNIX,
+            "linux" => LINUX,
+            "namespaces" => NAMESPACES,
+            "browser-sandbox" => BROWSER_SANDBOX,
+            "wasm" => WASM,
+            "chromium" => CHROMIUM,
+            "chromedriver" => CHROMEDRIVER,
+            "curl" => CURL,
+            "dig" => DIG,
+            "etcdctl" => ETCDCTL,
+            "iproute2" => IPROUTE,
+            "python3" => PYTHON3,
+            "script" => SCRIPT,
+            "unshare" => UNSHARE,
+            _ => return None,
+        })
+    }
+
     fn provide(&self, workspace: &Workspace) -> Result<()> {
         if self.is_there(workspace) {
             return Ok(());

@@ -1,9 +1,9 @@
 //! The checks of `cargo xtask test`, in the order in which they start.
 //!
 //! A step passes, fails with an error, or is skipped with a reason. It never passes without having
-//! checked anything. Two steps run at a time, so each builds what it uses, and the long ones start early.
+//! checked anything. Each step builds what it uses, so any subset can run.
 
-pub mod browser;
+mod browser;
 mod etcd;
 pub mod judges;
 mod mutants;
@@ -11,6 +11,7 @@ mod proto;
 mod python;
 mod rust;
 mod schemathesis;
+pub mod suite;
 mod systems;
 mod trunk;
 mod upgrade;
@@ -21,7 +22,9 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{bundle, compose, image, installed, sabotage, sim, tidy, tools};
+use crate::{bundle, compose, image, installed, sabotage, sim, tidy};
+use rust::{CRATES, lint, lint_with_suites};
+use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, Suite};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,10 +56,13 @@ pub struct Step {
     pub about: &'static str,
     /// When it runs.
     pub when: When,
-    /// It has no time limits, so it leaves the cores to a step beside it that has.
-    pub low_priority: bool,
-    /// What must be available before it runs.
-    pub needs: &'static [&'static [Need]],
+    /// It starts clusters or browsers on real timers, which a compiler beside it would delay.
+    pub uses_timers: bool,
+    /// The test targets that it runs. Their requirements are also the step's.
+    suites: &'static [Suite],
+    needs: &'static [&'static [Need]],
+    /// Compiles what the step needs besides its suites.
+    build: fn(&Workspace) -> Result<()>,
     check: fn(&Workspace) -> Result<Outcome>,
 }
 
@@ -65,15 +71,39 @@ impl Step {
         Step { needs, ..self }
     }
 
-    const fn low_priority(self) -> Step {
+    const fn running(self, suites: &'static [Suite]) -> Step {
+        Step { suites, ..self }
+    }
+
+    const fn building(self, build: fn(&Workspace) -> Result<()>) -> Step {
+        Step { build, ..self }
+    }
+
+    const fn with_timers(self) -> Step {
         Step {
-            low_priority: true,
+            uses_timers: true,
             ..self
         }
     }
 
-    /// Runs it.
-    pub fn run(&self, workspace: &Workspace) -> Result<Outcome> {
+    /// What must be available before the step runs.
+    pub fn needs(&self, workspace: &Workspace) -> Result<Vec<Need>> {
+        let mut needs = Vec::new();
+        for suite in self.suites {
+            needs.extend(suite.needs(workspace)?);
+        }
+        needs.extend(self.needs.concat());
+        Ok(needs)
+    }
+
+    pub fn build(&self, workspace: &Workspace) -> Result<()> {
+        (self.build)(workspace)?;
+        let mut suites = self.suites.iter();
+        suites.try_for_each(|suite| suite.build(workspace))
+    }
+
+    /// Runs the step, after [`Step::build`].
+    pub fn check(&self, workspace: &Workspace) -> Result<Outcome> {
         (self.check)(workspace)
     }
 }
@@ -88,11 +118,16 @@ const fn step(
         name,
         about,
         when,
-        low_priority: false,
+        uses_timers: false,
+        suites: &[],
         needs: &[],
+        build: |_| Ok(()),
         check,
     }
 }
+
+/// Released names of steps, and the steps that now run their tests.
+pub const ALIASES: [(&str, &str); 2] = [("cluster", "unit"), ("clients", "processes")];
 
 /// All checks.
 pub const STEPS: &[Step] = &[
@@ -106,53 +141,62 @@ pub const STEPS: &[Step] = &[
     })
     .needing(&[&[setup::RUSTFMT]]),
     step("tidy", When::Fast, "source file headers, and links in the documentation", |workspace| passed(tidy::run(workspace))),
-    step("unit", When::Fast, "the tests that start no server", rust::unit).low_priority(),
+    step("unit", When::Fast, "`cargo test`", rust::unit).building(rust::build_unit).with_timers(),
+    // The web UI has a build directory of its own, so it compiles beside the next steps.
+    step("browser", When::Default, "each view of the web UI, in Chromium", browser::views)
+        .running(&[BROWSER]).building(browser::build).with_timers(),
     step("python", When::Default, "ruff and mypy", python::run).needing(&[&[setup::UNIX, Need::Python("lint")]]),
-    step("processes", When::Default, "the CLI, real nodes, and compatibility with released versions", rust::processes).needing(&[&[setup::LINUX, setup::PYTHON3]]),
-    step("lint", When::Fast, "Clippy", |workspace| lint(workspace, CRATES)).needing(&[&[setup::CLIPPY]]).low_priority(),
-    step("cluster", When::Default, "in-process clusters", rust::cluster).needing(&[&[setup::UNIX]]),
-    step("browser", When::Default, "each view of the web UI, in Chromium", browser::views).needing(&[browser::NEEDS]),
-    step("clients", When::Default, "real nodes with curl and etcdctl, including the tutorials", rust::clients)
-        .needing(&[&[setup::LINUX, setup::CURL, setup::ETCDCTL, setup::IPROUTE]]),
-    step("network", When::Default, "DNS and discovery, in network namespaces", rust::network)
-        .needing(&[&[setup::LINUX, setup::UNSHARE, setup::NAMESPACES, setup::CURL, setup::DIG, setup::ETCDCTL, setup::IPROUTE]]),
-    step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[])).needing(&[etcd::NEEDS]),
-    step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs", |workspace| rust::except(workspace, "checker", &[]))
-        .needing(&[&[setup::UNIX, setup::PYTHON3]]),
+    step("processes", When::Default, "the CLI, real nodes with curl and etcdctl, the tutorials, and released data",
+        |workspace| passed(PROCESSES.run(workspace, &[]))).running(&[PROCESSES]).with_timers(),
+    step("network", When::Default, "DNS and discovery, in network namespaces",
+        |workspace| passed(NETWORK.run(workspace, &[]))).running(&[NETWORK]).with_timers(),
+    step("etcd", When::Default, "etcd API corner cases, and random programs compared with etcd", |workspace| etcd::run(workspace, &[]))
+        .needing(&[etcd::NEEDS]).building(build_server).with_timers(),
+    step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
+        |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]),
     step("storm-small", When::Default, "a few simulation runs of the main profiles", |workspace| {
         storm(workspace, "--seeds 20")?;
         storm(workspace, "--profile mixed --seeds 5")
-    }).needing(&[&[setup::UNIX]]).low_priority(),
-    step("chaos", When::All, "real nodes under random faults and load", rust::chaos).needing(&[&[setup::LINUX]]),
+    }).needing(&[&[setup::UNIX]]),
+    step("lint", When::Fast, "Clippy", |workspace| lint_with_suites(workspace, CRATES)).needing(&[&[setup::CLIPPY]]),
+    step("web", When::Fast, "the web UI's unit tests", |workspace| cargo(workspace, "test -p raftwerk-web")),
+    step("tools", When::Fast, "the tests of xtask and the test harnesses, and the decoders' samples", rust::tools),
+    step("chaos", When::All, "real nodes under random faults and load",
+        |workspace| passed(CHAOS.run(workspace, &[]))).running(&[CHAOS]).with_timers(),
     step("checker-all", When::All, "`raftwerk check` with every starter, and 1,000 runs of each legal Raft variant",
-        |workspace| passed(must(rust::tests(workspace, "checker").arg("--ignored")))).needing(&[&[setup::UNIX, setup::PYTHON3, setup::NODEJS]]),
-    step("fuzz", When::All, "every decoder with mutated input", rust::fuzz).needing(&[&[setup::UNIX]]).low_priority(),
-    step("playground", When::All, "the remaining browser tests: every panel and lesson", browser::details).needing(&[browser::NEEDS]),
-    step("page", When::All, "the release web UI builds and starts", browser::release).needing(&[browser::NEEDS]),
+        |workspace| passed(CHECKER.run(workspace, &["--ignored"]))).running(&[CHECKER]).needing(&[&[setup::NODEJS]]),
+    step("fuzz", When::All, "every decoder with mutated input",
+        |workspace| cargo(workspace, "test -p raftwerk-decoders --test bounded -- --ignored")).needing(&[&[setup::UNIX]]),
+    step("playground", When::All, "the remaining browser tests: every panel and lesson", browser::details)
+        .running(&[BROWSER]).building(browser::build).with_timers(),
+    step("page", When::All, "the release web UI builds and starts", browser::release)
+        .running(&[BROWSER]).building(browser::build_release).with_timers(),
     step("simulator", When::All, "the core, simulator and lab tests, built with mutants",
-        |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests()))).needing(&[&[setup::UNIX]]).low_priority(),
+        |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests()))).needing(&[&[setup::UNIX]]),
     step("sabotage", When::All, "mutation tests: the core's tests and the simulator catch every mutant",
         |workspace| {
             sabotage::run(workspace)?;
             passed(must(sabotage::table(workspace).args(["--check", "--json"])))
         },
-    ).needing(&[&[setup::UNIX]]).low_priority(),
+    ).needing(&[&[setup::UNIX]]),
     step("lint-sabotage", When::All, "Clippy on the mutants and the build tools", |workspace| {
-        lint(workspace, SABOTAGE)?;
+        lint_with_suites(workspace, SABOTAGE)?;
         lint(workspace, "-p raftwerk-pack -p raftwerk-proto")
-    }).needing(&[&[setup::UNIX, setup::CLIPPY]]).low_priority(),
+    }).needing(&[&[setup::UNIX, setup::CLIPPY]]),
     step("storm", When::All, "simulation runs of every profile",
         |workspace| {
             storm(workspace, "--seeds 200 --linearizability 10 --migrations 10")?;
             storm(workspace, "--profile all --first 200 --seeds 30 --linearizability 10")
         },
-    ).needing(&[&[setup::UNIX]]).low_priority(),
-    step("axe", When::All, "accessibility of the web UI", browser::axe).needing(&[browser::NEEDS, &[Need::Python("axe")]]),
-    step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run).needing(&[&[setup::UNIX, Need::Python("schemathesis")]]),
-    step("proto", When::All, "the generated etcd API types are current", proto::run).low_priority(),
-    step("systems", When::All, "the server compiles for macOS, and xtask for Windows", systems::run).needing(&[systems::NEEDS]).low_priority(),
+    ).needing(&[&[setup::UNIX]]),
+    step("axe", When::All, "accessibility of the web UI", browser::axe)
+        .running(&[BROWSER]).needing(&[&[Need::Python("axe")]]).building(browser::build).with_timers(),
+    step("schemathesis", When::All, "requests generated from the OpenAPI description", schemathesis::run)
+        .needing(&[&[setup::UNIX, Need::Python("schemathesis")]]).with_timers(),
+    step("proto", When::All, "the generated etcd API types are current", proto::run),
+    step("systems", When::All, "the server compiles for macOS, and xtask for Windows", systems::run).needing(&[systems::NEEDS]),
     step("judges", When::All, "part of etcd's end-to-end suite, and Patroni's etcd client",
-        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[judges::QUICK]),
+        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"])).needing(&[judges::QUICK]).with_timers(),
     step(
         "mutants",
         When::Soak,
@@ -165,46 +209,41 @@ pub const STEPS: &[Step] = &[
         When::Soak,
         "model checking of small clusters",
         |workspace| cargo(workspace, &format!("{OPTIMISED_LAB} explore -- --json")),
-    )
-    .low_priority(),
+    ),
     step(
         "storm-long",
         When::Soak,
         "an hour of simulation with fresh seeds on every profile",
         |workspace| passed(sim::soak(workspace)),
-    )
-    .low_priority(),
+    ),
     step(
         "storm-real",
         When::Soak,
         "five real nodes under faults for an hour, with and without ranges",
-        |workspace| {
-            let line = format!("test {CRATES} --test processes storm::five_nodes");
-            let mut tests = workspace.cargo();
-            tests.args(line.split(' ')).env("RAFTWERK_SECONDS", "3600");
-            passed(must(&mut tests))
-        },
-    ).needing(&[&[setup::LINUX]]),
+        |workspace| passed(must(CHAOS.command(workspace)?.env("RAFTWERK_SECONDS", "3600"))),
+    ).running(&[CHAOS]).with_timers(),
     step(
         "upgrade",
         When::Soak,
         "a rolling upgrade from each release",
         upgrade::run,
-    ).needing(&[&[setup::LINUX, setup::GIT]]),
+    ).running(&[PROCESSES]).needing(&[&[setup::GIT]]).with_timers(),
     step(
         "etcd-random",
         When::Soak,
         "30 random programs compared with etcd",
         |workspace| etcd::run(workspace, &["-k=random", "--seeds=30", "--dist=load"]),
     )
-    .needing(&[etcd::NEEDS]),
+    .needing(&[etcd::NEEDS])
+    .with_timers(),
     step(
         "judges-all",
         When::Soak,
         "etcd's own suite, those of its clients, Patroni, JuiceFS, Traefik, Vault and Kubernetes",
         |workspace| judges::step(workspace, &["--only=raftwerk"]),
     )
-    .needing(&[judges::QUICK, judges::OTHERS]),
+    .needing(&[judges::QUICK, judges::OTHERS])
+    .with_timers(),
     step(
         "bench",
         When::Soak,
@@ -237,9 +276,13 @@ pub const STEPS: &[Step] = &[
         "`raftwerk play` from `cargo install`, the archive and the Debian package",
         |workspace| passed(installed::check(workspace)),
     )
-    .needing(&[&[setup::LINUX, setup::GIT, setup::MUSL, setup::DPKG], browser::NEEDS]),
+    .running(&[BROWSER])
+    .needing(&[&[setup::LINUX, setup::GIT, setup::MUSL, setup::DPKG]])
+    .with_timers(),
     step("trunk", When::Soak, "`trunk serve`, with Live", trunk::run)
-        .needing(&[browser::NEEDS, &[setup::TRUNK, setup::WASM_BINDGEN]]),
+        .running(&[BROWSER])
+        .needing(&[&[setup::TRUNK, setup::WASM_BINDGEN]])
+        .with_timers(),
     step(
         "image",
         When::Soak,
@@ -253,7 +296,8 @@ pub const STEPS: &[Step] = &[
         "a cluster in Docker Compose is split, backed up, recovered and merged while a client writes",
         compose::check,
     )
-    .needing(&[&[setup::MUSL]]),
+    .needing(&[&[setup::MUSL]])
+    .with_timers(),
     step(
         "workflow",
         When::Soak,
@@ -262,16 +306,6 @@ pub const STEPS: &[Step] = &[
     )
     .needing(&[&[setup::ACTIONLINT]]),
 ];
-
-// Cargo resolves features from the crates that a command names, so commands share build artifacts only
-// if they name the same crates. Steps therefore use one of these two sets.
-
-/// All crates that build on this system, except two tools with large dependencies.
-const CRATES: &str = if cfg!(unix) {
-    "--workspace --exclude raftwerk-pack --exclude raftwerk-proto"
-} else {
-    "-p raftwerk-core -p raftwerk-kv -p raftwerk-wire -p raftwerk-node -p raftwerk-sim -p raftwerk-web"
-};
 
 /// The crates that contain or test mutants, with the mutants compiled in.
 pub const SABOTAGE: &str = "-p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
@@ -284,22 +318,6 @@ fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
     passed(must(workspace.cargo().args(line.split_whitespace())))
 }
 
-fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
-    cargo(
-        workspace,
-        &format!("clippy {crates} --all-targets -- {}", lint_level()),
-    )
-}
-
-/// Outside CI, lints only warn, because a newer Rust may have lints that this code has never seen.
-fn lint_level() -> &'static str {
-    if tools::is_ci() {
-        "--deny=warnings"
-    } else {
-        "--cap-lints=warn"
-    }
-}
-
 fn passed(result: Result<()>) -> Result<Outcome> {
     result.map(|()| Outcome::Passed)
 }
@@ -307,15 +325,16 @@ fn passed(result: Result<()>) -> Result<Outcome> {
 /// Builds one of the workspace's binaries as the tests do, and returns its path.
 fn binary(workspace: &Workspace, name: &str) -> Result<PathBuf> {
     // Naming any test target enables the features of dev-dependencies, so the test build is reused.
-    cargo(
-        workspace,
-        &format!("build {CRATES} --bin {name} --test bounded"),
-    )?;
+    cargo(workspace, &format!("build --bin {name} --test failover"))?;
     Ok(workspace.target.join("debug").join(name))
 }
 
 fn server(workspace: &Workspace) -> Result<PathBuf> {
     binary(workspace, "raftwerk")
+}
+
+fn build_server(workspace: &Workspace) -> Result<()> {
+    server(workspace).map(drop)
 }
 
 /// Runs the simulator from the test build. A release build would take longer than it saves.

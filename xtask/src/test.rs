@@ -1,12 +1,15 @@
 //! `cargo xtask test`: runs the selected steps and summarizes the results.
 //!
-//! Two steps run at a time, because each leaves cores idle: a build ends with one large crate, and
-//! process tests wait for timers. Each step is a separate process with its own log, and a failure does
-//! not stop the others. A step whose tools cannot be installed is skipped, or fails under `CI=true`.
+//! A run has two phases. The first compiles everything and runs the steps that only compute, two at a
+//! time, because a build leaves cores idle while it finishes its last crate. The second runs the steps
+//! that depend on timers, one at a time, when no compiler can delay their nodes.
+//!
+//! Each step is a separate process with its own log, and a failure does not stop the others. A step
+//! whose tools are missing is skipped, or fails under `CI=true`.
 //! The last line is `N passed, N failed, N skipped`, and the exit status is 1 if anything failed.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::{self, Stdio};
 use std::sync::Mutex;
 use std::thread;
@@ -14,16 +17,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::steps::{Outcome, STEPS, Step, When};
+use crate::steps::{ALIASES, Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
 use crate::{setup, tools};
 
 const AT_A_TIME: usize = 2;
-/// As much as that of the threads for long work in a node.
-#[cfg(unix)]
-const NICENESS: i32 = 10;
-/// Makes this program run one step, and nothing else.
-const ALONE: &str = "--alone";
+/// Internal flags: this program builds or checks one step, and does nothing else.
+const BUILD: &str = "--build-step";
+const CHECK: &str = "--check-step";
 /// The exit status of a step that was skipped, as in Automake.
 const SKIPPED: i32 = 77;
 
@@ -36,10 +37,10 @@ enum Verdict {
 
 /// Runs the steps that the arguments select.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    if let [flag, name] = args
-        && flag == ALONE
-    {
-        return alone(workspace, named(name)?);
+    match args {
+        [flag, name] if flag == BUILD => return named(name)?.build(workspace),
+        [flag, name] if flag == CHECK => return check(workspace, named(name)?),
+        _ => {}
     }
     if args == ["--list"] {
         for step in STEPS {
@@ -66,105 +67,142 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
 
 /// Returns a verdict and a summary line for each step.
 fn run_all(workspace: &Workspace, steps: &[&Step]) -> Result<Vec<(Verdict, String)>> {
-    let program = std::env::current_exe().context("cannot find this program on disk")?;
-    let logs = workspace.target.join("checks");
-    fs::create_dir_all(&logs)?;
-    let queue = Mutex::new(steps.iter());
-    let next = || queue.lock().ok()?.next();
-    let results = Mutex::new(Vec::new());
-    let work = || {
-        while let Some(step) = next() {
-            eprintln!("  started           {}: {}", step.name, step.about);
-            let start = Instant::now();
-            let log = (steps.len() > 1).then(|| logs.join(format!("{}.log", step.name)));
-            let (verdict, note) = match setup::require(workspace, &step.needs.concat()) {
-                Err(why) => (Verdict::Skipped, format!("{why:#}")),
-                Ok(()) => in_a_process(workspace, &program, step, log.as_deref())
-                    .unwrap_or_else(|why| (Verdict::Failed, format!("{why:#}"))),
-            };
-            let verdict = match verdict {
-                Verdict::Skipped if tools::is_ci() => Verdict::Failed,
-                verdict => verdict,
-            };
-            let line = result_line(step, verdict, &note, start.elapsed());
-            eprintln!("{line}");
-            let mut results = results.lock().expect("nothing panics with the lock");
-            results.push((verdict, line));
-        }
+    let runner = Runner {
+        workspace,
+        program: std::env::current_exe().context("cannot find this program on disk")?,
+        logs: (steps.len() > 1).then(|| workspace.target.join("checks")),
     };
-    if steps.len() > 1 {
+    if let Some(logs) = &runner.logs {
+        fs::create_dir_all(logs)?;
         eprintln!("== {} steps; their logs: {}", steps.len(), logs.display());
     }
-    thread::scope(|scope| {
-        for _ in 0..AT_A_TIME {
-            scope.spawn(work);
+    let queue = Mutex::new(steps.iter());
+    let next = || queue.lock().ok()?.next();
+    let first_phase = || {
+        let mut results = Vec::new();
+        let mut deferred = Vec::new();
+        while let Some(&step) = next() {
+            eprintln!("  started           {}: {}", step.name, step.about);
+            let start = Instant::now();
+            match runner.build(step) {
+                (Verdict::Passed, _) if step.uses_timers => {
+                    eprintln!("  built  {:>9}  {}", shown(start.elapsed()), step.name);
+                    deferred.push(step);
+                }
+                (Verdict::Passed, _) => results.push(report(step, runner.run(CHECK, step), start)),
+                result => results.push(report(step, result, start)),
+            }
         }
-    });
-    Ok(results.into_inner()?)
-}
-
-/// Runs a step, which writes to its log or else to the terminal. Prints the log of a step that fails.
-/// The note is the reason that the step has given, as its last line.
-fn in_a_process(
-    workspace: &Workspace,
-    program: &Path,
-    step: &Step,
-    log: Option<&Path>,
-) -> Result<(Verdict, String)> {
-    let mut command = process::Command::new(program);
-    command.args(["test", ALONE, step.name]);
-    command.current_dir(&workspace.root).stdin(Stdio::null());
-    if let Some(log) = log {
-        let file = File::create(log)?;
-        command.stdout(file.try_clone()?).stderr(file);
-    }
-    let verdict = match command.status()?.code() {
-        Some(0) => return Ok((Verdict::Passed, String::new())),
-        Some(SKIPPED) => Verdict::Skipped,
-        _ => Verdict::Failed,
+        (results, deferred)
     };
-    let printed = log.map(fs::read).transpose()?.unwrap_or_default();
-    let printed = String::from_utf8_lossy(&printed);
-    if verdict == Verdict::Failed && log.is_some() {
-        eprintln!("\n== the log of {}\n{printed}", step.name);
+    let workers = thread::scope(|scope| {
+        let workers = [(); AT_A_TIME].map(|()| scope.spawn(first_phase));
+        workers.map(|worker| worker.join().expect("a worker does not panic"))
+    });
+    let (results, deferred): (Vec<_>, Vec<_>) = workers.into_iter().unzip();
+    let mut results = results.concat();
+    for step in deferred.concat() {
+        eprintln!("  running           {}", step.name);
+        let start = Instant::now();
+        results.push(report(step, runner.run(CHECK, step), start));
     }
-    let last = printed.lines().last().unwrap_or_default();
-    Ok((verdict, last.trim_start_matches("xtask: ").to_string()))
+    Ok(results)
 }
 
-/// What that process does.
-fn alone(workspace: &Workspace, step: &Step) -> Result<()> {
-    if step.low_priority {
-        lower_priority();
+/// Prints a step's result, and returns its verdict and summary line.
+fn report(step: &Step, (verdict, note): (Verdict, String), start: Instant) -> (Verdict, String) {
+    let verdict = match verdict {
+        Verdict::Skipped if tools::is_ci() => Verdict::Failed,
+        verdict => verdict,
+    };
+    let line = result_line(step, verdict, &note, start.elapsed());
+    eprintln!("{line}");
+    (verdict, line)
+}
+
+/// Runs steps in child processes. Each method returns a verdict, and the reason unless it is a pass.
+struct Runner<'a> {
+    workspace: &'a Workspace,
+    program: PathBuf,
+    /// The directory for the steps' output. Without it, they write to the terminal.
+    logs: Option<PathBuf>,
+}
+
+impl Runner<'_> {
+    /// Provides the step's requirements, and compiles what it runs.
+    fn build(&self, step: &Step) -> (Verdict, String) {
+        let needs = match step.needs(self.workspace) {
+            Ok(needs) => needs,
+            Err(error) => return (Verdict::Failed, format!("{error:#}")),
+        };
+        match setup::require(self.workspace, &needs) {
+            Ok(()) => self.run(BUILD, step),
+            Err(error) => (Verdict::Skipped, format!("{error:#}")),
+        }
     }
-    if let Outcome::Skipped(why) = step.run(workspace)? {
-        eprintln!("{why}");
+
+    fn run(&self, flag: &str, step: &Step) -> (Verdict, String) {
+        let result = self.try_run(flag, step);
+        result.unwrap_or_else(|error| (Verdict::Failed, format!("{error:#}")))
+    }
+
+    /// Prints the log of a step that fails. The reason is the log's last line.
+    fn try_run(&self, flag: &str, step: &Step) -> Result<(Verdict, String)> {
+        let mut command = process::Command::new(&self.program);
+        command.args(["test", flag, step.name]);
+        command.current_dir(&self.workspace.root);
+        command.stdin(Stdio::null());
+        let logs = self.logs.as_ref();
+        let log = logs.map(|logs| logs.join(format!("{}.log", step.name)));
+        if let Some(log) = &log {
+            if flag == BUILD {
+                File::create(log)?;
+            }
+            let file = File::options().append(true).open(log)?;
+            command.stdout(file.try_clone()?).stderr(file);
+        }
+        let verdict = match command.status()?.code() {
+            Some(0) => return Ok((Verdict::Passed, String::new())),
+            Some(SKIPPED) => Verdict::Skipped,
+            _ => Verdict::Failed,
+        };
+        let printed = log.as_ref().map(fs::read).transpose()?.unwrap_or_default();
+        let printed = String::from_utf8_lossy(&printed);
+        if verdict == Verdict::Failed && log.is_some() {
+            eprintln!("\n== the log of {}\n{printed}", step.name);
+        }
+        let last = printed.lines().last().unwrap_or_default();
+        Ok((verdict, last.trim_start_matches("xtask: ").to_string()))
+    }
+}
+
+/// Checks one step in this process.
+fn check(workspace: &Workspace, step: &Step) -> Result<()> {
+    if let Outcome::Skipped(reason) = step.check(workspace)? {
+        eprintln!("{reason}");
         process::exit(SKIPPED);
     }
     Ok(())
 }
 
-/// A node does long work at a lower priority than its own. Beside compilers and storms of the usual
-/// priority, that work would get so little time that requests of tests would run into their limits.
-fn lower_priority() {
-    // If this is not allowed, the step still checks the same.
-    #[cfg(unix)]
-    let _ = rustix::process::nice(NICENESS);
-}
-
 fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
-    let (flags, names): (Vec<&str>, Vec<&str>) = args
-        .iter()
-        .map(String::as_str)
-        .partition(|arg| ["--fast", "--all", "--soak"].contains(arg));
+    let mut sets = Vec::new();
+    let mut names = Vec::new();
+    let mut skipped = Vec::new();
+    let mut args = args.iter().map(String::as_str);
+    while let Some(arg) = args.next() {
+        match arg {
+            "--fast" | "--all" | "--soak" => sets.push(arg),
+            "--skip" => skipped.push(named(args.next().context("--skip needs a step")?)?.name),
+            name => names.push(named(name)?.name),
+        }
+    }
     ensure!(
-        flags.is_empty() || args.len() == 1,
+        sets.is_empty() || (sets.len() == 1 && names.is_empty()),
         "give one of --fast, --all and --soak, or the names of steps"
     );
-    for name in &names {
-        named(name)?;
-    }
-    let wanted = |step: &&Step| match flags[..] {
+    let wanted = |step: &&Step| match sets[..] {
+        _ if skipped.contains(&step.name) => false,
         _ if !names.is_empty() => names.contains(&step.name),
         ["--fast"] => step.when == When::Fast,
         ["--all"] => step.when != When::Soak,
@@ -175,6 +213,8 @@ fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
 }
 
 fn named(name: &str) -> Result<&'static Step> {
+    let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
+    let name = alias.map_or(name, |(_, step)| step);
     let Some(step) = STEPS.iter().find(|step| step.name == name) else {
         let known: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
         bail!("unknown step {name:?}; the steps are: {}", known.join(" "));
@@ -231,11 +271,21 @@ mod tests {
         assert!(names("--soak").contains(&"trunk"));
         assert!(!names("--soak").contains(&"browser"));
         assert_eq!(names("page format"), ["format", "page"]);
+        assert_eq!(names("cluster clients"), ["unit", "processes"]);
+        assert_eq!(names("page format --skip page"), ["format"]);
+        assert_eq!(names("--skip unit").len(), names("").len() - 1);
     }
 
     #[test]
     fn no_argument_is_ignored() {
-        for line in ["nonsense", "--fast --soak", "--fast browser", "--fsat"] {
+        for line in [
+            "nonsense",
+            "--fast --soak",
+            "--fast browser",
+            "--fsat",
+            "--skip",
+            "--skip nonsense",
+        ] {
             assert!(steps(line).is_err(), "{line}");
         }
     }
@@ -243,8 +293,9 @@ mod tests {
     /// The workflow runs them on macOS, where a missing tool would be a failure.
     #[test]
     fn the_fast_steps_need_only_rust() {
+        let workspace = Workspace::find().unwrap();
         for step in steps("--fast").unwrap() {
-            for need in step.needs.concat() {
+            for need in step.needs(&workspace).unwrap() {
                 assert!(matches!(need, setup::Need::Component(..)), "{}", step.name);
             }
         }
@@ -262,11 +313,15 @@ mod tests {
             root: folder.clone(),
             ..workspace
         };
+        let runner = Runner {
+            workspace: &workspace,
+            program: "sh".into(),
+            logs: Some(folder.clone()),
+        };
         let ends = ["exit 0", "exit 1", "kill -9 $$", "exit 77", "exit 0"].map(|end| {
             let script = format!("echo first; echo because >&2; {end}");
             fs::write(folder.join("test"), script).unwrap();
-            let log = folder.join("log");
-            in_a_process(&workspace, "sh".as_ref(), &STEPS[0], Some(&log)).unwrap()
+            runner.run(BUILD, &STEPS[0])
         });
         fs::remove_dir_all(&folder).unwrap();
         assert_eq!(ends[3].1, "because");

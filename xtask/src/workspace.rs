@@ -9,6 +9,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
+use crate::tools;
+
 /// The folders of the workspace.
 pub struct Workspace {
     /// The folder with the workspace's `Cargo.toml`.
@@ -17,6 +19,10 @@ pub struct Workspace {
     pub target: PathBuf,
     /// The bundled page.
     pub dist: PathBuf,
+    /// The workspace members, as `cargo metadata` describes them.
+    pub packages: Vec<serde_json::Value>,
+    /// Whether system packages may be installed: with `--install` or `CI=true`.
+    pub may_install: bool,
 }
 
 impl Workspace {
@@ -31,8 +37,14 @@ impl Workspace {
         let metadata = metadata(&root)?;
         let target = metadata["target_directory"].as_str();
         let target = target.context("cargo reports no target directory")?.into();
-        let dist = root.join("dist");
-        Ok(Self { root, target, dist })
+        let packages = metadata["packages"].as_array();
+        Ok(Self {
+            dist: root.join("dist"),
+            root,
+            target,
+            packages: packages.context("cargo reports no packages")?.clone(),
+            may_install: tools::is_ci(),
+        })
     }
 
     /// Cargo, started in the root of the workspace.
@@ -129,7 +141,7 @@ fn clean_environment(command: &mut Command) {
 }
 
 /// The output of `cargo metadata`, without dependencies.
-pub fn metadata(root: &Path) -> Result<serde_json::Value> {
+fn metadata(root: &Path) -> Result<serde_json::Value> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .args([

@@ -2,6 +2,9 @@
 
 #![cfg(unix)]
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::process::Command;
 
 /// Runs the browser step with an empty PATH. Returns whether it succeeded, and its output.
@@ -24,6 +27,38 @@ fn the_step_is_skipped_with_the_reason_and_the_remedy() {
     assert!(output.contains("browser: needs chromium"), "{output}");
     assert!(output.contains("packages `chromium "), "{output}");
     assert!(output.ends_with("0 failed, 1 skipped\n"), "{output}");
+}
+
+/// `apt-get` is a script that leaves a file behind, and the user is root.
+#[test]
+fn packages_are_installed_only_on_request() {
+    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).join("mock-apt");
+    let _ = fs::remove_dir_all(&tools);
+    fs::create_dir_all(&tools).unwrap();
+    let marker = tools.join("called");
+    let apt = format!(": >'{}'; exit 1", marker.display());
+    for (name, body) in [
+        ("apt-get", apt.as_str()),
+        ("env", "shift; exec \"$@\""),
+        ("id", "echo 0"),
+    ] {
+        fs::write(tools.join(name), format!("#!/bin/sh\n{body}\n")).unwrap();
+        fs::set_permissions(tools.join(name), Permissions::from_mode(0o755)).unwrap();
+    }
+    let run = |args: &[&str], ci: &str| {
+        let mut xtask = Command::new(env!("CARGO_BIN_EXE_raftwerk-xtask"));
+        xtask
+            .args(["test", "checker"])
+            .args(args)
+            .env("PATH", &tools);
+        xtask.envs([("CARGO", env!("CARGO")), ("CI", ci)]);
+        let output = String::from_utf8(xtask.output().unwrap().stderr).unwrap();
+        (fs::remove_file(&marker).is_ok(), output)
+    };
+    let (called, output) = run(&[], "");
+    assert!(!called && output.contains("pass --install"), "{output}");
+    assert!(run(&["--install"], "").0);
+    assert!(run(&[], "true").0);
 }
 
 #[test]

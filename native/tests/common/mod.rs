@@ -1,15 +1,17 @@
-//! Support code for both integration suites.
+//! Support code for the integration suites.
 //!
 //! A [`Cluster`] runs its nodes with the suite's `launcher` module: inside the test process for
-//! `cluster`, and as child processes for `processes`. Tests talk to a node through a [`Client`], and
+//! `cluster`, and as child processes for the others. Tests talk to a node through a [`Client`], and
 //! generate background traffic with a [`Workload`].
 
 #![allow(dead_code, unused_imports, reason = "each suite uses a subset")]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+pub mod backup;
 mod client;
 mod cluster;
 pub mod grpc;
+pub mod members;
 mod wait;
 mod workload;
 mod writers;

@@ -1,18 +1,10 @@
 //! Nodes that join a running cluster, and members that come and go (thesis 4): by the autopilot
 //! after kill -9 for good, and by hand.
 
+use crate::common::members::{TIMING, until};
 use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
-use raftwerk_wire::client::{MemberList, Transferred};
-
-pub const TIMING: [&str; 6] = [
-    "--heartbeat-ms",
-    "50",
-    "--election-ms-min",
-    "300",
-    "--election-ms-max",
-    "600",
-];
+use raftwerk_wire::client::Transferred;
 
 const PILOT: [&str; 6] = [
     "--autopilot",
@@ -22,24 +14,6 @@ const PILOT: [&str; 6] = [
     "--autopilot-dead-ms",
     "2500",
 ];
-
-pub async fn members(cluster: &Cluster, id: u64) -> Option<MemberList> {
-    cluster.client(id).try_json("/v1/cluster/members").await
-}
-
-pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
-    let some = list.members.iter().filter(|member| member.kind == kind);
-    some.map(|member| member.id).collect()
-}
-
-/// Waits until a node lists exactly these voters and learners.
-pub async fn until(cluster: &Cluster, id: u64, voters: &[u64], learners: &[u64]) -> MemberList {
-    let probe = async || members(cluster, id).await.unwrap_or_default();
-    wait_until(probe, |list| {
-        of_kind(list, "voter") == voters && of_kind(list, "learner") == learners
-    })
-    .await
-}
 
 /// Asks until it is done; anything but "try again" is no way to be told so.
 pub async fn change(cluster: &Cluster, id: u64, body: &str) -> Response {

@@ -4,8 +4,8 @@
 //! Nothing here measures time: waiting is polling with a generous bound, and where a fault and
 //! a request must meet, the meeting is tried again until they did.
 
-// A test that cannot go on says so best by a panic at the place.
-#![allow(clippy::unwrap_used)]
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod check;
 mod commands;
@@ -16,11 +16,10 @@ mod copies;
 mod frozen;
 mod gateway;
 mod joined;
+#[path = "../launcher/mod.rs"]
 mod launcher;
 mod locks;
-#[cfg(target_os = "linux")]
 mod memory;
-mod names;
 mod page;
 mod permits;
 mod play;
@@ -31,7 +30,6 @@ mod slips;
 mod slow;
 mod snapshots;
 mod stopping;
-mod storm;
 mod together;
 mod upgrade;
 mod used_ids;

@@ -1,6 +1,6 @@
 //! Real processes whose keys are partitioned into ranges.
 
-pub mod backup;
+mod backup;
 mod browse;
 mod etcd;
 mod failover;

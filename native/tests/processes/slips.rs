@@ -1,7 +1,8 @@
 //! Changes of the members that an operator did not mean: refused with the reason, before anything
 //! is changed.
 
-use super::joined::{TIMING, change, until};
+use super::joined::change;
+use crate::common::members::{TIMING, until};
 use crate::common::{Cluster, TIMEOUT, problem};
 use raftwerk_wire::client::Problem;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Snapshots in real servers (paper 7): logs stay bounded, and a node that is too far behind for the log
 //! is sent one.
 
-use super::joined::TIMING;
+use crate::common::members::TIMING;
 use crate::common::{Cluster, wait_until};
 use futures_util::future::join_all;
 use raftwerk_disk::wal::RESERVE;

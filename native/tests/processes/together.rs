@@ -1,6 +1,7 @@
 //! Members learn where the others are, whatever each was told at its start.
 
-use super::joined::{TIMING, change, until};
+use super::joined::change;
+use crate::common::members::{TIMING, until};
 use crate::common::{Cluster, TIMEOUT};
 use crate::launcher::wait_for_unread;
 use rustix::process::Signal;

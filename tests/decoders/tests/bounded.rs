@@ -128,6 +128,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[test]
+#[ignore = "takes minutes; run by `cargo xtask test fuzz`"]
 fn mutations_do_no_harm() {
     let (inputs, seed) = (
         number("RAFTWERK_FUZZ_INPUTS", INPUTS),

@@ -1,4 +1,4 @@
-//! Installs Debian packages, as root or through a passwordless `sudo`.
+//! Installs Debian packages if the user allowed it, as root or through a passwordless `sudo`.
 
 use std::process::Stdio;
 
@@ -14,10 +14,12 @@ pub fn install(workspace: &Workspace, packages: &[&str]) -> Result<()> {
         tools::find("apt-get").is_some(),
         "install your system's equivalent of the Debian packages `{names}`"
     );
+    let manually = format!("run `sudo apt-get install --no-install-recommends {names}`");
+    ensure!(workspace.may_install, "pass --install, or {manually}");
     let sudo = !tools::is_root();
     ensure!(
         !sudo || printed(workspace, &["sudo", "--non-interactive", "true"]).is_some(),
-        "run `sudo apt-get install --no-install-recommends {names}`"
+        manually
     );
     let apt = || {
         let mut command = workspace.command(if sudo { "sudo" } else { "env" });

@@ -1,22 +1,12 @@
 //! The tests in `tests/tests/browser`, which drive the web UI and a debug server with Chromium.
 
-use std::process::Command;
-
 use anyhow::Result;
 
-use super::{Outcome, SABOTAGE, cargo, passed, rust, server};
-use crate::setup::{self, Need};
+use super::suite::BROWSER;
+use super::{Outcome, SABOTAGE, build_server, cargo, passed};
+use crate::setup;
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
-
-pub const NEEDS: &[Need] = &[
-    setup::UNIX,
-    setup::CHROMIUM,
-    setup::CHROMEDRIVER,
-    setup::BROWSER_SANDBOX,
-    setup::WASM,
-    setup::PYTHON3,
-];
 
 /// The default set: at least one test for each view.
 const VIEWS: &[&str] = &[
@@ -38,39 +28,35 @@ const VIEWS: &[&str] = &[
     "poll::the_poll_outlives",
 ];
 
+pub fn build(workspace: &Workspace) -> Result<()> {
+    ui::run(workspace, Profile::Quick)?;
+    build_server(workspace)
+}
+
+pub fn build_release(workspace: &Workspace) -> Result<()> {
+    ui::run(workspace, Profile::Release)
+}
+
 pub fn views(workspace: &Workspace) -> Result<Outcome> {
-    build(workspace)?;
-    rust::only(workspace, "browser", VIEWS)
+    passed(BROWSER.run_matching(workspace, VIEWS))
 }
 
 pub fn details(workspace: &Workspace) -> Result<Outcome> {
-    build(workspace)?;
-    rust::except(workspace, "browser", VIEWS)?;
+    let skips = Vec::from_iter(VIEWS.iter().flat_map(|filter| ["--skip", filter]));
+    BROWSER.run(workspace, &skips)?;
     cargo(workspace, &format!("test {SABOTAGE} --test browser link::"))
 }
 
 /// Checks that the optimized UI starts, and simulates the same runs as native code.
 pub fn release(workspace: &Workspace) -> Result<Outcome> {
-    ui::run(workspace, Profile::Release)?;
-    let mut tests = tests(workspace);
+    let mut tests = BROWSER.command(workspace)?;
     tests.env("RAFTWERK_DIST", &workspace.dist);
     passed(must(tests.args(["page::", "playground::fifty_seeds"])))
 }
 
 /// Runs axe-core, taken from a Python package, on every view.
 pub fn axe(workspace: &Workspace) -> Result<Outcome> {
-    build(workspace)?;
-    let mut tests = tests(workspace);
+    let mut tests = BROWSER.command(workspace)?;
     tests.env("RAFTWERK_AXE", setup::python_folder(workspace, "axe"));
     passed(must(tests.args(["--ignored", "axe::"])))
-}
-
-/// The command that runs the tests. Further arguments select among them.
-pub fn tests(workspace: &Workspace) -> Command {
-    rust::tests(workspace, "browser")
-}
-
-fn build(workspace: &Workspace) -> Result<()> {
-    ui::run(workspace, Profile::Quick)?;
-    server(workspace).map(drop)
 }

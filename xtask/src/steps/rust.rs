@@ -1,110 +1,67 @@
-//! Divides the Rust tests into steps by what they need from the system. All steps share one build.
+//! The steps that need only a Rust toolchain: Clippy, and the tests that plain `cargo test` can run.
 
-use std::collections::BTreeSet;
-use std::process::Command;
+use anyhow::Result;
 
-use anyhow::{Result, ensure};
+use super::{Outcome, cargo};
+use crate::tools;
+use crate::workspace::Workspace;
 
-use super::{CRATES, Outcome, cargo, passed};
-use crate::bench::list;
-use crate::workspace::{Workspace, metadata, must};
+/// The crates that `cargo test` selects by default, or those of them that build without Unix.
+const DEFAULT: &str = if cfg!(unix) {
+    ""
+} else {
+    "-p raftwerk-core -p raftwerk-kv -p raftwerk-wire -p raftwerk-node -p raftwerk-sim"
+};
 
-/// The test targets that start servers, browsers or interpreters.
-const SERVER_TARGETS: [&str; 4] = ["browser", "checker", "cluster", "processes"];
+/// All crates that build on this system, except two tools with large dependencies.
+pub const CRATES: &str = if cfg!(unix) {
+    "--workspace --exclude raftwerk-pack --exclude raftwerk-proto"
+} else {
+    "-p raftwerk-core -p raftwerk-kv -p raftwerk-wire -p raftwerk-node -p raftwerk-sim -p raftwerk-web"
+};
 
-/// The process tests that run curl, etcdctl or ss.
-const CLIENTS: &[&str] = &[
-    "commands::etcd_flags::",
-    "commands::manual::",
-    "commands::tls::",
-    "ranges::etcd::",
-    "ranges::sharing::",
-];
+/// The crates that support development. Each is tested alone, because selecting them together would
+/// change the features of dependencies that are already built.
+const TOOLS: [&str; 4] = ["xtask", "launcher", "decoders", "tests"];
 
-/// The process tests that create namespaces.
-const NETWORK: &[&str] = &["names::"];
-
-/// The process tests that inject random faults under load.
-const CHAOS: &[&str] = &["storm::"];
-
-/// The test that feeds mutated samples to every decoder.
-const FUZZ: &str = "mutations_do_no_harm";
+pub fn build_unit(workspace: &Workspace) -> Result<()> {
+    cargo(workspace, &format!("test --no-run {DEFAULT}")).map(drop)
+}
 
 pub fn unit(workspace: &Workspace) -> Result<Outcome> {
-    let mut line = format!("test --no-fail-fast {CRATES}");
+    cargo(workspace, &format!("test --no-fail-fast {DEFAULT}"))
+}
+
+pub fn tools(workspace: &Workspace) -> Result<Outcome> {
     if !cfg!(unix) {
-        return cargo(workspace, &line);
+        return cargo(workspace, "test -p raftwerk-xtask");
     }
-    // One invocation keeps all cores busy, and the other steps then find their tests built.
-    cargo(workspace, &format!("{line} --no-run"))?;
-    let doctests = cargo(workspace, &format!("{line} --doc"));
-    line += " --lib --bins --examples";
-    for target in test_targets(workspace)? {
-        if !SERVER_TARGETS.contains(&target.as_str()) {
-            line += &format!(" --test {target}");
-        }
+    let results = TOOLS.map(|name| cargo(workspace, &format!("test -p raftwerk-{name}")));
+    results
+        .into_iter()
+        .try_fold(Outcome::Passed, |_, next| next)
+}
+
+pub fn lint(workspace: &Workspace, crates: &str) -> Result<Outcome> {
+    lint_targets(workspace, crates, "--all-targets")
+}
+
+/// Also lints the test targets with `test = false`, which `--all-targets` omits.
+pub fn lint_with_suites(workspace: &Workspace, crates: &str) -> Result<Outcome> {
+    lint(workspace, crates)?;
+    lint_targets(workspace, crates, "--test=*")
+}
+
+fn lint_targets(workspace: &Workspace, crates: &str, targets: &str) -> Result<Outcome> {
+    let level = lint_level();
+    cargo(workspace, &format!("clippy {crates} {targets} -- {level}"))
+}
+
+/// Outside CI, lints only warn, because a newer Rust may have lints that this code has never seen.
+pub fn lint_level() -> &'static str {
+    if tools::is_ci() {
+        "--deny=warnings"
+    } else {
+        "--cap-lints=warn"
     }
-    cargo(workspace, &format!("{line} -- --skip {FUZZ}")).and(doctests)
-}
-
-pub fn cluster(workspace: &Workspace) -> Result<Outcome> {
-    passed(must(&mut tests(workspace, "cluster")))
-}
-
-pub fn processes(workspace: &Workspace) -> Result<Outcome> {
-    except(workspace, "processes", &[CLIENTS, NETWORK, CHAOS].concat())
-}
-
-pub fn clients(workspace: &Workspace) -> Result<Outcome> {
-    only(workspace, "processes", CLIENTS)
-}
-
-pub fn network(workspace: &Workspace) -> Result<Outcome> {
-    only(workspace, "processes", NETWORK)
-}
-
-pub fn chaos(workspace: &Workspace) -> Result<Outcome> {
-    only(workspace, "processes", CHAOS)
-}
-
-pub fn fuzz(workspace: &Workspace) -> Result<Outcome> {
-    only(workspace, "bounded", &[FUZZ])
-}
-
-/// Runs the tests that match a filter. A filter that matches nothing is an error, so renaming a test
-/// cannot silently drop it from a step.
-pub fn only(workspace: &Workspace, target: &str, filters: &[&str]) -> Result<Outcome> {
-    must(tests(workspace, target).args(filters))?;
-    let names = tests(workspace, target).arg("--list").output()?.stdout;
-    let names = String::from_utf8(names)?;
-    for filter in filters {
-        ensure!(names.contains(filter), "no {target} test matches {filter}");
-    }
-    Ok(Outcome::Passed)
-}
-
-/// Runs the tests that match no filter.
-pub fn except(workspace: &Workspace, target: &str, filters: &[&str]) -> Result<Outcome> {
-    let skips = filters.iter().flat_map(|filter| ["--skip", filter]);
-    passed(must(tests(workspace, target).args(skips)))
-}
-
-/// The command that runs one test target. Further arguments go to the test binary.
-pub fn tests(workspace: &Workspace, target: &str) -> Command {
-    let mut cargo = workspace.cargo();
-    cargo.arg("test").args(CRATES.split(' '));
-    cargo.args(["--test", target, "--"]);
-    cargo
-}
-
-fn test_targets(workspace: &Workspace) -> Result<BTreeSet<String>> {
-    let mut names = BTreeSet::new();
-    for package in list(&metadata(&workspace.root)?["packages"])? {
-        for target in list(&package["targets"])? {
-            if target["kind"][0] == "test" {
-                names.extend(target["name"].as_str().map(String::from));
-            }
-        }
-    }
-    Ok(names)
 }

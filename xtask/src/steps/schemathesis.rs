@@ -1,6 +1,6 @@
 //! Schemathesis generates requests from the description of the API, and checks the answers.
 
-use super::{CRATES, Outcome, passed};
+use super::{Outcome, passed};
 use crate::setup;
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
@@ -9,7 +9,7 @@ use anyhow::Result;
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
     let program = setup::python_folder(workspace, "schemathesis").join("bin/st");
     let mut tests = workspace.cargo();
-    tests.arg("test").args(CRATES.split(' '));
+    tests.args(["test", "-p", "raftwerk-native"]);
     tests.args(["--test", "cluster", "--", "--ignored", "schemathesis"]);
     passed(must(tests.env("RAFTWERK_SCHEMATHESIS", program)))
 }

@@ -1,7 +1,8 @@
 //! Type-checks what has to compile on the systems that no test here runs on: the server and its tests
 //! for macOS, and xtask for Windows. The other crates do not depend on the system.
 
-use super::{CRATES, Outcome, lint_level, passed};
+use super::rust::{CRATES, lint_level};
+use super::{Outcome, passed};
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
@@ -10,7 +11,7 @@ use anyhow::Result;
 const CHECKED: [(&str, &str); 2] = [
     (
         "aarch64-apple-darwin",
-        "--profile test --lib --test cluster --test processes",
+        "--profile test --lib --test cluster --test failover",
     ),
     ("x86_64-pc-windows-msvc", "--bin raftwerk-xtask"),
 ];

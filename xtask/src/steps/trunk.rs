@@ -1,6 +1,7 @@
 //! The page as Trunk builds it, and `trunk serve` with Live against a running cluster.
 
-use super::{Outcome, browser, passed, server};
+use super::suite::BROWSER;
+use super::{Outcome, passed, server};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
@@ -13,7 +14,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     must(workspace.command("trunk").args(["build", "--offline"]))?;
     server(workspace)?;
     let test = |which: &[&str]| {
-        let mut tests = browser::tests(workspace);
+        let mut tests = BROWSER.command(workspace)?;
         must(tests.args(which).env("RAFTWERK_DIST", DIST))
     };
     test(&["page::"])?;

@@ -1,6 +1,7 @@
 //! Builds the released programs from the repository's history, for the tests that upgrade from them.
 
-use super::{CRATES, Outcome};
+use super::Outcome;
+use super::suite::PROCESSES;
 use crate::workspace::{Workspace, must};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
@@ -40,11 +41,8 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         if commit == PREVIOUS {
             previous.clone_from(&released);
         }
-        let mut tests = workspace.cargo();
-        tests.arg("test").args(CRATES.split(' '));
-        tests
-            .args(["--test", "processes", "--", "--ignored"])
-            .args(filters);
+        let mut tests = PROCESSES.command(workspace)?;
+        tests.arg("--ignored").args(filters);
         tests.env("RAFTWERK_PREVIOUS", &previous);
         must(tests.env("RAFTWERK_RELEASED", released))?;
     }

@@ -2,7 +2,7 @@
 
 use super::{Files, extension, markdown};
 
-const COMMANDS: [&str; 3] = ["cargo xtask play", "cargo xtask test", "trunk serve"];
+const COMMANDS: [&str; 3] = ["cargo xtask play", "cargo test", "trunk serve"];
 
 /// The number of README lines that count as its first screen.
 const FIRST_SCREEN: usize = 24;

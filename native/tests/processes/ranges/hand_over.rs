@@ -52,7 +52,7 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     let backup = format!("backup {} --force", file.display());
     cluster.until(1, |view| view.map.hand_over.is_none()).await;
     run(&backup);
-    let saved = super::backup::stores(&file);
+    let saved = crate::common::backup::stores(&file);
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(cluster.all_keys(1).await, before);
     assert_eq!(problem(&once().await).kind, "stale_sequence");

@@ -147,7 +147,7 @@ async fn a_target_that_is_lost_after_the_switch_gets_the_sealed_keys_of_its_sour
     let file = cluster.data(9).display().to_string();
     let backup = format!("backup {file} --range low --read stale --uncommitted");
     cluster.run(node, &backup).unwrap();
-    let saved = super::backup::stores(&cluster.data(9));
+    let saved = crate::common::backup::stores(&cluster.data(9));
     assert!(saved[0].0.head.revision >= SWITCHED_AT);
     cluster.replace_low(node).await;
     let refused = cluster.run(node, &format!("restore {} --range low", whole.display()));
@@ -173,7 +173,7 @@ async fn a_split_whose_target_is_lost_stops_no_backup_and_names_its_remedy() {
     cluster
         .run(node, &format!("backup {}", backup.display()))
         .unwrap();
-    let saved = super::backup::stores(&backup);
+    let saved = crate::common::backup::stores(&backup);
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([0, 2]));
     let remedy = "`raftwerk range abort`";
     assert!(cluster.recover(node, "top").unwrap_err().contains(remedy));

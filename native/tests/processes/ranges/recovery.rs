@@ -315,7 +315,7 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
     assert_eq!(cluster.run(node, "get c").unwrap(), "first");
     // The survivor is saved before the backup replaces it.
     let saved = std::fs::read_dir(&directory).unwrap().next().unwrap();
-    let (preamble, keys) = &super::backup::stores(&saved.unwrap().path())[0];
+    let (preamble, keys) = &crate::common::backup::stores(&saved.unwrap().path())[0];
     assert_eq!(preamble.head.node, node);
     assert_eq!(&keys[0].value[..], b"later");
 

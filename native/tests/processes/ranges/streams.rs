@@ -84,7 +84,7 @@ impl Cluster {
         };
         backup("app").unwrap_err();
         backup("root").unwrap();
-        let (_, keys) = &super::backup::stores(&file)[0];
+        let (_, keys) = &crate::common::backup::stores(&file)[0];
         assert!(keys.len() == 1 && *keys[0].value == *text.as_bytes());
     }
 }

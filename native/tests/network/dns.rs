@@ -1,8 +1,8 @@
 //! `--dns` and `register`.
 
 use crate::common::wait_blocking;
-use crate::names::joining::SAME;
-use crate::names::network::{Network, sh, status, try_sh};
+use crate::joining::SAME;
+use crate::namespaces::{Network, sh, status, try_sh};
 use std::net::UdpSocket;
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Runs nodes as child processes of this build's binary.
 
+#![allow(dead_code, reason = "each suite uses a subset")]
+
 mod command_line;
 
 use crate::common::{Cluster, wait_for};

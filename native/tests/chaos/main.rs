@@ -6,17 +6,24 @@
 //! `RAFTWERK_SEED` repeats the faults and the clients' choices of a run, but not its timing.
 //! `RAFTWERK_SECONDS` is how long new faults begin, half of it for each half.
 
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
+
 mod check;
 mod client;
+#[path = "../common/mod.rs"]
+mod common;
 mod faults;
 mod grpc;
 mod http;
+#[path = "../launcher/mod.rs"]
+mod launcher;
 mod ranges;
 mod torn;
 mod watch;
 
+use crate::common::members::TIMING;
 use crate::common::{Cluster, Workload, wait_for};
-use crate::joined::TIMING;
 use check::{Action, Answer, Operation, Outcome};
 use client::{Api, KEYS, Recorder};
 use raftwerk_core::rng::Rng;

@@ -1,9 +1,9 @@
 //! Requests and commands of one task. It stays with a node until that fails it.
 
 use super::Scene;
+use crate::client::ATTEMPT_TIMEOUT;
 use crate::common::{TIMEOUT, Worker};
 use crate::launcher::PROGRAM;
-use crate::storm::client::ATTEMPT_TIMEOUT;
 use hyper::http::Method;
 use raftwerk_net::client::Response;
 use raftwerk_wire::client::{Item, ListPage};
@@ -56,7 +56,7 @@ impl Caller {
 
     /// The keys with a prefix in any linearizable mode, and their group if they have only one.
     pub async fn list(&mut self, prefix: &str) -> (ListPage, String) {
-        let mode = self.any(&crate::storm::http::READS).unwrap();
+        let mode = self.any(&crate::http::READS).unwrap();
         let path = format!("/v1/kv?prefix={prefix}&limit=1000&read={mode}");
         let answer = self.retry(Method::GET, &path, &[], "").await;
         assert_eq!(answer.status, 200, "{path}: {answer:?}");

@@ -2,8 +2,8 @@
 //! follow one leader again.
 
 use super::torn;
+use crate::common::members::{members, of_kind, until};
 use crate::common::{Cluster, Workload, random_delay, wait_for};
-use crate::joined::{members, of_kind, until};
 use raftwerk_core::rng::Rng;
 use rustix::process::Signal;
 use serde_json::{Value, json};

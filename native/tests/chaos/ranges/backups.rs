@@ -3,9 +3,9 @@
 
 use super::caller::Caller;
 use super::ledger::Chain;
+use crate::client::number;
+use crate::common::backup::stores;
 use crate::common::{Cluster, random_delay};
-use crate::ranges::backup::stores;
-use crate::storm::client::number;
 use raftwerk_kv::KeyValue;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! The same command on every node.
 
 use crate::common::wait_blocking;
-use crate::names::network::{Network, logged, sh, status, try_sh};
+use crate::namespaces::{Network, logged, sh, status, try_sh};
 use std::collections::BTreeSet;
 use std::path::Path;
 

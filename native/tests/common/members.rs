@@ -1,0 +1,32 @@
+//! Reads and waits for a cluster's membership.
+
+use super::{Cluster, wait_until};
+use raftwerk_wire::client::MemberList;
+
+/// Short election timeouts, for tests that wait for several elections.
+pub const TIMING: [&str; 6] = [
+    "--heartbeat-ms",
+    "50",
+    "--election-ms-min",
+    "300",
+    "--election-ms-max",
+    "600",
+];
+
+pub async fn members(cluster: &Cluster, id: u64) -> Option<MemberList> {
+    cluster.client(id).try_json("/v1/cluster/members").await
+}
+
+pub fn of_kind(list: &MemberList, kind: &str) -> Vec<u64> {
+    let some = list.members.iter().filter(|member| member.kind == kind);
+    some.map(|member| member.id).collect()
+}
+
+/// Waits until a node lists exactly these voters and learners.
+pub async fn until(cluster: &Cluster, id: u64, voters: &[u64], learners: &[u64]) -> MemberList {
+    let probe = async || members(cluster, id).await.unwrap_or_default();
+    wait_until(probe, |list| {
+        of_kind(list, "voter") == voters && of_kind(list, "learner") == learners
+    })
+    .await
+}

@@ -1,0 +1,124 @@
+//! Test targets that plain `cargo test` does not build, because they need other programs, privileges or
+//! minutes. Each declares its requirements in its package's manifest:
+//!
+//! ```toml
+//! [[test]]
+//! name = "network"
+//! test = false
+//!
+//! [package.metadata.test.network]
+//! requires = ["linux", "dig"]   # see `Need::named`
+//! threads-per-core = 2          # for tests that mostly wait; the default is 1
+//! ```
+
+use std::num::NonZero;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use crate::bench::list;
+use crate::setup::Need;
+use crate::workspace::{Workspace, must};
+
+pub const PROCESSES: Suite = Suite::new("raftwerk-native", "processes");
+pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
+pub const CHAOS: Suite = Suite::new("raftwerk-native", "chaos");
+pub const CHECKER: Suite = Suite::new("raftwerk-check", "checker");
+pub const BROWSER: Suite = Suite::new("raftwerk-tests", "browser");
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Suite {
+    package: &'static str,
+    target: &'static str,
+}
+
+impl Suite {
+    const fn new(package: &'static str, target: &'static str) -> Suite {
+        Suite { package, target }
+    }
+
+    /// The requirements that the manifest declares.
+    pub fn needs(self, workspace: &Workspace) -> Result<Vec<Need>> {
+        let names = list(&self.metadata(workspace)?["requires"])?;
+        let need = |name: &Value| {
+            let need = name.as_str().and_then(Need::named);
+            need.with_context(|| format!("{}: unknown requirement {name}", self.target))
+        };
+        names.iter().map(need).collect()
+    }
+
+    pub fn build(self, workspace: &Workspace) -> Result<()> {
+        must(self.cargo_test(workspace).arg("--no-run"))
+    }
+
+    /// The command that runs the tests. Further arguments go to the test binary.
+    pub fn command(self, workspace: &Workspace) -> Result<Command> {
+        let mut cargo = self.cargo_test(workspace);
+        if let Some(per_core) = self.metadata(workspace)?["threads-per-core"].as_u64()
+            && std::env::var_os("RUST_TEST_THREADS").is_none()
+        {
+            let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+            cargo.env("RUST_TEST_THREADS", (cores as u64 * per_core).to_string());
+        }
+        cargo.arg("--");
+        Ok(cargo)
+    }
+
+    pub fn run(self, workspace: &Workspace, args: &[&str]) -> Result<()> {
+        must(self.command(workspace)?.args(args))
+    }
+
+    /// Runs the tests that match a filter. A filter that matches nothing is an error, so renaming a test
+    /// cannot silently drop it from a step.
+    pub fn run_matching(self, workspace: &Workspace, filters: &[&str]) -> Result<()> {
+        self.run(workspace, filters)?;
+        let names = self.command(workspace)?.arg("--list").output()?.stdout;
+        let names = String::from_utf8(names)?;
+        for filter in filters {
+            let target = self.target;
+            ensure!(names.contains(filter), "no {target} test matches {filter}");
+        }
+        Ok(())
+    }
+
+    fn cargo_test(self, workspace: &Workspace) -> Command {
+        let mut cargo = workspace.cargo();
+        cargo.args(["test", "-p", self.package, "--test", self.target]);
+        cargo
+    }
+
+    fn metadata(self, workspace: &Workspace) -> Result<&Value> {
+        let mut packages = workspace.packages.iter();
+        let package = packages.find(|package| package["name"] == self.package);
+        let metadata = package.and_then(|package| package["metadata"]["test"].get(self.target));
+        metadata.with_context(|| {
+            let Suite { package, target } = self;
+            format!("{package} has no [package.metadata.test.{target}]")
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::steps::STEPS;
+
+    #[test]
+    fn every_excluded_target_has_a_step_and_valid_requirements() {
+        let workspace = Workspace::find().unwrap();
+        let suites = Vec::from_iter(STEPS.iter().flat_map(|step| step.suites));
+        for package in &workspace.packages {
+            for target in list(&package["targets"]).unwrap() {
+                if target["kind"][0] == "test" && target["test"] == false {
+                    let is_this = |suite: &&&Suite| {
+                        package["name"] == suite.package && target["name"] == suite.target
+                    };
+                    let suite = suites.iter().find(is_this);
+                    let suite = suite.unwrap_or_else(|| panic!("no step runs {target}"));
+                    suite.needs(&workspace).unwrap();
+                }
+            }
+        }
+    }
+}
