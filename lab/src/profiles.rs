@@ -29,9 +29,9 @@ use crate::plugins::users::Users;
 use crate::plugins::wal::{self, RealWal};
 use crate::plugins::watches::Watches;
 use crate::plugins::{faults, operator};
-use crate::runner::{Counters, Plugin};
+use crate::runner::{Counters, Plugin, Source, Streams};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Purpose, Setup, Stream, World};
+use raftwerk_sim::{Setup, World};
 
 pub use groups::GROUP_PROFILES;
 
@@ -81,7 +81,7 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             LEASES.in_percent(75),
             LOCKS.in_percent(60),
             STRAY_WRITES.in_percent(25),
-            plugin("regrants", |seed| Box::new(Regrants::new(seed))).in_percent(50),
+            plugin("regrants", |streams| Box::new(Regrants::new(streams))).in_percent(50),
             plugin("rejected-revocations", |_| {
                 Box::<RejectedRevocations>::default()
             })
@@ -113,7 +113,9 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             LEASES,
             LOCKS,
             HINTS.in_percent(50),
-            plugin("new-ranges", |seed| Box::new(operator::new_ranges(seed))),
+            plugin("new-ranges", |streams| {
+                Box::new(operator::new_ranges(streams))
+            }),
             PLACEMENT,
             OUTAGES,
         ],
@@ -162,13 +164,16 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
             HINTS.in_percent(50),
             TRANSFERS.in_percent(60),
             CLOCK_DRIFT.in_percent(30),
-            plugin("clock-jumps", |seed| Box::new(failovers::clock_jumps(seed))).in_percent(30),
+            plugin("clock-jumps", |streams| {
+                Box::new(failovers::clock_jumps(streams))
+            })
+            .in_percent(30),
             GRAY_FAILURES.in_percent(40),
             OUTAGES,
-            plugin("leader-faults", |seed| {
-                Box::new(failovers::leader_faults(seed))
+            plugin("leader-faults", |streams| {
+                Box::new(failovers::leader_faults(streams))
             }),
-            plugin("corruption", |seed| Box::new(Corruption::new(seed))).in_percent(30),
+            plugin("corruption", |streams| Box::new(Corruption::new(streams))).in_percent(30),
         ],
     },
     Profile {
@@ -196,9 +201,12 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
         driver: Driver::Ticks(&[]),
         plugins: &[
             BOOTSTRAP.required(),
-            plugin("host-operator", |_| Box::new(bootstrap::operator::Operator)).required(),
-            plugin("host-actions", |seed| {
-                Box::new(bootstrap::operator::actions(seed))
+            plugin("host-operator", |streams| {
+                Box::new(bootstrap::operator::Operator::new(streams))
+            })
+            .required(),
+            plugin("host-actions", |streams| {
+                Box::new(bootstrap::operator::actions(streams))
             }),
             OUTAGES,
         ],
@@ -210,36 +218,50 @@ const LINEARIZABILITY: PluginEntry =
     plugin("linearizability", |_| Box::<Linearizability>::default()).required();
 const TRACE: PluginEntry = plugin("trace", |_| Box::<Trace>::default()).required();
 /// Precedes `wal`, because a node opens its WAL only when it has an ID.
-const BOOTSTRAP: PluginEntry = plugin("bootstrap", |_| Box::<Bootstrap>::default());
-const WAL: PluginEntry = plugin("wal", |_| Box::new(RealWal));
-const DISK_FAULTS: PluginEntry = plugin("disk-faults", |seed| Box::new(wal::faults(seed)));
+const BOOTSTRAP: PluginEntry = plugin("bootstrap", |streams| Box::new(Bootstrap::new(streams)));
+const WAL: PluginEntry = plugin("wal", |streams| Box::new(RealWal::new(streams)));
+const DISK_FAULTS: PluginEntry = plugin("disk-faults", |streams| Box::new(wal::faults(streams)));
 /// Precedes the ledger and the workloads, which must learn of a recovery in the same tick.
-const RECOVERIES: PluginEntry = plugin("recoveries", |seed| Box::new(Recoveries::new(seed)));
+const RECOVERIES: PluginEntry = plugin("recoveries", |streams| Box::new(Recoveries::new(streams)));
 /// Precedes the workloads, because it collects their responses.
 const LEDGER: PluginEntry = plugin("ledger", |_| Box::new(LedgerChecker)).required();
 /// Precedes the workloads, because it must have seen every event of the replicas that it reads.
 const WATCHES: PluginEntry = plugin("watches", |_| Box::<Watches>::default()).required();
 /// Precedes the workloads, so that its final check runs after theirs.
 const LEASE_FAILOVERS: PluginEntry = plugin("lease-failovers", |_| Box::new(LeaseFailovers));
-const READS: PluginEntry = plugin("reads", |seed| Box::new(Readers::linearizable(seed)));
-const LEASES: PluginEntry = plugin("leases", |seed| Box::new(Leases::new(seed)));
-const LOCKS: PluginEntry = plugin("locks", |seed| Box::new(Locks::new(seed)));
-const CLOCK_DRIFT: PluginEntry = plugin("clock-drift", |seed| Box::new(faults::clock_drift(seed)));
-const GRAY_FAILURES: PluginEntry =
-    plugin("gray-failures", |seed| Box::new(GrayFailures::new(seed)));
-const USERS: PluginEntry = plugin("users", |seed| Box::new(Users::new(seed)));
-const LISTS: PluginEntry = plugin("lists", |seed| Box::new(Lists::new(seed)));
-const FORWARDING: PluginEntry = plugin("forwarding", |seed| Box::new(ForwardedWrites::new(seed)));
-const TRANSACTIONS: PluginEntry = plugin("transactions", |seed| Box::new(Transactions::new(seed)));
-const HINTS: PluginEntry = plugin("hints", |seed| Box::new(Hints::new(seed)));
-const TRANSFERS: PluginEntry = plugin("transfers", |seed| Box::new(Transfers::new(seed)));
-const STRAY_WRITES: PluginEntry = plugin("stray-writes", |seed| Box::new(StrayWrites::new(seed)));
-const BACKUPS: PluginEntry = plugin("backups", |seed| Box::new(Backups::new(seed)));
-const MIGRATIONS: PluginEntry = plugin("migrations", |seed| Box::new(operator::migrations(seed)));
-const PLACEMENT: PluginEntry = plugin("placement", |seed| Box::new(operator::placement(seed)));
-const OUTAGES: PluginEntry = plugin("outages", |seed| Box::new(faults::outages(seed)));
+const READS: PluginEntry = plugin("reads", |streams| Box::new(Readers::linearizable(streams)));
+const LEASES: PluginEntry = plugin("leases", |streams| Box::new(Leases::new(streams)));
+const LOCKS: PluginEntry = plugin("locks", |streams| Box::new(Locks::new(streams)));
+const CLOCK_DRIFT: PluginEntry = plugin("clock-drift", |streams| {
+    Box::new(faults::clock_drift(streams))
+});
+const GRAY_FAILURES: PluginEntry = plugin("gray-failures", |streams| {
+    Box::new(GrayFailures::new(streams))
+});
+const USERS: PluginEntry = plugin("users", |streams| Box::new(Users::new(streams)));
+const LISTS: PluginEntry = plugin("lists", |streams| Box::new(Lists::new(streams)));
+const FORWARDING: PluginEntry = plugin("forwarding", |streams| {
+    Box::new(ForwardedWrites::new(streams))
+});
+const TRANSACTIONS: PluginEntry = plugin("transactions", |streams| {
+    Box::new(Transactions::new(streams))
+});
+const HINTS: PluginEntry = plugin("hints", |streams| Box::new(Hints::new(streams)));
+const TRANSFERS: PluginEntry = plugin("transfers", |streams| Box::new(Transfers::new(streams)));
+const STRAY_WRITES: PluginEntry = plugin("stray-writes", |streams| {
+    Box::new(StrayWrites::new(streams))
+});
+const BACKUPS: PluginEntry = plugin("backups", |streams| Box::new(Backups::new(streams)));
+const MIGRATIONS: PluginEntry = plugin("migrations", |streams| {
+    Box::new(operator::migrations(streams))
+});
+const PLACEMENT: PluginEntry = plugin("placement", |streams| {
+    Box::new(operator::placement(streams))
+});
+const OUTAGES: PluginEntry = plugin("outages", |streams| Box::new(faults::outages(streams)));
 /// Follows `outages`, whose repairs it overrides.
-const QUORUM_LOSS: PluginEntry = plugin("quorum-loss", |seed| Box::new(QuorumLoss::new(seed)));
+const QUORUM_LOSS: PluginEntry =
+    plugin("quorum-loss", |streams| Box::new(QuorumLoss::new(streams)));
 
 /// Returns actions once the cluster is ready for them.
 pub type OpeningStep = fn(&Cluster) -> Option<Vec<Event>>;
@@ -293,7 +315,7 @@ impl Profile {
 
     /// The optional plug-ins that a seed enables.
     pub(crate) fn choose_plugins(&self, seed: u64) -> Vec<&'static str> {
-        let mut rng = Stream::new(seed, Purpose::Ranges, 10);
+        let mut rng = Streams::new(seed).claim(Source::PluginChoice);
         let optional = self.plugins.iter().filter(|it| !it.is_required);
         let chosen = optional.filter(|it| rng.below(100) < it.percent);
         chosen.map(|it| it.name).collect()
@@ -305,13 +327,13 @@ impl Profile {
 pub struct PluginEntry {
     /// The name for scripts.
     pub name: &'static str,
-    pub(crate) new: fn(u64) -> Box<dyn Plugin>,
+    pub(crate) new: fn(&mut Streams) -> Box<dyn Plugin>,
     pub(crate) is_required: bool,
     percent: u64,
 }
 
-/// Declares a plug-in that every seed enables. `new` receives the seed.
-pub const fn plugin(name: &'static str, new: fn(u64) -> Box<dyn Plugin>) -> PluginEntry {
+/// Declares a plug-in that every seed enables. `new` claims the random streams that it needs.
+pub const fn plugin(name: &'static str, new: fn(&mut Streams) -> Box<dyn Plugin>) -> PluginEntry {
     PluginEntry {
         name,
         new,

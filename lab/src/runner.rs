@@ -14,11 +14,13 @@ mod outcome;
 mod recording;
 mod script;
 mod shrink;
+mod streams;
 mod ticks;
 
 pub use context::{Context, Counters, Phase};
 pub use outcome::{Outcome, check_title};
 pub use script::Script;
+pub use streams::{Source, Streams};
 
 use crate::profiles::{DEFAULT_STEPS, Driver, Profile, clusters};
 use raftwerk_sim::ranges::{Cluster, Event};
@@ -149,9 +151,12 @@ impl<'a> Runner<'a> {
             false => Context::new(Cluster::of(world), seed),
         };
         cx.plugins = names;
+        let mut streams = Streams::new(seed);
         Runner {
             cx,
-            plugins: enabled.map(|it| (it.name, (it.new)(seed))).collect(),
+            plugins: enabled
+                .map(|it| (it.name, (it.new)(&mut streams)))
+                .collect(),
             script,
             observe,
         }

@@ -1,6 +1,7 @@
 //! Reads through nodes with stale range maps.
 
 use raftwerk_lab::Readers;
+use raftwerk_lab::runner::Streams;
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::client::ReadMode;
@@ -36,7 +37,7 @@ fn write_and_read(
     cluster.wait("no write", &|it| it.receipt(&key).is_some())?;
     assert!(cluster.view_of(3).map.generation < cluster.map().generation);
     assert!(cluster.nodes().any(|(id, _)| id == 3));
-    let mut readers = Readers::new(0, std::slice::from_ref(mode));
+    let mut readers = Readers::new(&mut Streams::new(0), std::slice::from_ref(mode));
     readers.begin(&mut cluster, 3, key);
     readers.wait(&mut cluster)?;
     Ok((readers.answered, readers.refused))

@@ -3,14 +3,14 @@
 //! A backup must contain each key once, and must equal the ledger at some instant between its start and end.
 
 use super::{BACKUP_CLIENT, ledger::all_items};
-use crate::runner::{Context, Phase, Plugin};
+use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use raftwerk_core::{Span, Time};
 use raftwerk_disk::backup::{Bad, Head, SavedRange, keep_owned_keys, least_revision};
 use raftwerk_disk::recover::plan::{SavedStore, Visitor};
 use raftwerk_kv::{KeyValue, Lease, Payload, Store};
 use raftwerk_node::backup::{Next, Rounds};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Ending, Op, Purpose, Stream};
+use raftwerk_sim::{Ending, Op, Stream};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::RangeMap;
 use std::collections::BTreeMap;
@@ -111,10 +111,10 @@ impl Plugin for Backups {
 }
 
 impl Backups {
-    pub fn new(seed: u64) -> Backups {
+    pub fn new(streams: &mut Streams) -> Backups {
         Backups {
             running: None,
-            rng: Stream::new(seed, Purpose::Ranges, 6),
+            rng: streams.claim(Source::Backups),
         }
     }
 

@@ -18,28 +18,37 @@ mod handshake;
 mod host;
 pub mod operator;
 
-use crate::runner::{Context, Counters, Plugin};
+use crate::runner::{Context, Counters, Plugin, Source, Streams};
 use checker::Checker;
 use host::{Flags, Host, Process};
 use raftwerk_core::{Message, NodeId};
 use raftwerk_node::Reply;
 use raftwerk_node::node::Options;
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{HostAction, Platform, Purpose, Stream, World};
+use raftwerk_sim::{HostAction, Platform, Stream, World};
 use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::view::NodeCondition::Frozen;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-#[derive(Default)]
 pub struct Bootstrap {
     have_all_joined: bool,
+    rng: Stream,
+}
+
+impl Bootstrap {
+    pub fn new(streams: &mut Streams) -> Bootstrap {
+        Bootstrap {
+            have_all_joined: false,
+            rng: streams.claim(Source::Bootstrap),
+        }
+    }
 }
 
 impl Plugin for Bootstrap {
     fn install(&mut self, cx: &mut Context) {
-        let hosts = Hosts::new(cx.seed, cx.cluster.nodes().count() as u64);
+        let hosts = Hosts::new(self.rng, cx.cluster.nodes().count() as u64);
         cx.cluster.install(Box::new(hosts));
         cx.cluster.delegate_membership();
     }
@@ -118,7 +127,7 @@ struct Hosts {
 }
 
 impl Hosts {
-    fn new(seed: u64, initial_members: u64) -> Hosts {
+    fn new(rng: Stream, initial_members: u64) -> Hosts {
         Hosts {
             hosts: BTreeMap::new(),
             last_machine: 0,
@@ -131,7 +140,7 @@ impl Hosts {
             events: Vec::new(),
             checker: Checker::default(),
             counters: Counters::default(),
-            rng: Stream::new(seed, Purpose::Ranges, 70),
+            rng,
         }
     }
 

@@ -1,10 +1,10 @@
 //! Clients whose revocations race with the expiry of a lease. Their leases have no keys, and stay in `main`.
 
 use super::clients::{Response, write};
-use crate::runner::{Context, Phase, Plugin};
+use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use raftwerk_kv::{Answer, Command, SessionTag, Store};
 use raftwerk_node::AppliedWrite;
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::Stream;
 use std::collections::VecDeque;
 
 const TTL: u64 = 1_000_000;
@@ -25,9 +25,9 @@ pub struct Regrants {
 }
 
 impl Regrants {
-    pub fn new(seed: u64) -> Regrants {
+    pub fn new(streams: &mut Streams) -> Regrants {
         Regrants {
-            rng: Stream::new(seed, Purpose::Ranges, 60),
+            rng: streams.claim(Source::Regrants),
             call: None,
             sent: 0,
             due: 0,

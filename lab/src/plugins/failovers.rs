@@ -1,16 +1,16 @@
 //! Leader changes in any group: failover hints, leadership transfers, and faults that target a leader.
 
 use super::schedule::{Choice, Picker, Schedule};
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{Action, Purpose, Stream};
+use raftwerk_sim::{Action, Stream};
 
 /// Tells followers that their leader has stopped, which is sometimes false. Otherwise crashes are silent.
 pub struct Hints(Stream);
 
 impl Hints {
-    pub fn new(seed: u64) -> Hints {
-        Hints(Stream::new(seed, Purpose::Ranges, 213))
+    pub fn new(streams: &mut Streams) -> Hints {
+        Hints(streams.claim(Source::Hints))
     }
 }
 
@@ -43,8 +43,8 @@ impl Plugin for Hints {
 pub struct Transfers(Stream);
 
 impl Transfers {
-    pub fn new(seed: u64) -> Transfers {
-        Transfers(Stream::new(seed, Purpose::Ranges, 214))
+    pub fn new(streams: &mut Streams) -> Transfers {
+        Transfers(streams.claim(Source::Transfers))
     }
 }
 
@@ -70,7 +70,7 @@ impl Plugin for Transfers {
 }
 
 /// Crashes, pauses or isolates the leader of `main`. The `outages` plug-in repairs these faults.
-pub fn leader_faults(seed: u64) -> Schedule {
+pub fn leader_faults(streams: &mut Streams) -> Schedule {
     fn leader(pick: &Picker) -> u64 {
         pick.cluster.world(0).newest_leader().unwrap_or(1)
     }
@@ -79,15 +79,15 @@ pub fn leader_faults(seed: u64) -> Schedule {
         (6, |pick| vec![Event::Freeze(leader(pick))]),
         (15, |pick| vec![Event::CutOff(vec![leader(pick)])]),
     ];
-    Schedule::new(seed, 20, &[], &faults)
+    Schedule::new(streams, Source::LeaderFaults, &[], &faults)
 }
 
 /// Moves clocks forward. This exceeds the drift bound, so it is skipped if lease reads are enabled.
-pub fn clock_jumps(seed: u64) -> Schedule {
+pub fn clock_jumps(streams: &mut Streams) -> Schedule {
     let jump: Choice = (15, |pick| {
         let (node, by) = (pick.node(), pick.rng.within(1_000, 1_000_000));
         let is_safe = !pick.cluster.world(0).setup().switches.lease_reads;
         Vec::from_iter(is_safe.then_some(Event::Machine(Action::JumpClock { node, by })))
     });
-    Schedule::new(seed, 21, &[jump], &[])
+    Schedule::new(streams, Source::ClockJumps, &[jump], &[])
 }

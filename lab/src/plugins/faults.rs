@@ -1,16 +1,16 @@
 //! Random machine and network faults.
 
 use super::schedule::{Choice, Picker, Schedule};
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_sim::Action::{Clog, Cut, Restore, ResumeDisk, RunClock, StallDisk, Unclog};
 use raftwerk_sim::ranges::{Event, TICK};
-use raftwerk_sim::{Action, Purpose, Stream};
+use raftwerk_sim::{Action, Stream};
 
 /// The bound on clock drift that all nodes are configured with.
 pub const DRIFT_PPM: u32 = 50_000;
 
 /// Crashes, pauses, partitions and power failures of the whole cluster.
-pub fn outages(seed: u64) -> Schedule {
+pub fn outages(streams: &mut Streams) -> Schedule {
     let faults: [Choice; 4] = [
         (12, |pick| vec![Event::Crash(pick.node())]),
         (9, |pick| vec![Event::Freeze(pick.node())]),
@@ -22,7 +22,7 @@ pub fn outages(seed: u64) -> Schedule {
             pick.cluster.nodes().flat_map(restart).collect()
         }),
     ];
-    Schedule::new(seed, 0, &[(100, repairs)], &faults)
+    Schedule::new(streams, Source::Outages, &[(100, repairs)], &faults)
 }
 
 /// Ends each outage with a chance of one in three.
@@ -33,7 +33,7 @@ fn repairs(pick: &mut Picker) -> Vec<Event> {
 }
 
 /// Runs clocks at either end of the drift bound.
-pub fn clock_drift(seed: u64) -> Schedule {
+pub fn clock_drift(streams: &mut Streams) -> Schedule {
     let drift: Choice = (30, |pick| {
         let rate = 1_000_000 - DRIFT_PPM + 2 * DRIFT_PPM * pick.rng.below(2) as u32;
         vec![Event::Machine(RunClock {
@@ -41,7 +41,7 @@ pub fn clock_drift(seed: u64) -> Schedule {
             rate,
         })]
     });
-    Schedule::new(seed, 4, &[drift], &[])
+    Schedule::new(streams, Source::ClockDrift, &[drift], &[])
 }
 
 /// Faults that leave a machine partly working: one-way cuts, congested links and stalled disks.
@@ -52,10 +52,10 @@ pub struct GrayFailures {
 }
 
 impl GrayFailures {
-    pub fn new(seed: u64) -> GrayFailures {
+    pub fn new(streams: &mut Streams) -> GrayFailures {
         GrayFailures {
             repairs: Vec::new(),
-            rng: Stream::new(seed, Purpose::Ranges, 99),
+            rng: streams.claim(Source::GrayFailures),
         }
     }
 }
@@ -85,7 +85,7 @@ impl Plugin for GrayFailures {
 pub struct Corruption(Schedule);
 
 impl Corruption {
-    pub fn new(seed: u64) -> Corruption {
+    pub fn new(streams: &mut Streams) -> Corruption {
         let damage: Choice = (30, |pick| {
             let (node, before) = (pick.node(), pick.rng.below(8));
             let mut actions = vec![Event::Machine(match pick.rng.below(4) {
@@ -100,7 +100,7 @@ impl Corruption {
             }
             actions
         });
-        Corruption(Schedule::new(seed, 22, &[damage], &[]))
+        Corruption(Schedule::new(streams, Source::Corruption, &[damage], &[]))
     }
 }
 

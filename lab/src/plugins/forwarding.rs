@@ -4,11 +4,11 @@
 //! response must come from its own log entry.
 
 use super::clients::{Response, pick, write};
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_kv::{Answer, Command, Request};
 use raftwerk_node::forward::{ELECTION, Effect, RetryWindow};
 use raftwerk_node::node::Call;
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::Stream;
 
 pub struct ForwardedWrites {
     writes: Vec<Write>,
@@ -26,10 +26,10 @@ struct Write {
 }
 
 impl ForwardedWrites {
-    pub fn new(seed: u64) -> ForwardedWrites {
+    pub fn new(streams: &mut Streams) -> ForwardedWrites {
         ForwardedWrites {
             writes: Vec::new(),
-            rng: Stream::new(seed, Purpose::Ranges, 211),
+            rng: streams.claim(Source::Forwarding),
         }
     }
 

@@ -7,13 +7,13 @@
 
 use super::clients::{Response, leader_read, pick, write};
 use super::ledger::Incarnation;
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_kv::{
     Answer, Command, LeaseStep, Operation, Put, SharedLease, Store, StoreError, Transaction,
 };
 use raftwerk_node::Subject;
+use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::Cluster;
-use raftwerk_sim::{Purpose, Stream};
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -71,9 +71,9 @@ struct Client {
 pub struct Leases(Vec<Client>);
 
 impl Leases {
-    pub fn new(seed: u64) -> Leases {
+    pub fn new(streams: &mut Streams) -> Leases {
         use Behavior::{Erratic, Revoking, Stalling, Steady};
-        let client = |(behavior, stream)| Client {
+        let client = |(behavior, number)| Client {
             behavior,
             lease: 0,
             has_lease: false,
@@ -86,12 +86,12 @@ impl Leases {
             call: None,
             sent: 0,
             wake: 0,
-            rng: Stream::new(seed, Purpose::Ranges, stream),
+            rng: streams.claim_nth(Source::Leases, number),
         };
         let behaviors = [
             Steady, Steady, Revoking, Stalling, Erratic, Erratic, Erratic,
         ];
-        Leases(behaviors.into_iter().zip(200..).map(client).collect())
+        Leases(behaviors.into_iter().zip(0..).map(client).collect())
     }
 }
 

@@ -2,9 +2,9 @@
 
 use super::clients::{Response, local_read, pick};
 use super::ledger::items_at;
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_kv::{Keys, Range, Store};
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::Stream;
 
 pub struct Lists {
     pending: Option<List>,
@@ -20,10 +20,10 @@ struct List {
 }
 
 impl Lists {
-    pub fn new(seed: u64) -> Lists {
+    pub fn new(streams: &mut Streams) -> Lists {
         Lists {
             pending: None,
-            rng: Stream::new(seed, Purpose::Ranges, 212),
+            rng: streams.claim(Source::Lists),
         }
     }
 

@@ -8,11 +8,11 @@ mod handler;
 
 use super::clients::{Response, write};
 use super::ledger::{Incarnation, items_at};
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use handler::{Handler, Job, Outcome};
 use raftwerk_kv::{Answer, Command, KeyValue, Keys, Operation, Request};
 use raftwerk_node::locks::{KeyUpdate, Waiter, first_of, revision_of};
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::Stream;
 
 pub struct Locks {
     /// Empty until the cluster has a place for the lock.
@@ -76,14 +76,14 @@ impl Plugin for Locks {
 }
 
 impl Locks {
-    pub fn new(seed: u64) -> Locks {
+    pub fn new(streams: &mut Streams) -> Locks {
         Locks {
             name: Vec::new(),
             groups: Vec::new(),
             clients: Default::default(),
             handlers: Vec::new(),
             last_grant: (0, 0),
-            rng: Stream::new(seed, Purpose::Ranges, 210),
+            rng: streams.claim(Source::Locks),
         }
     }
 

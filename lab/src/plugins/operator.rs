@@ -1,6 +1,7 @@
 //! Random operator requests. Some are invalid, and the cluster must reject them.
 
 use super::schedule::{Choice, Picker, Schedule};
+use crate::runner::{Source, Streams};
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{MAIN, RangeChange};
 
@@ -10,7 +11,7 @@ const BORDERS: [&str; 9] = ["/", "i", "j", "k", "k2", "l", "m", "n", "o"];
 const NAMES: [&str; 7] = ["p", "q", "r", "s", "t", "u", "v"];
 
 /// Moves replicas, drains nodes, and adds and removes nodes.
-pub fn placement(seed: u64) -> Schedule {
+pub fn placement(streams: &mut Streams) -> Schedule {
     let choices: [Choice; 5] = [
         (9, |pick| {
             Vec::from_iter(pick.replica_move().map(Event::Change))
@@ -24,11 +25,11 @@ pub fn placement(seed: u64) -> Schedule {
         (6, |_| vec![Event::Join]),
         (6, |pick| vec![Event::Stop(pick.node())]),
     ];
-    Schedule::new(seed, 1, &[], &choices)
+    Schedule::new(streams, Source::Placement, &[], &choices)
 }
 
 /// Creates empty ranges. Sometimes a write races with the request.
-pub fn new_ranges(seed: u64) -> Schedule {
+pub fn new_ranges(streams: &mut Streams) -> Schedule {
     let create: Choice = (16, |pick| {
         let name = ["a", "b", "c", "d", "e", "f"][pick.rng.below(6) as usize];
         let mut actions = vec![Event::add(name, name, &format!("{name}~"))];
@@ -38,15 +39,15 @@ pub fn new_ranges(seed: u64) -> Schedule {
         }
         actions
     });
-    Schedule::new(seed, 2, &[], &[create])
+    Schedule::new(streams, Source::NewRanges, &[], &[create])
 }
 
 /// Splits, merges and removes ranges, and aborts some of these migrations.
-pub fn migrations(seed: u64) -> Schedule {
+pub fn migrations(streams: &mut Streams) -> Schedule {
     let migrate: Choice = (50, |pick| {
         Vec::from_iter(pick.migration().map(Event::Change))
     });
-    Schedule::new(seed, 3, &[migrate], &[])
+    Schedule::new(streams, Source::Migrations, &[migrate], &[])
 }
 
 impl Picker<'_> {

@@ -1,9 +1,9 @@
 //! Takes down the majority of a range while `main` keeps its quorum, for some seconds or the rest of the
 //! fault phase. Other faults rarely last long enough to call for a recovery.
 
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
+use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Purpose, Stream};
 
 /// The average number of ticks between outages.
 const RARITY: u64 = 100;
@@ -16,11 +16,11 @@ pub struct QuorumLoss {
 }
 
 impl QuorumLoss {
-    pub fn new(seed: u64) -> QuorumLoss {
+    pub fn new(streams: &mut Streams) -> QuorumLoss {
         QuorumLoss {
             events: Vec::new(),
             until: 0,
-            rng: Stream::new(seed, Purpose::Ranges, 7),
+            rng: streams.claim(Source::QuorumLoss),
         }
     }
 

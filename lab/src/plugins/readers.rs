@@ -4,10 +4,10 @@
 //! from the group that owned the key when the read started, unless the key migrated in between. It must
 //! also be at least as new as every write or read of that key that had completed by then.
 
-use crate::runner::{Context, Phase, Plugin};
+use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use raftwerk_kv::{Keys, Store};
 use raftwerk_sim::ranges::{Cluster, OWN_CLIENTS};
-use raftwerk_sim::{Ending, Op, Purpose, Stream};
+use raftwerk_sim::{Ending, Op, Stream};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
@@ -49,21 +49,21 @@ impl Readers {
 
     /// Each read uses one of these modes, and must be linearizable.
     #[must_use]
-    pub fn new(seed: u64, modes: &[ReadMode]) -> Readers {
+    pub fn new(streams: &mut Streams, modes: &[ReadMode]) -> Readers {
         Readers {
             answered: 0,
             refused: 0,
             modes: modes.to_vec(),
-            rng: Stream::new(seed, Purpose::Ranges, 2),
+            rng: streams.claim(Source::Reads),
             waiting: Default::default(),
             seen: BTreeMap::new(),
         }
     }
 
     /// Uses every linearizable mode that the cluster has enabled.
-    pub(crate) fn linearizable(seed: u64) -> Readers {
+    pub(crate) fn linearizable(streams: &mut Streams) -> Readers {
         use ReadMode::{Follower, Leader, Lease, Quorum};
-        Readers::new(seed, &[Lease, Leader, Follower, Quorum])
+        Readers::new(streams, &[Lease, Leader, Follower, Quorum])
     }
 
     fn maybe_begin(&mut self, cluster: &mut Cluster) {

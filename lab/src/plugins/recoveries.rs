@@ -7,10 +7,10 @@ mod task;
 
 use super::backups::Backup;
 use super::ledger::awaits_keys;
-use crate::runner::{Context, Phase, Plugin};
+use crate::runner::{Context, Phase, Plugin, Source, Streams};
 use driver::Content;
 use raftwerk_disk::recover::range::Data;
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::Stream;
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use task::Task;
@@ -70,10 +70,10 @@ impl Plugin for Recoveries {
 }
 
 impl Recoveries {
-    pub fn new(seed: u64) -> Recoveries {
+    pub fn new(streams: &mut Streams) -> Recoveries {
         Recoveries {
             ranges: BTreeMap::new(),
-            rng: Stream::new(seed, Purpose::Ranges, 8),
+            rng: streams.claim(Source::Recoveries),
         }
     }
 

@@ -3,9 +3,9 @@
 //! All schedules of a run fire at the same ticks. Operator requests and faults therefore come in common
 //! bursts, with quiet periods in which the cluster makes progress.
 
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
+use raftwerk_sim::Stream;
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Purpose, Stream};
 
 /// The average chance in percent each time the schedule fires, and a function that chooses the actions.
 pub type Choice = (u64, fn(&mut Picker) -> Vec<Event>);
@@ -18,17 +18,22 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// `stream` distinguishes the schedules of a run. Each seed disables some `varied` choices and doubles
-    /// others, because a run with few kinds of actions explores each more deeply.
-    pub fn new(seed: u64, stream: u64, fixed: &[Choice], varied: &[Choice]) -> Schedule {
-        let mut rng = Stream::new(seed, Purpose::Ranges, 100 + stream);
+    /// Each seed disables some `varied` choices and doubles others, because a run with few kinds of
+    /// actions explores each more deeply.
+    pub fn new(
+        streams: &mut Streams,
+        source: Source,
+        fixed: &[Choice],
+        varied: &[Choice],
+    ) -> Schedule {
+        let mut rng = streams.claim(source);
         let varied = varied
             .iter()
             .map(|(percent, choose)| (percent * rng.below(3), *choose));
         Schedule {
             choices: fixed.iter().copied().chain(varied).collect(),
             ticks_left: 2,
-            timer: Stream::new(seed, Purpose::Ranges, 3),
+            timer: streams.schedule_timer(),
             rng,
         }
     }

@@ -1,14 +1,14 @@
 //! Writes and deletes keys outside a range's bounds, as a client that addresses the range by name can.
 
 use super::{STRAY_CLIENT, ledger::STRAY};
-use crate::runner::{Context, Phase, Plugin};
-use raftwerk_sim::{Op, Purpose, Stream};
+use crate::runner::{Context, Phase, Plugin, Source, Streams};
+use raftwerk_sim::{Op, Stream};
 
 pub struct StrayWrites(Stream);
 
 impl StrayWrites {
-    pub fn new(seed: u64) -> StrayWrites {
-        StrayWrites(Stream::new(seed, Purpose::Ranges, 4))
+    pub fn new(streams: &mut Streams) -> StrayWrites {
+        StrayWrites(streams.claim(Source::StrayWrites))
     }
 }
 

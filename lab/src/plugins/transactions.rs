@@ -3,12 +3,12 @@
 //! The reference store checks every response.
 
 use super::TRANSACTION_CLIENTS;
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_kv::{
     Command, Compare, Keys, MAX_SHORT_KEY_BYTES, Operation, Payload, Put, Range, Relation, Target,
     Transaction,
 };
-use raftwerk_sim::{Purpose, Stream};
+use raftwerk_sim::Stream;
 
 /// No range contains these keys.
 pub const PREFIX: &str = "shared/";
@@ -45,8 +45,8 @@ impl Plugin for Transactions {
 }
 
 impl Transactions {
-    pub fn new(seed: u64) -> Transactions {
-        Transactions(Stream::new(seed, Purpose::Ranges, 216))
+    pub fn new(streams: &mut Streams) -> Transactions {
+        Transactions(streams.claim(Source::Transactions))
     }
 
     fn command(&mut self, seed: u64, revision: u64, value: u64) -> Command {

@@ -5,13 +5,13 @@
 //! change grants everything, and every even change revokes something that the user needs.
 
 use super::clients::{Observation, Response, TIMEOUT, local_read, pick, write};
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_node::access::{Access, Caller, Change, Permission, Permissions, ROOT, Secret};
 use raftwerk_node::forward::{Executor, RetryWindow};
 use raftwerk_node::node::Call;
 use raftwerk_node::settings::Settings;
-use raftwerk_sim::{Purpose, Stream, World};
+use raftwerk_sim::{Stream, World};
 use raftwerk_wire::access::{AccessError, Right};
 
 const USER: &str = "ada";
@@ -94,12 +94,12 @@ impl Plugin for Users {
 }
 
 impl Users {
-    pub fn new(seed: u64) -> Users {
+    pub fn new(streams: &mut Streams) -> Users {
         Users {
             history: AccessHistory::default(),
             writes: Vec::new(),
             reads: Vec::new(),
-            rng: Stream::new(seed, Purpose::Ranges, 215),
+            rng: streams.claim(Source::Users),
         }
     }
 

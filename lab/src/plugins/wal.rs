@@ -16,12 +16,12 @@ mod snapshots;
 mod space;
 
 use super::schedule::{Choice, Schedule};
-use crate::runner::{Context, Counters, Plugin};
+use crate::runner::{Context, Counters, Plugin, Source, Streams};
 use disk::{Disk, Failure};
 use raftwerk_node::node::Options;
 use raftwerk_node::placement::ReplicaStep;
 use raftwerk_sim::ranges::Event;
-use raftwerk_sim::{HostAction, Platform, World};
+use raftwerk_sim::{HostAction, Platform, Stream, World};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 const RESTART_DELAY: u64 = 200_000;
 
 /// I/O errors and full disks. They have no effect without [`RealWal`].
-pub fn faults(seed: u64) -> Schedule {
+pub fn faults(streams: &mut Streams) -> Schedule {
     let repairs: Choice = (50, |pick| {
         let free = |(id, _)| Event::Host(id, HostAction::FreeDisk);
         pick.cluster.nodes().map(free).collect()
@@ -54,14 +54,23 @@ pub fn faults(seed: u64) -> Schedule {
             )]
         }),
     ];
-    Schedule::new(seed, 20, &[repairs], &faults)
+    Schedule::new(streams, Source::DiskFaults, &[repairs], &faults)
 }
 
-pub struct RealWal;
+pub struct RealWal(Stream);
+
+impl RealWal {
+    pub fn new(streams: &mut Streams) -> RealWal {
+        RealWal(streams.claim(Source::Wal))
+    }
+}
 
 impl Plugin for RealWal {
     fn install(&mut self, cx: &mut Context) {
-        cx.cluster.install(Box::<Disks>::default());
+        cx.cluster.install(Box::new(Disks {
+            seed: self.0.bits(),
+            ..Disks::default()
+        }));
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
@@ -96,6 +105,8 @@ impl Plugin for RealWal {
 
 #[derive(Default)]
 struct Disks {
+    /// Each disk derives its own stream from this seed.
+    seed: u64,
     disks: BTreeMap<u64, Disk>,
     /// Pending restarts, as (time, machine).
     restarts: Vec<(u64, u64)>,
@@ -113,7 +124,7 @@ impl Disks {
         let disk = self
             .disks
             .entry(machine)
-            .or_insert_with(|| Disk::new(world, machine));
+            .or_insert_with(|| Disk::new(world, machine, self.seed));
         match operation(disk, world, &mut self.counters) {
             Ok(()) => return true,
             Err(Failure::Io(_)) if disk.has_fault() => {

@@ -2,8 +2,9 @@
 
 use super::OpeningStep;
 use crate::plugins::{CLIENTS, faults::DRIFT_PPM};
+use crate::runner::{Source, Streams};
 use raftwerk_sim::ranges::{Cluster, Event};
-use raftwerk_sim::{Purpose, Setup, Stream, World};
+use raftwerk_sim::{Setup, World};
 use raftwerk_wire::ranges::RangeChange;
 
 /// The keys that clients use during migrations. Watched intervals start and end among `k1` to `k3`.
@@ -94,7 +95,7 @@ pub fn joining(seed: u64) -> Setup {
 /// A cluster of one of these sizes. In `server_percent` of the seeds, replicas use the server's options,
 /// which leases, locks and watches need.
 pub fn random(seed: u64, sizes: &[u64], server_percent: u64) -> Setup {
-    let mut rng = Stream::new(seed, Purpose::Ranges, 1);
+    let mut rng = Streams::new(seed).claim(Source::Setup);
     let zones = [0, 0, 2, 3][rng.below(4) as usize];
     let mut setup = Setup::playground(sizes[rng.below(sizes.len() as u64) as usize], seed);
     (setup.clients, setup.as_server) = (CLIENTS, rng.below(100) < server_percent);

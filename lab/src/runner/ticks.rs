@@ -1,9 +1,8 @@
 //! The phases of a cluster run, which advances in ticks.
 
-use super::{Phase, Runner};
+use super::{Phase, Runner, Source, Streams};
 use crate::profiles::{DEFAULT_STEPS, OpeningStep};
 use raftwerk_sim::ranges::{Event, TICK};
-use raftwerk_sim::{Purpose, Stream};
 use raftwerk_wire::ranges::DNS_PREFIX;
 use raftwerk_wire::view::NodeCondition;
 
@@ -78,8 +77,8 @@ impl Runner<'_> {
     ) -> Result<(), String> {
         self.start_machines();
         self.open(opening)?;
-        let choice =
-            Stream::new(self.cx.seed, Purpose::Ranges, 9).below(FAULT_SECONDS.len() as u64);
+        let mut rng = Streams::new(self.cx.seed).claim(Source::FaultPhaseLength);
+        let choice = rng.below(FAULT_SECONDS.len() as u64);
         let ticks = FAULT_SECONDS[choice as usize] * SECOND / TICK;
         for _ in 0..(ticks.saturating_mul(steps) / DEFAULT_STEPS).min(MAX_FAULT_TICKS) {
             self.tick()?;

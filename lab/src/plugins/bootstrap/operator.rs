@@ -6,14 +6,14 @@
 use super::host::{DataDir, Flags, Host};
 use super::{Hosts, with_hosts};
 use crate::plugins::schedule::{Choice, Picker, Schedule};
-use crate::runner::{Context, Plugin};
+use crate::runner::{Context, Plugin, Source, Streams};
 use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
 use raftwerk_node::admission::{FIRST_LEVEL, Outside};
 use raftwerk_node::node::{Call, MAIN};
 use raftwerk_node::{AdminRequest, Request};
 use raftwerk_sim::ranges::{Event, FLOOR};
-use raftwerk_sim::{HostAction, Purpose, Stream, World};
+use raftwerk_sim::{HostAction, Stream, World};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::newer::LEVEL;
 
@@ -24,7 +24,7 @@ const MAX_ID: u64 = 14;
 const DISASTER_TICKS: u32 = 200;
 
 /// The operator's random actions.
-pub fn actions(seed: u64) -> Schedule {
+pub fn actions(streams: &mut Streams) -> Schedule {
     fn on_any(pick: &mut Picker, action: HostAction) -> Vec<Event> {
         vec![Event::Host(pick.node(), action)]
     }
@@ -37,11 +37,17 @@ pub fn actions(seed: u64) -> Schedule {
         (10, |pick| on_any(pick, HostAction::Upgrade)),
         (20, |pick| on_any(pick, HostAction::Kill)),
     ];
-    Schedule::new(seed, 21, &choices, &[])
+    Schedule::new(streams, Source::HostActions, &choices, &[])
 }
 
 /// Must follow [`Bootstrap`](super::Bootstrap) in a profile.
-pub struct Operator;
+pub struct Operator(Stream);
+
+impl Operator {
+    pub fn new(streams: &mut Streams) -> Operator {
+        Operator(streams.claim(Source::HostOperator))
+    }
+}
 
 impl Plugin for Operator {
     fn install(&mut self, cx: &mut Context) {
@@ -80,11 +86,10 @@ impl Plugin for Operator {
 
     fn finish(&mut self, cx: &mut Context) -> Result<(), String> {
         with_hosts(cx, |it, _| it.lose_most_disks())?;
-        let mut rng = Stream::new(cx.seed, Purpose::Ranges, 71);
         for _ in 0..DISASTER_TICKS {
             with_hosts(cx, Hosts::tick)?;
             for (machine, _) in Vec::from_iter(cx.cluster.nodes()) {
-                if rng.below(80) == 0 {
+                if self.0.below(80) == 0 {
                     cx.act(Event::Start(machine));
                 }
             }

@@ -82,8 +82,8 @@ struct RunningReplica {
 
 impl Disk {
     /// Formats a disk with the initial log of `main`.
-    pub fn new(world: &World, machine: u64) -> Disk {
-        let mut rng = Stream::new(world.setup().seed, Purpose::Ranges, 200 + machine);
+    pub fn new(world: &World, machine: u64, seed: u64) -> Disk {
+        let mut rng = Stream::new(seed, Purpose::Disk, machine);
         let disk = Disk {
             machine,
             // Small segments, so that many are created and removed.
