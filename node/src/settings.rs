@@ -40,6 +40,9 @@ pub struct Settings {
     /// node drops it, a restore estimates it from the backup and warns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision_lead: Option<u64>,
+    /// The URL with which each member was added. If an older node drops it, the address tables remain.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub member_urls: BTreeMap<u64, String>,
 }
 
 /// An alarm of the etcd API.

@@ -129,6 +129,8 @@ kinds! {
         "A current or joining member's version does not support the request. Upgrade it.",
     IdInUse = 409 "id_in_use": "Another member has this ID. Choose an unused ID.",
     IdUsed = 409 "id_used": "A former member had this ID. Choose an ID that was never used.",
+    UrlInUse = 409 "url_in_use":
+        "Another member has this URL. Remove that member first, or choose another URL.",
     NoLivingMajority = 409 "no_living_majority":
         "The change would lose quorum. Start the listed nodes, or override with `force`.",
     Refused = 409 "refused":

@@ -45,6 +45,10 @@ pub struct LocalNode {
     pub watch_progress_ms: Option<u64>,
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
+    /// `--expect` is given, so the cluster adds and removes members by itself.
+    pub scales: bool,
+    /// Held by a leader while it adds a member.
+    pub addition: tokio::sync::Mutex<()>,
     pub quota_bytes: Option<u64>,
     /// `--memory-bytes`.
     pub memory_bytes: Option<u64>,
@@ -71,6 +75,8 @@ impl LocalNode {
             }),
             pins: Arc::new(Pins::new(&shared.node)),
             problems: watch::Sender::default(),
+            scales: info.scales,
+            addition: tokio::sync::Mutex::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
             quota_bytes: options.bounds.quota(),
             memory_bytes: options.bounds.memory_bytes,
@@ -97,8 +103,16 @@ impl LocalNode {
         if node == self.id {
             Some(self.own_url.clone())
         } else {
-            self.peers.links.url(node)
+            self.peers.links.url(node).or_else(|| self.added_at(node))
         }
+    }
+
+    /// The URL with which a current member was added.
+    fn added_at(&self, member: u64) -> Option<PeerUrl> {
+        let mut url = PeerUrl::parse(self.settings().member_urls.get(&member)?).ok()?;
+        url.tls |= self.own_url.tls;
+        let members = self.peers.roster.members()?;
+        members.contains(&member).then_some(url)
     }
 
     /// The URL of a node.

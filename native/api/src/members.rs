@@ -5,6 +5,7 @@
 
 pub mod ids;
 
+mod urls;
 mod words;
 
 pub use words::objection;
@@ -25,7 +26,6 @@ use raftwerk_core::{Members, Outcome};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::{AdminEnd, AdminRequest};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo, Transferred};
-use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeView;
 use serde::Serialize;
@@ -86,9 +86,7 @@ impl Operation for ChangeRequest {
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
-        let done = make_change(cx.group, cx.origin, self).await?;
-        learn_address(cx.group, &self.change);
-        Ok(done)
+        make_change(cx.group, cx.origin, self).await
     }
 }
 
@@ -165,7 +163,11 @@ pub async fn make_change(
     origin: Origin<'_>,
     requested: &ChangeRequest,
 ) -> Result<Served<MemberList>, ApiError> {
-    check(main, &requested.change)?;
+    check_ids(&requested.change)?;
+    if let MemberChange::Add { id, url } = &requested.change {
+        let url = urls::parse(main, url)?;
+        return Box::pin(urls::add(main, origin, requested, *id, &url)).await;
+    }
     check_removal(&main.node, requested)?;
     let leads = main.leader.borrow().leader == Some(main.node.id);
     if leads
@@ -176,12 +178,18 @@ pub async fn make_change(
     {
         ids::record_used_ids(main).await;
     }
-    let describe = |main: &Group, end: AdminEnd| {
-        learn_address(main, &requested.change);
-        match end.outcome {
-            Outcome::Committed(_) => Ok(member_list(main, &end.members)),
-            outcome => Err(words::not_changed(outcome)),
-        }
+    submit(main, origin, requested).await
+}
+
+/// Sends a checked change to the leader.
+async fn submit(
+    main: &Group,
+    origin: Origin<'_>,
+    requested: &ChangeRequest,
+) -> Result<Served<MemberList>, ApiError> {
+    let describe = |main: &Group, end: AdminEnd| match end.outcome {
+        Outcome::Committed(_) => Ok(member_list(main, &end.members)),
+        outcome => Err(words::not_changed(outcome)),
     };
     main.administer(
         origin,
@@ -190,17 +198,6 @@ pub async fn make_change(
         describe,
     )
     .await
-}
-
-/// Notes the address of a node that was added.
-fn learn_address(main: &Group, change: &MemberChange) {
-    if let MemberChange::Add { id, url } = change
-        && let Ok(url) = member_url(main, url)
-    {
-        // The change is done even if there is no room for the address: the new node announces
-        // it, too.
-        let _ = main.node.peers.learn(*id, &url);
-    }
 }
 
 /// At the leader: whether the node `to` can lead, or any other node if none is named.
@@ -233,15 +230,7 @@ async fn leading(main: &Group) -> Option<Box<NodeView>> {
     (view.role == Role::Leader).then_some(view)
 }
 
-/// The URL of a new member. With TLS it is `https://`, however it was written.
-fn member_url(main: &Group, text: &str) -> Result<PeerUrl, String> {
-    let mut url = PeerUrl::parse(text)?;
-    url.tls |= main.node.own_url.tls;
-    Ok(url)
-}
-
-/// The checks that do not depend on the current members.
-fn check(main: &Group, change: &MemberChange) -> Result<(), ApiError> {
+fn check_ids(change: &MemberChange) -> Result<(), ApiError> {
     let ids = match change {
         MemberChange::Add { id, .. }
         | MemberChange::Promote { id }
@@ -253,19 +242,7 @@ fn check(main: &Group, change: &MemberChange) -> Result<(), ApiError> {
         let why = format!("a node ID must be a number from 1 to {MAX_NODE_ID}");
         return Err(ApiError::new(ErrorKind::BadNode, why));
     }
-    let MemberChange::Add { id, url } = change else {
-        return Ok(());
-    };
-    let url = member_url(main, url).map_err(|why| ApiError::new(ErrorKind::BadUrl, why))?;
-    if let Some(known) = main.node.url(*id).filter(|known| *known != url.to_string()) {
-        let why = format!(
-            "node {id} already exists at {known}; a new node needs an ID that was never used. \
-             Nothing was changed"
-        );
-        return Err(ApiError::new(ErrorKind::IdInUse, why));
-    }
-    let room = main.node.peers.links.has_room_for(*id);
-    room.map_err(|why| ApiError::new(ErrorKind::Overloaded, why))
+    Ok(())
 }
 
 /// The members as the API returns them.

@@ -23,7 +23,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_net::client::Client;
 use raftwerk_node::admission::Joining;
-use raftwerk_node::admission::joining::check_id;
+use raftwerk_node::admission::joining::{check_id, check_url};
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
@@ -108,6 +108,10 @@ fn cluster_info(
     let own_url = options.advertise.as_deref().unwrap_or_default();
     let free = check_id(options.id, own_url, &status);
     free.map_err(|why| NodeError::Options(vec![why.to_string()]))?;
+    if options.placement.expect.is_none() {
+        let unused = check_url(Some(options.id), own_url, &status.members);
+        unused.map_err(|err| NodeError::Options(vec![format!("cannot join: {err}")]))?;
+    }
     let members = status.members.into_iter();
     let members = members.filter(|member| member.id != options.id && !member.url.is_empty());
     Ok(ClusterInfo {
@@ -164,12 +168,19 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
                 Ok((Err(Refusal::Permanent(_)), _)) if joining == Joining::Unconfirmed => {
                     return Ok(());
                 }
+                // With --expect, the leader removes the dead owner.
+                Ok((Err(Refusal::UrlInUse(err)), _)) if options.placement.expect.is_none() => {
+                    return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
+                }
                 Ok((Err(Refusal::Permanent(why)), _)) if !options.names.assigned_id => {
                     return Err(NodeError::Data(format!("cannot join: {why}")));
                 }
                 // An assigned id is this node's own. The cluster has yet to learn its new address, or
                 // has removed it, which `removal` finds out.
-                Ok((Err(Refusal::Temporary(why) | Refusal::Permanent(why)), url)) => {
+                Ok((
+                    Err(Refusal::Temporary(why) | Refusal::Permanent(why) | Refusal::UrlInUse(why)),
+                    url,
+                )) => {
                     let line = format!("asked {url} to add this node: {why}");
                     if said.insert(url, why.clone()) != Some(why) {
                         info!("{line}");
@@ -188,6 +199,8 @@ enum Refusal {
     Temporary(String),
     /// The id belongs to another node.
     Permanent(String),
+    /// The URL belongs to another member.
+    UrlInUse(String),
 }
 
 async fn check_cluster(client: &Client, seed: &Seed, own: ClusterId) -> Result<(), Refusal> {
@@ -215,6 +228,9 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
     Err(match serde_json::from_slice::<Problem>(&answer.body) {
         Ok(problem) if matches!(problem.error_kind(), ErrorKind::IdUsed | ErrorKind::IdInUse) => {
             Refusal::Permanent(problem.detail)
+        }
+        Ok(problem) if problem.error_kind() == ErrorKind::UrlInUse => {
+            Refusal::UrlInUse(problem.detail)
         }
         // Without TLS, a node cannot prove that it is one.
         Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {

@@ -1,7 +1,7 @@
 //! Nodes that were removed: they stay away, say so, and are forgotten (thesis 4.2.2).
 
 use super::founding::{serves_nobody, until_out};
-use crate::common::{Cluster, wait_until};
+use crate::common::{Cluster, problem, wait_until};
 use raftwerk_net::client::Response;
 use raftwerk_server::options::ClusterInfo;
 use raftwerk_server::options::NodeOptions;
@@ -157,4 +157,66 @@ async fn nodes_that_are_gone_take_nobodys_place() {
         change(&cluster, 1, &format!(r#"{{"do":"remove","id":{id}}}"#)).await;
     }
     wait_until(async || addresses(&cluster, 1), BTreeMap::is_empty).await;
+}
+
+fn addition(id: u64, port: u16) -> String {
+    format!(r#"{{"do":"add","id":{id},"url":"http://127.0.0.1:{port}"}}"#)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_two_conflicting_additions_one_is_rejected() {
+    let cluster = Cluster::started(3).await;
+    for (additions, kind) in [
+        ([(4, 1), (4, 2)], "id_in_use"),
+        ([(5, 3), (6, 3)], "url_in_use"),
+    ] {
+        let add = |at: usize| {
+            let body = addition(additions[at].0, additions[at].1);
+            cluster
+                .client(at as u64 + 1)
+                .post("/v1/cluster/members", &body)
+        };
+        let responses: [Response; 2] = tokio::join!(add(0), add(1)).into();
+        let winner = usize::from(responses[0].status != 200);
+        assert_eq!(responses[winner].status, 200, "{responses:?}");
+        assert_eq!(problem(&responses[1 - winner]).kind, kind);
+        let (id, port) = additions[winner];
+        let url = format!("http://127.0.0.1:{port}");
+        for node in cluster.ids() {
+            let lists =
+                |status: &Status| status.members.iter().any(|it| it.id == id && it.url == url);
+            until(&cluster, node, lists).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_missed_an_addition_knows_its_url() {
+    let mut cluster = Cluster::started(1).await;
+    change(&cluster, 1, &addition(2, 1)).await;
+    cluster.stop(1).await;
+    // Only the replicated state is left.
+    let _ = std::fs::remove_file(cluster.data(1).join("addresses.json"));
+    cluster.start(1);
+    cluster.leader().await;
+    let other = cluster
+        .client(1)
+        .post("/v1/cluster/members", &addition(2, 2));
+    assert_eq!(problem(&other.await).kind, "id_in_use");
+    assert_eq!(cluster.status(1).await.members[1].url, "http://127.0.0.1:1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_etcd_additions_get_different_ids() {
+    let cluster = Cluster::started(1).await;
+    let add = |port: u16| {
+        let body = format!(r#"{{"peerURLs":["http://127.0.0.1:{port}"]}}"#);
+        cluster.client(1).post("/v3/cluster/member/add", &body)
+    };
+    let (first, second) = tokio::join!(add(1), add(2));
+    assert!(
+        first.status == 200 && second.status == 200,
+        "{first:?} {second:?}"
+    );
+    assert_eq!(cluster.status(1).await.members.len(), 3);
 }

@@ -59,9 +59,14 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
         ("{\"do\":\"promote\",\"id\":9}", 404, "unknown_member"),
         ("{\"do\":\"add\",\"id\":5,\"url\":\"here\"}", 400, "bad_url"),
         (
-            &format!("{{\"do\":\"add\",\"id\":4,\"url\":\"{taken}\"}}"),
+            "{\"do\":\"add\",\"id\":4,\"url\":\"http://127.0.0.1:1\"}",
             409,
             "id_in_use",
+        ),
+        (
+            &format!("{{\"do\":\"add\",\"id\":5,\"url\":\"{taken}\"}}"),
+            409,
+            "url_in_use",
         ),
         (
             "{\"do\":\"replace\",\"id\":4,\"by\":2}",
@@ -100,4 +105,27 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
         until(&cluster, 4, voters, learners).await;
     }
     cluster.put_with_retry(3, "x", "1").await;
+}
+
+#[tokio::test]
+async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
+    let mut cluster = Cluster::start(3, &TIMING);
+    cluster.leader().await;
+    cluster.kill(3);
+    let join = "node --listen @3 --advertise http://@3 --join http://@1,http://@2";
+    let remedy = "run `raftwerk member remove 3`";
+    for identity in [
+        "--data assigned".to_string(),
+        format!("--data given --id 4 --cluster {}", cluster.cluster),
+    ] {
+        cluster.expect_cli(&format!("{join} {identity}"), remedy);
+    }
+    cluster.expect_cli("member add 4 @3 --endpoint @1", remedy);
+    until(&cluster, 1, &[1, 2, 3], &[]).await;
+
+    cluster.expect_cli("member remove 3 --endpoint @1", "status: 0");
+    let _node = cluster.launch(3, &format!("{join} --data assigned {}", TIMING.join(" ")));
+    until(&cluster, 1, &[1, 2], &[4]).await;
+    cluster.expect_cli("member promote 4 --endpoint @1", "status: 0");
+    cluster.expect_cli("status --check --endpoint @1", "status: 0");
 }

@@ -7,7 +7,8 @@
 use super::founding::{self, Step};
 use super::{Newcomer, Plan, UsedIds};
 use raftwerk_core::ClusterId;
-use raftwerk_wire::client::Status;
+use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::peer_url::PeerUrl;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -215,6 +216,54 @@ pub fn check_id(id: u64, own_url: &str, status: &Status) -> Result<(), IdTaken> 
     }
 }
 
+/// A new node's URL belongs to another member, which has probably lost its data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UrlTaken {
+    /// That member.
+    pub owner: u64,
+    /// Its URL.
+    pub url: String,
+}
+
+impl fmt::Display for UrlTaken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let UrlTaken { owner, url } = self;
+        write!(
+            f,
+            "{url} belongs to member {owner}. If that member's data still exists, start it with its \
+             data directory. If the data is lost, run `raftwerk member remove {owner}`, start the \
+             new node, and run `raftwerk member promote`. With etcdctl, run `member remove \
+             {owner:x}` and `member add` before you start it"
+        )
+    }
+}
+
+/// Checks that no other member has the URL of a new node. `id` is `None` until the node has one.
+///
+/// Otherwise a wiped member would return as a learner, while its voter stays dead and looks started.
+///
+/// # Errors
+/// Another member has it.
+pub fn check_url(id: Option<u64>, url: &str, members: &[MemberStatus]) -> Result<(), UrlTaken> {
+    let socket = |text: &str| {
+        let url = PeerUrl::parse(text).ok()?;
+        Some((url.host().to_ascii_lowercase(), url.port()))
+    };
+    let wanted = socket(url);
+    let has_url = |member: &&MemberStatus| wanted.is_some() && socket(&member.url) == wanted;
+    let mut owners = members.iter().filter(has_url);
+    // Earlier releases allowed duplicates, and such a member must be able to restart.
+    if owners.clone().any(|member| Some(member.id) == id) {
+        return Ok(());
+    }
+    owners.next().map_or(Ok(()), |member| {
+        Err(UrlTaken {
+            owner: member.id,
+            url: member.url.clone(),
+        })
+    })
+}
+
 fn was_used(id: u64, status: &Status) -> bool {
     UsedIds(status.used_ids.clone()).contains(id)
 }
@@ -237,6 +286,27 @@ pub fn is_committed(before: &Status, now: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_url_is_taken_in_any_spelling_except_by_its_owner() {
+        let member = |(id, url): (u64, &str)| MemberStatus {
+            id,
+            url: url.to_string(),
+            ..MemberStatus::default()
+        };
+        let members = [(1, "http://a:1"), (2, ""), (3, "http://a:1")].map(member);
+        for (id, url, owner) in [
+            (None, "http://a:1", Some(1)),
+            (Some(4), "https://A:01/", Some(1)),
+            (Some(2), "http://a:1", Some(1)),
+            (Some(3), "http://a:1", None),
+            (Some(4), "http://a:2", None),
+            (None, "", None),
+        ] {
+            let taken = check_url(id, url, &members).err();
+            assert_eq!(taken.map(|taken| taken.owner), owner, "{id:?} {url}");
+        }
+    }
 
     #[test]
     fn a_node_that_could_bootstrap_waits_for_a_cluster_without_a_leader() {

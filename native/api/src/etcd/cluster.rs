@@ -10,12 +10,17 @@ use raftwerk_net::grpc::Code::{
     FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown,
 };
 use raftwerk_net::grpc::Status;
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Member, Settings};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberStatus};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 
 const NOT_FOUND: Status = NotFound.says("etcdserver: member not found");
+const URL_IN_USE: Status = FailedPrecondition.says("etcdserver: Peer URLs already exists");
+
+/// IDs that one call tries for a new member.
+const MAX_ID_ATTEMPTS: usize = 8;
 
 /// Peer URLs of one member. Only the first is dialled.
 const MAX_URLS: usize = 8;
@@ -40,29 +45,12 @@ pub async fn add(
     if request.is_learner && before.iter().any(|member| member.is_learner) {
         return Err(FailedPrecondition.says("etcdserver: too many learner members in cluster"));
     }
-    // A member that was never met counts as an old version, and would hold back the first settings.
-    // So some are written before it is added.
-    let begin = |settings: &mut Settings| {
-        if settings.revision == 0 {
-            let own = call.group.node.id;
-            settings.members.insert(own, Member::plain(own));
-        }
-        Ok::<_, Status>(())
-    };
-    call.change_settings(begin).await?;
-    let used = call.group.node.peers.roster.used();
-    let free = |id: &u64| !used.contains(*id) && call.group.node.url(*id).is_none();
-    let (id, url) = ((1..).find(free).unwrap_or_default(), peer_urls[0].clone());
-    change(&call, MemberChange::Add { id, url }).await?;
+    let id = add_with_free_id(&call, &peer_urls[0]).await?;
     let record = |settings: &mut Settings| {
         let member = settings.members.entry(id).or_default();
-        // Another call has chosen the same id at the same time.
-        if !member.peer_urls.is_empty() && member.peer_urls != peer_urls {
-            return Err(FailedPrecondition.says("etcdserver: member ID already exist"));
-        }
         member.peer_urls.clone_from(&peer_urls);
         member.promote = !request.is_learner;
-        Ok(())
+        Ok::<_, Status>(())
     };
     call.change_settings(record).await?;
     let members = members(&call, true).await?;
@@ -72,6 +60,21 @@ pub async fn add(
         member,
         members,
     })
+}
+
+/// Concurrent calls may pick the same ID. Only one gets it, and the others try the next.
+async fn add_with_free_id(call: &Call, url: &str) -> Result<u64, Status> {
+    let node = &call.group.node;
+    let used = node.peers.roster.used();
+    let free = (1..).filter(|id| !used.contains(*id) && node.url(*id).is_none());
+    for id in free.take(MAX_ID_ATTEMPTS) {
+        let url = url.to_string();
+        match submit(call, MemberChange::Add { id, url }).await {
+            Err(err) if err.kind() == ErrorKind::IdInUse => {}
+            result => return result.map(|_| id).map_err(rejection),
+        }
+    }
+    Err(FailedPrecondition.says("etcdserver: member ID already exist"))
 }
 
 pub async fn remove(
@@ -194,13 +197,18 @@ fn unused_urls(
         .flat_map(|member| &member.peer_ur_ls)
         .any(|url| urls.contains(url))
     {
-        return Err(FailedPrecondition.says("etcdserver: Peer URLs already exists"));
+        return Err(URL_IN_USE);
     }
     Ok(urls)
 }
 
 /// Makes a change. Returns the members after it, as the leader knows them.
 async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
+    let members = submit(call, change).await.map_err(rejection)?;
+    Ok(described(call, members))
+}
+
+async fn submit(call: &Call, change: MemberChange) -> Result<Vec<MemberStatus>, ApiError> {
     let request = ChangeRequest {
         change,
         force: false,
@@ -210,8 +218,13 @@ async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, St
         .groups
         .request(&Internal(Scope::ByKeys), &request)
         .await;
-    let (_, list) = changed.map_err(|error| match error.kind() {
+    Ok(changed?.1.result.members)
+}
+
+fn rejection(error: ApiError) -> Status {
+    match error.kind() {
         ErrorKind::UnknownMember => NOT_FOUND,
+        ErrorKind::UrlInUse => URL_IN_USE,
         ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition
             .says("etcdserver: can only promote a learner member which is in sync with leader"),
         ErrorKind::NotPossible | ErrorKind::Inapplicable => {
@@ -219,6 +232,5 @@ async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, St
         }
         ErrorKind::NoLivingMajority => Unavailable.says("etcdserver: unhealthy cluster"),
         _ => error.into(),
-    })?;
-    Ok(described(call, list.result.members))
+    }
 }

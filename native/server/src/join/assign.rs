@@ -12,7 +12,7 @@ use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, new_id};
 use raftwerk_net::client::Client;
 use raftwerk_node::admission::Newcomer;
-use raftwerk_node::admission::joining::{Assignment, Decision, Search};
+use raftwerk_node::admission::joining::{Assignment, Decision, Search, UrlTaken, check_url};
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::problem::ErrorKind;
@@ -150,14 +150,26 @@ impl Driver<'_> {
             Decision::AskForId(members) => {
                 let members = members.into_iter();
                 let members = members.map(|at| (&seeds[at], &survey.members[at]));
-                self.ask_for_id(members.collect()).await
+                let members = Vec::from_iter(members);
+                match self.own_member(&members) {
+                    Ok(Some(assignment)) => Ok(assignment),
+                    Ok(None) => self.ask_for_id(members).await,
+                    Err(err) => {
+                        return Err(NodeError::Options(vec![format!("cannot join: {err}")]));
+                    }
+                }
             }
             Decision::Start(assignment) => Ok(assignment),
         })
     }
 
-    /// Takes the ID that `member add` registered for this node's URL, or reserves a new one.
-    async fn ask_for_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
+    /// The ID that `member add` registered for this node's URL. Fails if the URL belongs to a member that
+    /// has run before.
+    fn own_member(&self, members: &[(&Seed, &Status)]) -> Result<Option<Assignment>, UrlTaken> {
+        // With --expect, nodes add themselves, and reuse the addresses of dead ones.
+        if self.search.expect.is_some() {
+            return Ok(None);
+        }
         // A member that any node has seen may have voted, so its ID cannot go to an empty disk.
         let added = |status: &Status| {
             let mut unstarted = status
@@ -174,15 +186,23 @@ impl Driver<'_> {
                 .iter()
                 .any(|member| member.id == id && member.level > 0)
         };
-        for (_, status) in &members {
-            // With --expect, nodes add themselves, and reuse the addresses of dead ones.
-            if self.search.expect.is_none()
-                && let Some(id) = added(status)
+        for (_, status) in members {
+            if let Some(id) = added(status)
                 && !members.iter().any(|(_, other)| has_seen(other, id))
             {
-                return Ok(Assignment::new(id, status));
+                return Ok(Some(Assignment::new(id, status)));
             }
         }
+        // A lagging node may still list a removed member, so the newest status decides.
+        let statuses = members.iter().map(|(_, status)| status);
+        if let Some(newest) = statuses.max_by_key(|status| (status.term, status.last)) {
+            check_url(None, &self.search.url, &newest.members)?;
+        }
+        Ok(None)
+    }
+
+    /// Reserves a new ID.
+    async fn ask_for_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
         let mut why = String::new();
         for (seed, status) in members {
             match self.reserve_id(seed).await {
