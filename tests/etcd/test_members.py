@@ -65,26 +65,22 @@ def test_N6_the_last_member_cannot_be_removed(fresh):
     assert text == "etcdserver: re-configuration failed due to not enough started members"
 
 
-def test_N7_a_learner_serves_only_status_and_serializable_reads_until_it_is_promoted(start):
+def test_N7_a_learner_serves_serializable_reads_and_can_be_promoted(start):
     cluster = start()
     cluster.nodes[0].put(b"a")
     learner = cluster.add_learner()
     eventually(lambda: learner.Status().isLearner and learner.get(b"a", serializable=True))
-    for method in "Range", "Put", "DeleteRange":
-        assert (
-            learner.begin(method, key=b"a").details() == "etcdserver: rpc not supported for learner"
-        )
     eventually(lambda: cluster.nodes[0].MemberPromote(ID=learner.member_id()))
     assert eventually(lambda: learner.get(b"a")).version == 1
 
 
-@pytest.mark.unlike_etcd("it answers Unavailable")
-def test_N7_a_learner_refuses_with_a_failed_precondition(start):
+@pytest.mark.unlike_etcd("it rejects them")
+def test_N7_a_learner_serves_writes_and_linearizable_reads(start):
     learner = start().add_learner()
     eventually(lambda: learner.Status().isLearner)
-    for call in learner.grant, learner.revision, lambda: learner.Watch().create(key=b"a"):
-        with refused("FAILED_PRECONDITION", "rpc not supported for learner"):
-            call()
+    learner.put(b"a")
+    assert learner.get(b"a").version == 1
+    assert learner.Status().isLearner
 
 
 @pytest.mark.unlike_etcd("it lists the learner as a voter")

@@ -78,8 +78,6 @@ pub(super) struct Etcd {
     pub version: String,
     /// The ports of `--etcd-range`, with their ranges.
     range_ports: Vec<(u16, String)>,
-    /// The cluster chooses its learners by itself.
-    scales: bool,
     /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
     pub most_streams: usize,
     gateway_streams: Arc<Semaphore>,
@@ -106,7 +104,6 @@ impl Etcd {
             cluster_id: (info.cluster.0 ^ (info.cluster.0 >> 64)) as u64,
             version: options.etcd_version.clone().unwrap_or(VERSION.into()),
             range_ports: options.etcd_range.clone(),
-            scales: info.scales,
             most_streams,
             limits: options.bounds.request_limits(),
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
@@ -188,12 +185,11 @@ impl Call {
         self.group.leader.borrow().leader.is_some()
     }
 
-    /// Whether this node is a learner, and not just on its way to becoming a voter. Where the cluster
-    /// chooses its learners by itself, clients cannot avoid them, so they serve everything.
+    /// Whether this node reports itself as a learner, which tells tools that it awaits their promotion.
     fn at_learner(&self) -> bool {
         !self.names_range()
             && self.group.local().inbox.progress().is_learner()
-            && !self.etcd.scales
+            && !self.group.node.scales
             && !self
                 .group
                 .node

@@ -14,7 +14,6 @@ use raftwerk_wire::access::AccessError;
 
 pub const COMPACTED: Status =
     OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
-pub const LEARNER: Status = FailedPrecondition.says("etcdserver: rpc not supported for learner");
 pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
 pub const WRONG_RESULT: Status = Internal.says(
     "internal error: the response does not match the \

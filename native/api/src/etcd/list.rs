@@ -2,7 +2,7 @@
 //! memory.
 
 use super::encode::{Encode, Shared, range_with};
-use super::errors::{LEARNER, rejected};
+use super::errors::rejected;
 use super::{Call, pb, requests, responses};
 use crate::limits::LIST_MAX;
 use crate::pieces::coalesce;
@@ -40,9 +40,6 @@ impl Encode for List {
 }
 
 pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status> {
-    if !request.serializable && call.at_learner() {
-        return Err(LEARNER);
-    }
     let range = requests::range(&request)?;
     let fresh = !request.serializable;
     if !matches!(range.keys, Keys::One(_)) {

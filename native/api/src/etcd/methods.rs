@@ -1,7 +1,7 @@
 //! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
 
 use super::encode::{Encode, encode};
-use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TOO_LARGE};
+use super::errors::{BUSY, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, pb, range_stream, watch};
@@ -96,16 +96,6 @@ methods! {
     "/grpc.health.v1.Health/Watch", "", feed(watch_health);
 }
 
-/// What a learner serves; of ranges only the serializable ones.
-const AT_LEARNERS: [&str; 6] = [
-    "/Range",
-    "/RangeStream",
-    "/Status",
-    "/Snapshot",
-    "/Authenticate",
-    "/Check",
-];
-
 /// The codes for which the cluster is to blame.
 const FAILURES: [Code; 5] = [
     Code::DataLoss,
@@ -172,8 +162,6 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
     let began = (is_timed && !call.head.forwarded).then(Instant::now);
     let responses = if permit.is_err() {
         reject(BUSY)
-    } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
-        reject(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
     } else if call.names_range()

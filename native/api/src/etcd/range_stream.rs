@@ -5,7 +5,7 @@
 //! page, and as in etcd, the call fails if a compaction overtakes it.
 
 use super::encode::Shared;
-use super::errors::{LEARNER, rejected};
+use super::errors::rejected;
 use super::{Call, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
 use crate::service::read_keys;
@@ -62,9 +62,6 @@ struct Reader {
 
 impl Reader {
     async fn open(call: Call, request: pb::RangeRequest) -> Result<Reader, Status> {
-        if !request.serializable && call.at_learner() {
-            return Err(LEARNER);
-        }
         let range = requests::range(&request)?;
         if range.order != Order::Key || range.descending {
             return Err(SORTED);
