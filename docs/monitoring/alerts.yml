@@ -56,13 +56,75 @@ groups:
           summary: "{{ $labels.instance }} reports a NOSPACE or CORRUPT alarm."
           runbook_url: "docs/operate/runbook.md#raftwerkalarm"
 
+      - alert: RaftwerkReplicaDiverged
+        expr: raftwerk_replica_diverged > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports a replica whose data differs from the others."
+          runbook_url: "docs/operate/runbook.md#raftwerkreplicadiverged"
+
+      - alert: RaftwerkDiskStalled
+        expr: raftwerk_disk_stalled == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has an fsync that does not complete."
+          runbook_url: "docs/operate/runbook.md#raftwerkdiskstalled"
+
+      - alert: RaftwerkTaskFailed
+        expr: raftwerk_task_failed == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has a task that panicked or stopped."
+          runbook_url: "docs/operate/runbook.md#raftwerktaskfailed"
+
       - alert: RaftwerkCriticalProblem
         expr: raftwerk_problems_critical > 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reports a problem that makes requests fail."
+          summary: "{{ $labels.instance }} reports a problem that makes requests fail or return wrong data."
           runbook_url: "docs/operate/runbook.md#raftwerkcriticalproblem"
+
+      - alert: RaftwerkDegraded
+        expr: raftwerk_problems_degraded > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem that reduces fault tolerance."
+          runbook_url: "docs/operate/runbook.md#raftwerkdegraded"
+
+      - alert: RaftwerkWarning
+        expr: raftwerk_problems_warning > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem that needs action soon."
+          runbook_url: "docs/operate/runbook.md#raftwerkwarning"
+
+      - alert: RaftwerkMemoryHigh
+        expr: raftwerk_memory_high == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses over 70% of its memory limit."
+          runbook_url: "docs/operate/runbook.md#raftwerkmemoryhigh"
+
+      - alert: RaftwerkCertificateRejected
+        expr: raftwerk_certificate_rejected == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has rejected its changed certificate files."
+          runbook_url: "docs/operate/runbook.md#raftwerkcertificaterejected"
+
+      - alert: RaftwerkInvalidDnsRecord
+        expr: raftwerk_dns_record_invalid == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} skips invalid DNS records."
+          runbook_url: "docs/operate/runbook.md#raftwerkinvaliddnsrecord"
 
       # Only nodes with --backup-dir have this metric. Adjust the threshold to --backup-interval.
       - alert: RaftwerkOldBackup
@@ -102,11 +164,11 @@ groups:
           runbook_url: "docs/operate/runbook.md#raftwerkdamagedlog"
 
       - alert: RaftwerkMemberUnreachable
-        expr: raftwerk_peers_connected < raftwerk_members - 1 and raftwerk_role == 3
+        expr: raftwerk_peers_connected < raftwerk_members - 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is the leader and cannot reach every member."
+          summary: "{{ $labels.instance }} cannot reach every member."
           runbook_url: "docs/operate/runbook.md#raftwerkmemberunreachable"
 
       - alert: RaftwerkLeaderChanges

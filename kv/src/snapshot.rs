@@ -26,7 +26,7 @@ use crate::deletions::Deletions;
 use crate::digest::Digest;
 use crate::entry::{
     Form, read_answer, read_hand_overs, read_lease_log, read_staged, read_value, write_answer,
-    write_hand_overs, write_lease_log, write_piece,
+    write_hand_overs, write_key_value, write_lease_log, write_piece,
 };
 use crate::import::Imports;
 use crate::limits::MAX_SESSIONS;
@@ -72,6 +72,27 @@ impl Store {
     pub fn state_digest(&self) -> u64 {
         let mut digest = Digest::new(0);
         self.write(&mut digest);
+        digest.finish()
+    }
+
+    /// A digest for comparing replicas that have applied the same entries.
+    ///
+    /// Unlike [`Store::state_digest`], it also covers the indexes that a snapshot rebuilds. It omits
+    /// [`Store::digest`], because a past difference that left no trace in the data does no harm.
+    pub fn content_digest(&self) -> u64 {
+        let content = Store {
+            digest: 0,
+            ..self.clone()
+        };
+        let mut digest = Digest::new(content.state_digest());
+        for record in self.keys.iter() {
+            write_key_value(&mut digest, &record.item(), Form::Leases);
+        }
+        for lease in self.leases() {
+            digest.signed(lease.id);
+            self.keys_of_lease(lease.id)
+                .for_each(|key| digest.string(key));
+        }
         digest.finish()
     }
 

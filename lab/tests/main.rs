@@ -3,6 +3,7 @@
 
 mod cli;
 mod clocks;
+mod comparison;
 mod explore;
 mod late_pre_vote;
 mod linear;

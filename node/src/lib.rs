@@ -26,6 +26,7 @@
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `backup`    | the rounds that find one moment for a backup of all groups         |
+//! | `comparison` | which replicas of a group have different stores                   |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
 pub mod access;
@@ -37,6 +38,7 @@ pub mod apply_budget;
 #[cfg(not(feature = "sabotage"))]
 pub mod backup;
 mod batching;
+pub mod comparison;
 #[cfg(not(feature = "sabotage"))]
 pub mod forward;
 mod host;

@@ -6,6 +6,7 @@
 
 use crate::access::Access;
 use crate::admission::UsedIds;
+use crate::comparison::Divergence;
 use raftwerk_kv::{Command, Request, Store, keys_of};
 use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,10 @@ pub struct Settings {
     /// The URL with which each member was added. If an older node drops it, the address tables remain.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub member_urls: BTreeMap<u64, String>,
+    /// For each group, the replicas whose stores differ. If an older node drops it, the next comparison
+    /// records it again.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub diverged: BTreeMap<u32, Divergence>,
 }
 
 /// An alarm of the etcd API.

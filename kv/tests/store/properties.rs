@@ -23,6 +23,7 @@ fn assert_snapshot_changes_nothing(log: &Log, cut: usize) {
     assert_eq!(replica.encode(), log.store.encode());
     assert_eq!(replica.digest(), log.store.digest());
     assert_eq!(replica.state_digest(), log.store.state_digest());
+    assert_eq!(replica.content_digest(), log.store.content_digest());
 }
 
 proptest! {

@@ -8,11 +8,13 @@
 //! | `service` | the keys, and which of them a name stands for   |
 //! | `cluster` | the names of the cluster's own nodes            |
 //! | `expiry`  | how long leases are certain to last             |
+//! | `audit`   | reports invalid records as a health problem     |
 //! | `source`  | how all this is read from the group `main`      |
 //!
 //! Guarantees: an answer needs no leader; its time to live ends before any of its leases expires; no
 //! question is passed on to another name server.
 
+mod audit;
 mod cluster;
 mod expiry;
 mod records;
@@ -21,6 +23,7 @@ mod service;
 mod sockets;
 mod source;
 
+pub(crate) use audit::DNS_RECORD_INVALID;
 pub(crate) use source::serve;
 
 use cluster::NodeUrls;

@@ -26,6 +26,7 @@ use raftwerk_disk::limits::SNAPSHOT_BYTES;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::settings::{Alarm, Settings};
+use raftwerk_wire::client::health::PEER_UNREACHABLE;
 use raftwerk_wire::figures::{Figures, LISTED, NodeFigures, RangeFigures, SECONDS};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
@@ -60,6 +61,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let target = format!("{BETWEEN_NODES}?seconds={asked}");
     let collected = collect(main, &caller, &others, &target, FIGURES_WAIT, Part::decode);
     let (own, collected) = join(sampler.part(asked, viewer.is_some()), collected).await;
+    let has_silent_node = collected.iter().any(Option::is_none);
     let mut parts = Vec::from_iter(collected.into_iter().map(Option::unwrap_or_default));
     for (part, id) in parts.iter_mut().zip(others) {
         part.node.id = id;
@@ -83,7 +85,10 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
         ..from_settings(&settings, viewer.is_some())
     };
     let mut samples = Vec::new();
-    for part in parts {
+    for mut part in parts {
+        // The console already shows the silent node, which would explain these.
+        let problems = &mut part.node.problems;
+        problems.retain(|problem| !(has_silent_node && problem.kind == PEER_UNREACHABLE));
         add_lists(&mut figures, &part);
         samples.extend(part.samples);
         let url = sampler.node.url(part.node.id).unwrap_or_default();

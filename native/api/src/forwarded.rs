@@ -6,7 +6,7 @@ use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
 use super::group::{Group, Origin, Served};
 use super::groups::Groups;
 use super::ranges::{middle, usage};
-use super::{Api, browse, maintenance, members, older_versions};
+use super::{Api, browse, comparison, maintenance, members, older_versions};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES};
 use crate::service::Lookup;
 use futures_util::{StreamExt, stream};
@@ -200,6 +200,14 @@ async fn perform(
             let answer = take_step(group, origin, id, step).await?;
             Ok(Reply {
                 answer,
+                ..Reply::default()
+            })
+        }
+        Operation::Digest(request) => {
+            check_root()?;
+            let digest = comparison::digest(main, request).await?;
+            Ok(Reply {
+                answer: serde_json::to_vec(&digest).expect("only numbers").into(),
                 ..Reply::default()
             })
         }

@@ -1,29 +1,57 @@
 //! Detects this node's health problems, and reports them to the log, metrics and the readiness probe.
 
+mod lag;
+
+use crate::comparison;
+use crate::dns::DNS_RECORD_INVALID;
 use crate::group::Group;
+use crate::groups::Groups;
+use crate::limits::HEALTH;
 use crate::local_node::LocalNode;
 use crate::ranges::{leaderless_ranges, range_advice};
+use crate::tasks::{self, TASK_FAILED};
+use raftwerk_channels::node::{Caller, NodeInput};
 use raftwerk_channels::progress::Progress;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
 use raftwerk_node::settings::Alarm;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::client::health::Severity::{Critical, Degraded, Warning};
+use raftwerk_wire::client::health::{HealthProblem, PEER_CONFLICT, PEER_UNREACHABLE};
 use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::ranges::{MAIN, REPLICAS};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+pub const DISK_STALLED: &str = "disk_stalled";
+pub const MEMORY_HIGH: &str = "memory_high";
+pub const REPLICA_DIVERGED: &str = "replica_diverged";
+const CERTIFICATE_REJECTED: &str = "certificate_rejected";
+const NOT_READY: &str = "not_ready";
+
 /// These are logged immediately, and in more detail, by the code that detects them.
 #[rustfmt::skip]
-const LOGGED_AT_SOURCE: [&str; 9] = [
-    "backup_failing", "certificate_expiring", "data_directory_missing", "disk_full", "log_damaged",
-    "memory_full", "no_leader", "not_participating", "range_no_leader",
+const LOGGED_AT_SOURCE: [&str; 12] = [
+    "backup_failing", "certificate_expiring", CERTIFICATE_REJECTED, "data_directory_missing", "disk_full",
+    "log_damaged", "memory_full", "no_leader", "not_participating", PEER_CONFLICT, PEER_UNREACHABLE,
+    "range_no_leader",
+];
+
+/// The problems that have an alert of their own. Each has a gauge that is named after its kind.
+#[rustfmt::skip]
+const KIND_GAUGES: [(&str, &str); 6] = [
+    (CERTIFICATE_REJECTED, "1 while the node rejects its changed certificate files"),
+    (DISK_STALLED, "1 while an fsync is overdue"),
+    (DNS_RECORD_INVALID, "1 while the node's DNS server skips invalid records"),
+    (MEMORY_HIGH, "1 while the node uses over 70% of its memory limit, but is not full"),
+    (REPLICA_DIVERGED, "Number of replicas in the cluster whose stores differ from the others"),
+    (TASK_FAILED, "1 if a task has panicked or stopped since the node started"),
 ];
 
 /// The complete status of this node, including its problems.
@@ -41,9 +69,77 @@ pub async fn status(main: &Group) -> Result<Status, ApiError> {
     let levels = status.members.iter().map(|member| member.level);
     let known = levels.filter(|level| *level > 0);
     status.level = known.min().unwrap_or(LEVEL);
-    status.problems = detect(main);
-    status.problems = status.all_problems();
+    let cuts = main.node.peers.links.cuts();
+    for member in status.members.iter_mut().filter(|it| cuts.contains(&it.id)) {
+        member.connected = false;
+        member.trouble = Some("the link was cut through /v1/chaos".to_string());
+    }
+    let mut problems = status.all_problems();
+    problems.extend(detect(main));
+    problems.extend(of_voters(&main.node, &status));
+    problems.extend(of_lifecycle(&main.node).await);
+    problems.sort();
+    problems.dedup();
+    status.problems = problems;
     Ok(status)
+}
+
+/// The groups that have a replica on this node.
+pub fn local_groups(groups: &Groups) -> Vec<Arc<Group>> {
+    let settings = groups.node.settings();
+    let ranges = settings.ranges.groups();
+    let ranges = ranges.filter_map(|range| groups.with_replica(range.group));
+    [Arc::clone(&groups.main)]
+        .into_iter()
+        .chain(ranges)
+        .collect()
+}
+
+fn name_of(group: &Group) -> &str {
+    group.range.as_ref().map_or(MAIN, |range| &range.name)
+}
+
+/// Whether the range replicas of this node have caught up since it started.
+pub async fn replicas_have_caught_up(node: &LocalNode) -> bool {
+    let question = |reply| NodeInput::HasCaughtUp(Caller::CaughtUp(reply));
+    timeout(HEALTH, node.machine.ask(question)).await == Ok(Some(true))
+}
+
+async fn of_lifecycle(node: &LocalNode) -> Option<HealthProblem> {
+    let is_stopping = *node.phases.borrow() > ShutdownPhase::Serving;
+    let message = if is_stopping {
+        "it is shutting down"
+    } else if !replicas_have_caught_up(node).await {
+        "its range replicas have not caught up since it started"
+    } else {
+        return None;
+    };
+    let remedy = "Wait until it is ready before you stop another node.";
+    Some(Degraded.problem(NOT_READY, message, remedy).on(node.id))
+}
+
+/// Groups that would not survive one failure, although the cluster is meant to.
+fn of_voters(node: &LocalNode, status: &Status) -> Vec<HealthProblem> {
+    const KIND: &str = "too_few_voters";
+    let voters = status
+        .members
+        .iter()
+        .filter(|it| it.kind == "voter")
+        .count();
+    if voters == 2 && status.members.len().max(status.founders.len()) > 2 {
+        let message = "The cluster has only two voters, so it would not survive a failure";
+        let remedy = "Promote a learner with `raftwerk member promote`, or add a node first.";
+        return vec![Degraded.problem(KIND, message, remedy)];
+    }
+    let view = node.machine.view();
+    let small = view.map.ranges.iter().filter(|range| {
+        let report = view.report(range.group);
+        voters >= REPLICAS && report.is_some_and(|report| report.voters.len() < REPLICAS)
+    });
+    let names = Vec::from_iter(small.map(|range| range.name.as_str())).join(", ");
+    let message = format!("These ranges have too few voters to survive a failure: {names}");
+    let remedy = "Wait for their replicas to be added, or see `raftwerk range list`.";
+    Vec::from_iter((!names.is_empty()).then(|| Degraded.problem(KIND, &message, remedy)))
 }
 
 /// The problems that no other field of the status implies.
@@ -54,7 +150,28 @@ fn detect(main: &Group) -> Vec<HealthProblem> {
     for range in &settings.ranges.ranges {
         if let Some(replica) = node.peers.groups.get(range.group).replica() {
             all.extend(of_store(node, &range.name, replica.inbox.progress()));
+            if replica.inbox.progress().is_suspect() {
+                let message = format!("its replica of {} has lost log entries", range.name);
+                let remedy = "Check its disk. It recovers the entries from the leader.";
+                all.push(
+                    Degraded
+                        .problem("log_damaged", &message, remedy)
+                        .on(node.id),
+                );
+            }
         }
+    }
+    all.extend(node.findings());
+    all.extend(comparison::problems(node));
+    all.extend(tasks::problem().map(|problem| problem.on(node.id)));
+    if let Some(err) = node.peers.client.certificates().and_then(Tls::reload_error) {
+        let message = format!("it rejected its changed certificate files: {err}");
+        let remedy = "It still uses the previous ones. Correct the files before you restart it.";
+        all.push(
+            Warning
+                .problem(CERTIFICATE_REJECTED, &message, remedy)
+                .on(node.id),
+        );
     }
     if let Some(backups) = &node.backups
         && backups
@@ -109,41 +226,40 @@ fn of_store(node: &LocalNode, name: &str, store: &Progress) -> Option<HealthProb
     Some(problem.on(node.id))
 }
 
-/// Only corruption makes a node unready. A full or restoring cluster must stay reachable through its load
-/// balancer, because the remedy is a client request.
+/// Corruption and a stalled disk make a node unready. A full or restoring cluster must stay reachable
+/// through its load balancer, because the remedy is a client request.
 pub fn check_ready(node: &LocalNode) -> Result<(), ApiError> {
-    match node
-        .settings()
-        .alarms
-        .iter()
-        .find(|(_, alarm)| *alarm == Alarm::Corrupt)
-    {
-        Some(alarm) => Err(ApiError::new(
-            ErrorKind::Corrupt,
-            of_alarm(alarm).to_string(),
-        )),
+    let settings = node.settings();
+    if let Some(alarm) = settings.alarms.iter().find(|it| it.1 == Alarm::Corrupt) {
+        let detail = of_alarm(alarm).to_string();
+        return Err(ApiError::new(ErrorKind::Corrupt, detail));
+    }
+    let stalled = node
+        .findings()
+        .into_iter()
+        .find(|it| it.kind == DISK_STALLED);
+    match comparison::own_problem(node).or(stalled) {
+        Some(problem) => Err(ApiError::new(ErrorKind::NotReady, problem.to_string())),
         None => Ok(()),
     }
 }
 
 /// Problem counts from the last check, so that a scrape never waits for the event loop.
-pub fn gauges(node: &LocalNode) -> [(&'static str, &'static str, usize); 3] {
-    let problems = node.problems.borrow();
-    let count = |severity| {
-        problems
-            .iter()
-            .filter(|one| one.severity == severity)
-            .count()
-    };
-    [
+pub fn gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
+    let mut problems = node.problems.borrow().clone();
+    // The task that has failed may be the monitor.
+    problems.retain(|problem| problem.kind != TASK_FAILED);
+    problems.extend(tasks::problem());
+    let count = |severity| problems.iter().filter(|it| it.severity == severity).count();
+    let mut gauges = vec![
         (
             "problems_critical",
-            "Health problems that make client requests fail",
+            "Health problems that make client requests fail or return wrong data",
             count(Critical),
         ),
         (
             "problems_degraded",
-            "Health problems on this node that reduce fault tolerance",
+            "Health problems known to this node that reduce fault tolerance",
             count(Degraded),
         ),
         (
@@ -151,16 +267,29 @@ pub fn gauges(node: &LocalNode) -> [(&'static str, &'static str, usize); 3] {
             "Health problems that need action soon",
             count(Warning),
         ),
-    ]
+    ];
+    for (kind, help) in KIND_GAUGES {
+        gauges.push((
+            kind,
+            help,
+            problems.iter().filter(|it| it.kind == kind).count(),
+        ));
+    }
+    gauges
 }
 
-/// Checks periodically, and logs each problem when it appears and when it is resolved. Never returns.
-pub async fn monitor(main: &Group) {
+/// Runs the periodic checks. Never returns.
+pub async fn monitor(groups: &Groups) {
+    tokio::join!(lag::run(groups, &groups.node.data), publish(&groups.main));
+}
+
+/// Updates the gauges, and logs each problem when it appears and when it is resolved.
+async fn publish(main: &Group) {
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        sleep(CHECK_INTERVAL).await;
         let problems = match status(main).await {
+            _ if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,
             Ok(status) => status.problems,
-            Err(_) if *main.node.phases.borrow() > ShutdownPhase::Serving => continue,
             Err(_) => HealthProblem::while_unresponsive(main.node.id, &main.node.problems.borrow()),
         };
         let before = main.node.problems.send_replace(problems.clone());

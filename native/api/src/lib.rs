@@ -38,6 +38,7 @@ mod browse;
 mod chaos;
 mod checks;
 mod chosen;
+mod comparison;
 mod connection_pool;
 mod console;
 mod cors;
@@ -77,6 +78,7 @@ mod sessions;
 mod sign_in;
 mod status;
 pub mod subscriber;
+mod tasks;
 mod txn;
 mod users;
 mod watch;
@@ -90,6 +92,7 @@ pub use backup::BackupSchedule;
 pub use groups::old_map;
 pub use options::{ApiOptions, NodeInfo, PageFn};
 pub use restore::{HEADER_REVISION_LEAD, users_of};
+pub use tasks::report_panics;
 
 use crate::limits::PEER_READ_BYTES;
 use axum::Router;
@@ -131,6 +134,7 @@ use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEAD
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
+use tasks::supervise;
 use websocket::Upgrade;
 
 /// What the routes share with the rest of the node.
@@ -294,12 +298,13 @@ impl Api {
         let phases = main.node.phases.clone();
         tokio::select! {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
-            () = etcd::keep_member_list(main, &self.profile) => {}
-            () = self.sampler.keep_figures() => {}
-            () = backup::keep_schedule(&self.groups) => {}
-            () = memory_alarm::keep(&self.groups) => {}
-            () = health::monitor(main) => {}
-            () = dns::serve(main, dns) => {}
+            () = supervise("member list", etcd::keep_member_list(main, &self.profile)) => {}
+            () = supervise("statistics", self.sampler.keep_figures()) => {}
+            () = supervise("backup", backup::keep_schedule(&self.groups)) => {}
+            () = supervise("memory limit", memory_alarm::keep(&self.groups)) => {}
+            () = supervise("health", health::monitor(&self.groups)) => {}
+            () = supervise("replica comparison", comparison::run(&self.groups)) => {}
+            () = supervise("DNS", dns::serve(main, dns)) => {}
         }
     }
 

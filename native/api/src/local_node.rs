@@ -20,6 +20,8 @@ use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::client::health::HealthProblem;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::sync::watch;
@@ -45,6 +47,10 @@ pub struct LocalNode {
     pub watch_progress_ms: Option<u64>,
     /// The result of the last health check.
     pub problems: watch::Sender<Vec<HealthProblem>>,
+    /// The latest result of each background check.
+    findings: watch::Sender<BTreeMap<&'static str, Vec<HealthProblem>>>,
+    /// `--data`.
+    pub data: PathBuf,
     /// `--expect` is given, so the cluster adds and removes members by itself.
     pub scales: bool,
     /// Held by a leader while it adds a member.
@@ -75,6 +81,8 @@ impl LocalNode {
             }),
             pins: Arc::new(Pins::new(&shared.node)),
             problems: watch::Sender::default(),
+            findings: watch::Sender::default(),
+            data: info.data.clone(),
             scales: info.scales,
             addition: tokio::sync::Mutex::default(),
             watch_progress_ms: options.watch_progress_notify_interval.filter(|ms| *ms > 0),
@@ -96,6 +104,20 @@ impl LocalNode {
     /// Whether it has no memory for more data.
     pub fn is_memory_full(&self) -> bool {
         self.memory_full.load(Relaxed)
+    }
+
+    /// Replaces the problems that a background check has found. They concern this node by default.
+    pub fn set_findings(&self, check: &'static str, mut problems: Vec<HealthProblem>) {
+        for problem in &mut problems {
+            problem.node.get_or_insert(self.id);
+        }
+        self.findings
+            .send_modify(|all| drop(all.insert(check, problems)));
+    }
+
+    /// The problems that all background checks have found.
+    pub fn findings(&self) -> Vec<HealthProblem> {
+        self.findings.borrow().values().flatten().cloned().collect()
     }
 
     /// The address of any node.

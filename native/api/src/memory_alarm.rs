@@ -3,19 +3,25 @@
 
 use crate::group::Group;
 use crate::groups::Groups;
+use crate::health::MEMORY_HIGH;
 use crate::limits::{MEMORY_LIMIT_PAUSE, MEMORY_PAUSE};
-use raftwerk_channels::memory::{MemoryGauge, memory_limit, resident_memory};
+use raftwerk_channels::memory::{HIGH_PERCENT, MemoryGauge, memory_limit, resident_memory};
 use raftwerk_channels::node::NodeInput;
 use raftwerk_kv::{COMPACTION_STEP, Command};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::MemoryUsage;
 use raftwerk_node::alarms::{Change, MemoryAlarm};
 use raftwerk_node::settings::Alarm;
+use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::ranges::MAIN;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{info, warn};
+
+/// Measurements that fail for this long become a health problem.
+const UNMEASURED: Duration = Duration::from_secs(3);
 
 /// Never returns.
 pub async fn keep(groups: &Groups) {
@@ -30,19 +36,32 @@ pub async fn keep(groups: &Groups) {
 
 async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
     let node = &main.node;
-    let Some(mut limit) = *node.memory_limit.borrow() else {
-        return;
-    };
-    let (mut gauge, mut limit_read) = (MemoryGauge::new(limit), Instant::now());
-    while let Some(resident) = resident_memory() {
+    let mut gauge = node.memory_limit.borrow().map(MemoryGauge::new);
+    let (mut limit_read, mut measured) = (Instant::now(), Instant::now());
+    let mut ticks = interval(MEMORY_PAUSE);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let mut limit = *node.memory_limit.borrow();
         if limit_read.elapsed() >= MEMORY_LIMIT_PAUSE {
             limit_read = Instant::now();
-            if let Some(new) = memory_limit(node.memory_bytes).filter(|new| *new != limit) {
+            if let Some(new) = memory_limit(node.memory_bytes).filter(|new| Some(*new) != limit) {
                 info!("the memory limit is now {} MiB", new >> 20);
-                (limit, gauge) = (new, MemoryGauge::new(new));
-                node.memory_limit.send_replace(Some(new));
+                (limit, gauge) = (Some(new), Some(MemoryGauge::new(new)));
+                node.memory_limit.send_replace(limit);
             }
         }
+        let (Some(limit), Some(gauge)) = (limit, &mut gauge) else {
+            continue;
+        };
+        // This fails while the process is out of file descriptors, for example.
+        let Some(resident) = resident_memory() else {
+            if measured.elapsed() >= UNMEASURED {
+                node.set_findings("memory", vec![unmeasured()]);
+            }
+            continue;
+        };
+        measured = Instant::now();
         let mut data = main.local().inbox.progress().bytes();
         let mut usage = MemoryUsage {
             headroom: gauge.headroom(resident),
@@ -67,8 +86,23 @@ async fn measure(main: &Group, report: watch::Sender<Option<MemoryUsage>>) {
             (true, false) => info!("memory usage is back below the alarm threshold"),
             _ => {}
         }
-        sleep(MEMORY_PAUSE).await;
+        let warning = (gauge.is_high(resident) && !is_full).then(|| high(limit));
+        node.set_findings("memory", Vec::from_iter(warning));
     }
+}
+
+fn high(limit: u64) -> HealthProblem {
+    let mebibytes = limit >> 20;
+    let message = format!("it uses over {HIGH_PERCENT}% of its {mebibytes} MiB memory limit");
+    let remedy =
+        "Delete keys and run `raftwerk compact`, or add memory, before writes are rejected.";
+    Severity::Warning.problem(MEMORY_HIGH, &message, remedy)
+}
+
+fn unmeasured() -> HealthProblem {
+    let message = "it cannot read /proc/self/status, so its memory limit is not enforced";
+    let remedy = "Check its open file limit, and that /proc is mounted.";
+    Severity::Warning.problem("memory_unmeasured", message, remedy)
 }
 
 /// A leader sizes the history by its own memory, so a follower that has less must request compactions.

@@ -2,7 +2,7 @@
 
 use super::etcd::Etcd;
 use super::group::{Group, silent};
-use super::ranges::{Ranges, range_gauges, range_metrics};
+use super::ranges::{range_gauges, range_metrics};
 use super::{ApiCall, HttpResult, health, json};
 use crate::limits::{JSON_BODY_BYTES, READY};
 use crate::service::Client;
@@ -31,11 +31,7 @@ pub async fn healthz(State(main): State<Arc<Group>>) -> HttpResult {
 
 /// `GET /readyz`: 200 when this node can serve a linearizable read from its own store. So it has a
 /// leader that a majority follows, and it has caught up.
-pub async fn readyz(
-    State(main): State<Arc<Group>>,
-    State(ranges): State<Arc<Ranges>>,
-    request: Request<Body>,
-) -> HttpResult {
+pub async fn readyz(State(main): State<Arc<Group>>, request: Request<Body>) -> HttpResult {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
@@ -47,7 +43,7 @@ pub async fn readyz(
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
     health::check_ready(&main.node)?;
-    if !ranges.replicas_have_caught_up().await {
+    if !health::replicas_have_caught_up(&main.node).await {
         return Err(ApiError::new(ErrorKind::NotReady, why));
     }
     Ok(text("ok\n".to_string()))

@@ -17,6 +17,7 @@ use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Keys;
 use raftwerk_node::Subject;
+use raftwerk_node::comparison::GroupMember;
 use raftwerk_node::node::AttemptId;
 use raftwerk_wire::frame::Frame;
 use reply::{StatusReply, ViewReply};
@@ -64,6 +65,10 @@ pub enum Urgent {
     View(ViewReply),
     /// A request for the status.
     Status(StatusReply),
+    /// A request for the members with their progress. Only a leader lists any.
+    Members(oneshot::Sender<Vec<GroupMember>>),
+    /// A request for a copy of the store at this log index. It is dropped if the store is past that.
+    StoreAt(u64, oneshot::Sender<Box<raftwerk_kv::Store>>),
     /// Fire the election timer now.
     TimeOut,
     /// For the node as a whole, in the inbox of `main`.
@@ -84,6 +89,8 @@ impl Urgent {
             Urgent::Ping(_)
                 | Urgent::View(_)
                 | Urgent::Status(_)
+                | Urgent::Members(_)
+                | Urgent::StoreAt(..)
                 | Urgent::TimeOut
                 | Urgent::Node(
                     NodeInput::RefreshView(_) | NodeInput::HasCaughtUp(_) | NodeInput::Reports(..)

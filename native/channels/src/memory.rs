@@ -5,6 +5,9 @@
 
 use std::path::Path;
 
+/// From this share of its limit on, a node warns that it will soon be full.
+pub const HIGH_PERCENT: u64 = 70;
+
 /// A node is full from this share of its limit on. The rest is for requests, for the log, and for
 /// what changes while a snapshot is written.
 const FULL_PERCENT: u64 = 80;
@@ -43,6 +46,12 @@ impl MemoryGauge {
     pub fn headroom(&self, resident: u64) -> u64 {
         let left = percent(self.limit, FULL_PERCENT).saturating_sub(resident);
         left.max(percent(self.limit, RESERVE_PERCENT))
+    }
+
+    /// Whether this much resident memory deserves a warning.
+    #[must_use]
+    pub fn is_high(&self, resident: u64) -> bool {
+        resident >= percent(self.limit, HIGH_PERCENT)
     }
 
     /// Takes the resident memory and the size of all stores. Returns whether the node is full.

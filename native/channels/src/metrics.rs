@@ -138,6 +138,8 @@ pub struct Metrics {
     pub console_reads: Counter,
     /// Terms whose leader this node has seen.
     pub leaders: Counter,
+    /// Replica comparisons completed as the leader.
+    pub comparisons: Counter,
     puts: Counter,
     deletes: Counter,
     writes: Counter,

@@ -4,8 +4,8 @@
 //! iterations. Logic depends on this, never on a metric.
 
 use crate::watches::Watches;
-use raftwerk_core::Raft;
 use raftwerk_core::trace::Role;
+use raftwerk_core::{Raft, WriteSeq};
 use raftwerk_kv::Store;
 use raftwerk_net::open_files::Shares;
 use std::sync::OnceLock;
@@ -15,7 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 #[derive(Debug, Default)]
 pub struct Progress {
     term: AtomicU64,
+    commit: AtomicU64,
     applied: AtomicU64,
+    written: AtomicU64,
+    synced: AtomicU64,
     revision: AtomicU64,
     keys: AtomicU64,
     bytes: AtomicU64,
@@ -25,6 +28,7 @@ pub struct Progress {
     leads: AtomicBool,
     campaigns: AtomicBool,
     learner: AtomicBool,
+    suspect: AtomicBool,
     disk_full: AtomicBool,
     watches: OnceLock<Watches>,
 }
@@ -38,6 +42,8 @@ impl Progress {
             .membership()
             .is_some_and(|now| now.members.learners.contains(&view.id()));
         self.term.store(view.term().0, Relaxed);
+        self.commit.store(view.commit().0, Relaxed);
+        self.suspect.store(view.suspect().is_some(), Relaxed);
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
         self.restoring.store(store.is_importing(), Relaxed);
@@ -55,6 +61,36 @@ impl Progress {
     /// Publishes what the disk has reported.
     pub fn set_disk_full(&self, full: bool) {
         self.disk_full.store(full, Relaxed);
+    }
+
+    /// Publishes that a write was queued for the WAL.
+    pub fn set_written(&self, seq: WriteSeq) {
+        self.written.store(seq.0, Relaxed);
+    }
+
+    /// Publishes that all writes up to this one are durable.
+    pub fn set_synced(&self, seq: WriteSeq) {
+        self.synced.store(seq.0, Relaxed);
+    }
+
+    /// The sequence number of the last write queued for the WAL.
+    pub fn written(&self) -> u64 {
+        self.written.load(Relaxed)
+    }
+
+    /// The sequence number of the last durable write.
+    pub fn synced(&self) -> u64 {
+        self.synced.load(Relaxed)
+    }
+
+    /// The commit index.
+    pub fn commit(&self) -> u64 {
+        self.commit.load(Relaxed)
+    }
+
+    /// Whether the replica has lost log entries, and cannot vote until it has recovered them.
+    pub fn is_suspect(&self) -> bool {
+        self.suspect.load(Relaxed)
     }
 
     /// The current term.

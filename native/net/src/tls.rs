@@ -76,6 +76,8 @@ pub struct Sources {
 pub struct Tls {
     sources: Sources,
     current: Mutex<Arc<Configs>>,
+    /// Why the files on disk are not the ones in use.
+    reload_error: Mutex<Option<String>>,
     holders: Holders,
     refusals: Mutex<Refusals>,
     /// The tasks of connections have none.
@@ -101,6 +103,7 @@ impl Tls {
         Ok(Arc::new(Tls {
             sources,
             current,
+            reload_error: Mutex::default(),
             holders: Holders::default(),
             refusals: Mutex::default(),
             span: Span::current(),
@@ -127,6 +130,13 @@ impl Tls {
         let (current, now) = (self.current(), expiry::now());
         let expiries = current.files.expiries.iter();
         expiries.filter_map(|one| one.warning(now)).collect()
+    }
+
+    /// Why the node rejects the files that are on disk now, and keeps its previous certificates.
+    #[must_use]
+    pub fn reload_error(&self) -> Option<String> {
+        let error = self.reload_error.lock();
+        error.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Whether the port for nodes refuses clients without a certificate.
@@ -201,11 +211,16 @@ async fn follow(tls: Weak<Tls>) {
     while let Some(tls) = tls.upgrade() {
         let look = move || {
             let reloaded = tls.reload();
+            let error = reloaded.clone().err();
+            *tls.reload_error
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = error;
             tls.end_refused_connections();
             (reloaded, tls.expiring())
         };
         let Ok((reloaded, expiring)) = spawn_blocking(look).await else {
-            return;
+            tokio::time::sleep(RELOAD).await;
+            continue;
         };
         match &reloaded {
             Ok(true) => info!("reloaded certificates"),

@@ -65,6 +65,7 @@ pub enum Ending {
 /// # Errors
 /// Why it did not start, or why it had to stop.
 pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Ending, NodeError> {
+    raftwerk_api::report_panics();
     let few_files = open_files::raise();
     open_files::check().map_err(|why| NodeError::Options(vec![why]))?;
     let (mut node, client) = tokio::select! {

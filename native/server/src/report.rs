@@ -5,6 +5,7 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{NodeId, Raft};
 use raftwerk_kv::Store;
+use raftwerk_node::comparison::GroupMember;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::explain::{role_name, suspicion};
 use std::sync::atomic::Ordering::Relaxed;
@@ -52,6 +53,24 @@ fn member_list(raft: &Raft) -> Vec<MemberStatus> {
         member.trouble = is_broken.then(|| BROKEN.to_string());
     }
     members
+}
+
+/// The members in force, with their replication progress. Empty unless this replica leads.
+pub fn group_members(raft: &Raft) -> Vec<GroupMember> {
+    let view = raft.view();
+    let Some(membership) = view.membership().filter(|_| view.role() == Role::Leader) else {
+        return Vec::new();
+    };
+    let peers = view.peers();
+    let member = |id: NodeId| {
+        let peer = peers.iter().find(|peer| peer.id == id);
+        GroupMember {
+            id: id.0,
+            is_voter: membership.members.is_voter(id),
+            match_index: peer.map_or(view.last().index, |peer| peer.matched).0,
+        }
+    };
+    membership.members.all().into_iter().map(member).collect()
 }
 
 /// Sets all gauges; `waiting` counts requests that wait for the core.

@@ -14,11 +14,12 @@ use crate::join;
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::replicas::{Replicas, remove_snapshots};
+use futures_util::FutureExt;
 use raftwerk_api::{Api, Shared};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::figures::Activity;
-use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeHandle;
@@ -39,6 +40,7 @@ use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -138,7 +140,8 @@ impl Node {
         let api = Arc::new(Api::new(&options.api, options.node_info(&checked), shared));
         let helper = helper::run(to_do, replicas, Arc::clone(&common.node));
         let helper = tokio::spawn(helper.in_current_span());
-        let server = tokio::spawn(serve(api, listeners, dns).in_current_span());
+        let server = serve(api, listeners, dns, Arc::clone(&common.inbox));
+        let server = tokio::spawn(server.in_current_span());
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(options.clone(), inbox, common.settings).in_current_span());
         let (refuse, refused) = oneshot::channel();
@@ -308,9 +311,18 @@ fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Repli
     Ok(replicas)
 }
 
-/// Serves clients until the node stops.
-async fn serve(api: Arc<Api>, listeners: Vec<Listener>, dns: Option<raftwerk_api::dns::Sockets>) {
-    Arc::clone(&api).serve(listeners, dns).await;
+/// Serves clients until the node stops. A node without its listeners could not report that, so a panic
+/// here stops it.
+async fn serve(
+    api: Arc<Api>,
+    listeners: Vec<Listener>,
+    dns: Option<raftwerk_api::dns::Sockets>,
+    inbox: Arc<Inbox>,
+) {
+    let serving = AssertUnwindSafe(Arc::clone(&api).serve(listeners, dns));
+    if serving.catch_unwind().await.is_err() {
+        inbox.urgent(Urgent::Fail(bug()));
+    }
     api.finish().await;
 }
 

@@ -11,6 +11,7 @@ use super::older_versions::unreported_problems;
 use super::output::{Failure, Output};
 use raftwerk_wire::client::health::{HealthProblem, Severity};
 use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::ranges::MAIN;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -253,13 +254,31 @@ impl Overview {
     fn problems(&self) -> Vec<HealthProblem> {
         let mut all = self.best.all_problems();
         all.retain(|problem| problem.node.is_none());
+        let cluster_wide = all.clone();
         all.extend(self.rows.iter().flat_map(Row::problems));
+        for report in self.rows.iter().flat_map(|row| &row.report) {
+            let explained = self.explained_by_rows(report);
+            all.retain(|problem| !explained.contains(problem));
+            all.extend(missing_leaders(report, &cluster_wide));
+        }
         for (url, why) in &self.strangers {
             all.push(Severity::Degraded.problem("wrong_endpoint", &format!("{url}: {why}"), ""));
         }
         all.sort();
         all.dedup();
         all
+    }
+
+    /// The problems with other members that a node reports, and that those members' rows already show.
+    fn explained_by_rows(&self, report: &Status) -> Vec<HealthProblem> {
+        let is_shown = |member: &&MemberStatus| {
+            let row = self.rows.iter().find(|row| row.member.id == member.id);
+            row.is_none_or(|row| row.report.is_err() || row.member.trouble.is_some())
+        };
+        let shown = report.members.iter().filter(is_shown);
+        shown
+            .filter_map(|member| report.peer_problem(member))
+            .collect()
     }
 
     fn is_healthy(&self) -> bool {
@@ -286,6 +305,23 @@ impl Overview {
             "strangers": strangers,
         })
     }
+}
+
+/// A node that lacks a leader which the rest of the cluster has cannot serve that group.
+fn missing_leaders(report: &Status, cluster_wide: &[HealthProblem]) -> Option<HealthProblem> {
+    let is_known = |kind| cluster_wide.iter().any(|problem| problem.kind == kind);
+    let groups = if report.outside.is_some() || report.removed || is_known("no_leader") {
+        return None;
+    } else if report.leader.is_none() {
+        MAIN.to_string()
+    } else if !report.leaderless_ranges.is_empty() && !is_known("range_no_leader") {
+        report.leaderless_ranges.join(", ")
+    } else {
+        return None;
+    };
+    let message = format!("it does not hear the leader of {groups}");
+    let problem = Severity::Degraded.problem("not_ready", &message, "Check its connections.");
+    Some(problem.on(report.node))
 }
 
 /// Why the node at an endpoint is not part of the cluster that `best` describes.

@@ -10,6 +10,7 @@ mod faults;
 mod figures;
 mod founding;
 mod full;
+mod health;
 mod inspect;
 mod launcher;
 mod load;

@@ -126,6 +126,7 @@ async fn a_wiped_member_must_be_removed_before_its_url_is_reused() {
     cluster.expect_cli("member remove 3 --endpoint @1", "status: 0");
     let _node = cluster.launch(3, &format!("{join} --data assigned {}", TIMING.join(" ")));
     until(&cluster, 1, &[1, 2], &[4]).await;
+    cluster.expect_cli("status --check --endpoint @1", "only two voters");
     cluster.expect_cli("member promote 4 --endpoint @1", "status: 0");
     cluster.expect_cli("status --check --endpoint @1", "status: 0");
 }

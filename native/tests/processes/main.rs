@@ -11,6 +11,8 @@ mod check;
 mod commands;
 #[path = "../common/mod.rs"]
 mod common;
+#[cfg(target_os = "linux")]
+mod comparison;
 mod contract;
 mod copies;
 mod frozen;

@@ -164,6 +164,54 @@ async fn with_a_new_leader_from_the_start() {
     upgrade.writers.finish(&upgrade.cluster).await;
 }
 
+/// Both versions apply the same migrations, and their stores are compared before and after the last upgrade.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+async fn with_migrations_no_replica_is_reported_as_diverged() {
+    let mut upgrade = Upgrade::start().await;
+    let run = |cluster: &Cluster, line: &str| {
+        cluster.expect_cli(&format!("{line} --endpoint @1"), "status: 0");
+    };
+    for id in [1, 2] {
+        upgrade.restart_as(id, true).await;
+    }
+    run(&upgrade.cluster, "range add zoo z..zz");
+    for is_upgraded in [false, true] {
+        for line in [
+            "put zebra 1",
+            "put zulu 1",
+            "range split zoo zm --new top",
+            "range merge top zoo",
+        ] {
+            run(&upgrade.cluster, line);
+        }
+        if is_upgraded {
+            upgrade.restart_as(3, true).await;
+        }
+        upgrade.lead(1).await;
+        let cluster = &upgrade.cluster;
+        run(cluster, "transfer 1 --range zoo");
+        let counts = async || {
+            let of_range = cluster.range_metric(1, "zoo", "comparisons_total").await;
+            [Some(cluster.metric(1, "comparisons_total").await), of_range]
+        };
+        let before = counts().await;
+        let are_compared = async || {
+            counts()
+                .await
+                .iter()
+                .zip(&before)
+                .all(|(now, old)| now > old)
+        };
+        wait_for("both groups are compared", are_compared).await;
+        run(cluster, "status --check");
+        for id in cluster.ids() {
+            assert!(!cluster.log(id).contains("differs from"));
+        }
+    }
+    upgrade.writers.finish(&upgrade.cluster).await;
+}
+
 /// A node that skipped the previous release is refused, and can still take the rolling path. The previous
 /// release gets no second restart, so the other nodes' WALs are still in the old format.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -13,6 +13,7 @@
 //! | 7     | request format 7: the lease log, for leases that key migrations have copied;        |
 //! |       | a summary of compacted deletions, so that idle watches can resume                   |
 //! | 8     | request format 8                                                                    |
+//! |       | store digests, with which a leader compares its replicas                            |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:

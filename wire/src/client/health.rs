@@ -1,8 +1,13 @@
 //! The health model: one list of problems for `raftwerk status`, the console, the log and metrics.
 
-use super::Status;
+use super::{MemberStatus, Status};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// The kind of problem that a node reports for a broken connection to another member.
+pub const PEER_UNREACHABLE: &str = "peer_unreachable";
+/// The kind for a connected member whose flags or log conflict with this node's.
+pub const PEER_CONFLICT: &str = "peer_conflict";
 
 /// The impact of a problem. `critical`: client requests fail. `degraded`: fault tolerance is reduced.
 /// `warning`: action is needed soon.
@@ -125,6 +130,12 @@ impl HealthProblem {
         )
     }
 
+    /// Whether it comes from [`Status::peer_problem`], so that its cause may lie with another node.
+    #[must_use]
+    pub fn concerns_peer(&self) -> bool {
+        [PEER_UNREACHABLE, PEER_CONFLICT].contains(&self.kind.as_str())
+    }
+
     /// Attributes the problem to one node.
     #[must_use]
     pub fn on(mut self, node: u64) -> HealthProblem {
@@ -158,6 +169,23 @@ impl Status {
         all
     }
 
+    /// This node's problem with another member. Every link counts, because any two voters may have to form
+    /// the next quorum, and any two members may share a range.
+    #[must_use]
+    pub fn peer_problem(&self, member: &MemberStatus) -> Option<HealthProblem> {
+        let takes_part = self.outside.is_none() && !self.removed;
+        let (id, trouble) = (member.id, member.trouble.as_ref().filter(|_| takes_part)?);
+        let problem = if member.connected {
+            let message = format!("it has a conflict with node {id}: {trouble}");
+            Severity::Degraded.problem(PEER_CONFLICT, &message, "Check the logs of both nodes.")
+        } else {
+            let message = format!("it cannot reach node {id}: {trouble}");
+            let remedy = "Check that node, and the network between the two.";
+            Severity::Degraded.problem(PEER_UNREACHABLE, &message, remedy)
+        };
+        Some(problem.on(self.node))
+    }
+
     fn node_problems(&self) -> Vec<HealthProblem> {
         use Severity::{Critical, Degraded, Warning};
         let mut all = Vec::new();
@@ -189,6 +217,11 @@ impl Status {
             let remedy = "Check its disk. It recovers the entries from the leader.";
             all.push(Degraded.problem("log_damaged", &format!("suspect: {lost}"), remedy));
         }
+        all.extend(
+            self.members
+                .iter()
+                .filter_map(|member| self.peer_problem(member)),
+        );
         all.extend(
             self.expiring
                 .iter()

@@ -210,6 +210,16 @@ fn soa(name: &Name) -> Record {
     Record::from_rdata(domain, ABSENCE_TTL, RData::SOA(soa))
 }
 
+/// Checks that a service yields a record, and that its host is usable.
+pub fn check_target(service: &Service) -> Result<(), &'static str> {
+    match service.host.as_str() {
+        "" if text(service).is_none() => Err("no host and no text"),
+        "" => Ok(()),
+        _ if address(service).is_some() || host_name(service).is_some() => Ok(()),
+        _ => Err("the host is not an IP address or a name"),
+    }
+}
+
 fn mail(service: &Service) -> Option<RData> {
     let is_named = service.mail && address(service).is_none();
     let host = is_named.then(|| host_name(service))??;

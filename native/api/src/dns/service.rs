@@ -8,7 +8,7 @@ use raftwerk_kv::{KeyValue, Store};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-const ROOT: &str = "/skydns";
+pub const ROOT: &str = "/skydns";
 
 /// Keys that one question is compared with.
 const KEYS: usize = 16_384;
@@ -43,18 +43,21 @@ pub struct Service {
 }
 
 impl Service {
-    fn read(item: &KeyValue) -> Option<Service> {
+    /// The error never quotes the value, because users without permission to read it see the error.
+    pub fn read(item: &KeyValue) -> Result<Service, &'static str> {
         if item.value.len() > RECORD_BYTES {
-            return None;
+            return Err("larger than 4 KiB");
         }
         // Go, in which these records are defined, ignores nulls and the case of names.
-        let fields: Map<String, Value> = serde_json::from_slice(&item.value).ok()?;
+        let fields: Map<String, Value> =
+            serde_json::from_slice(&item.value).or(Err("not a JSON object"))?;
         let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
         let fields = fields.map(|(name, value)| (name.to_lowercase(), value));
-        Some(Service {
-            key: String::from_utf8(item.key.to_vec()).ok()?,
+        let service = serde_json::from_value(fields.collect());
+        Ok(Service {
+            key: String::from_utf8(item.key.to_vec()).or(Err("the key is not UTF-8"))?,
             lease: item.lease,
-            ..serde_json::from_value(fields.collect()).ok()?
+            ..service.or(Err("a field has the wrong type or is out of range"))?
         })
     }
 
@@ -128,7 +131,7 @@ impl Directory {
         items.truncate(self.records_left);
         self.records_left -= items.len();
         let own = self.own.iter().filter(|own| matches(own.key.as_bytes()));
-        let stored = items.iter().filter_map(Service::read);
+        let stored = items.iter().filter_map(|item| Service::read(item).ok());
         one_group(stored.chain(own.cloned()).collect())
     }
 

@@ -1,6 +1,6 @@
 //! Gives DNS what it needs from a node.
 
-use super::{NodeUrls, Sockets, Source};
+use super::{NodeUrls, Sockets, Source, audit};
 use crate::group::{Group, Origin};
 use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// Runs as long as the node does.
 pub(crate) async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
     match sockets {
-        Some(sockets) => sockets.serve(Arc::clone(main)).await,
+        Some(sockets) => _ = tokio::join!(sockets.serve(Arc::clone(main)), audit::run(main)),
         None => std::future::pending().await,
     }
 }

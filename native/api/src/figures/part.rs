@@ -89,8 +89,12 @@ pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -
 
 /// What the status of a node says about it.
 fn described(status: &Status) -> NodeFigures {
-    let problems = status.all_problems();
-    let worst = problems.iter().find(|problem| problem.node.is_some());
+    let mut problems = status.all_problems();
+    // The console attributes each problem to the node that reports it.
+    problems.retain(|problem| problem.node.is_none_or(|node| node == status.node));
+    let worst = problems
+        .iter()
+        .find(|it| it.node.is_some() && !it.concerns_peer());
     NodeFigures {
         id: status.node,
         version: status.version.clone(),

@@ -3,6 +3,7 @@
 
 use crate::backup::pins::Step;
 use crate::browse::{Browse, Versions};
+use crate::comparison::DigestRequest;
 use bytes::Bytes;
 use raftwerk_channels::call::{EncodeHead, Lane};
 use raftwerk_core::ReadPath;
@@ -59,6 +60,8 @@ pub enum Operation {
     Usage(Vec<raftwerk_kv::Keys>),
     /// Divides a compaction up to this revision, or the current one, into steps.
     CompactionSteps(Option<u64>),
+    /// Hashes a replica's store, for a comparison.
+    Digest(DigestRequest),
 }
 
 impl EncodeHead for Head<Operation> {
@@ -94,6 +97,7 @@ impl Operation {
             | Backup(..)
             | Middle(_)
             | Usage(_)
+            | Digest(_)
             | CompactionSteps(_) => Lane::LargeReads,
         }
     }

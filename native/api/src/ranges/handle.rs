@@ -67,18 +67,6 @@ impl Ranges {
         let _ = timeout(REQUEST / 2, ended).await;
     }
 
-    /// Whether the replicas of this node have caught up since its start.
-    pub(crate) async fn replicas_have_caught_up(&self) -> bool {
-        let result = timeout(
-            HEALTH,
-            self.node
-                .machine
-                .ask(|reply| NodeInput::HasCaughtUp(Caller::CaughtUp(reply))),
-        )
-        .await;
-        result == Ok(Some(true))
-    }
-
     async fn ask(&self, input: impl FnOnce(Caller) -> NodeInput) -> Result<(), ApiError> {
         let outcome = self
             .node

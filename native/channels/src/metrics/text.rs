@@ -59,7 +59,7 @@ const GAUGES_OF_A_REPLICA: [OfReplica<Gauge>; 15] = [
 
 /// Each name gets the ending `_total`.
 #[rustfmt::skip]
-const COUNTERS_OF_A_REPLICA: [OfReplica<Counter>; 11] = [
+const COUNTERS_OF_A_REPLICA: [OfReplica<Counter>; 12] = [
     ("leader_changes", "Leader changes observed", |all| &all.leaders),
     ("proposals", "Proposals accepted into the log", |all| &all.proposals),
     ("refused", "Proposals and reads rejected", |all| &all.refused),
@@ -71,6 +71,7 @@ const COUNTERS_OF_A_REPLICA: [OfReplica<Counter>; 11] = [
     ("snapshots_failed", "Snapshots that could not be written", |all| &all.not_taken),
     ("snapshots_installed", "Snapshots installed from a leader", |all| &all.installed),
     ("compactions_forced", "Early compactions due to memory pressure", |all| &all.forced_compactions),
+    ("comparisons", "Replica comparisons completed as the leader", |all| &all.comparisons),
 ];
 
 impl Metrics {

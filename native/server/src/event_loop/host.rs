@@ -10,13 +10,14 @@ use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, DecodedEntry, IMPORT_VERSION, Request, SETTINGS_VERSION, Store};
 
 use raftwerk_node::apply_budget::{ApplyBudget, Execution};
+use raftwerk_node::comparison::Capture;
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
 use raftwerk_peers::Peers;
 use std::ops::DerefMut;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tracing::warn;
 
 /// A leader warns at most this often that memory forces it to compact.
@@ -31,6 +32,7 @@ pub(super) struct ServerHost {
     inbox: Arc<Inbox>,
     pub budget: ApplyBudget,
     pub large_command: LargeCommand,
+    pub capture: Capture<oneshot::Sender<Box<Store>>>,
     pub disk_full: bool,
 
     /// The revision of the store before the command that it executes.
@@ -49,10 +51,18 @@ impl ServerHost {
             inbox: Arc::clone(&parts.inbox),
             budget: ApplyBudget::new(KEYS_ON_THE_LOOP),
             large_command: LargeCommand::None,
+            capture: Capture::default(),
             disk_full: false,
 
             revision: parts.booted.store.revision(),
             warned: None,
+        }
+    }
+
+    /// Serves a pending [`Capture`]. `applied` is the last applied log index.
+    pub fn offer_store(&mut self, store: &Store, applied: u64) {
+        if let Some(reply) = self.capture.poll(store, applied) {
+            let _ = reply.send(Box::new(store.clone()));
         }
     }
 
@@ -129,6 +139,7 @@ impl Host for ServerHost {
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+        self.offer_store(store, index - 1);
         let finished = self.large_command.finish(store, index);
         finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
     }

@@ -48,7 +48,11 @@ impl Iteration<'_> {
             .host
             .large_command
             .tidy(self.node[self.group].applied().0);
-        let commit = self.node[self.group].raft().view().commit();
+        let replica = &self.node[self.group];
+        self.own
+            .host
+            .offer_store(replica.store(), replica.applied().0);
+        let commit = replica.raft().view().commit();
         self.own.snapshots.committed(commit.0);
         if self.is_main() {
             let outside = self.peers.disks.outside();
@@ -95,7 +99,10 @@ impl Iteration<'_> {
                 self.own.publisher.received(&frame);
                 self.input(now, Input::Message(frame.message));
             }
-            Urgent::Disk(DiskReport::Synced(seq)) => self.input(now, Input::Persisted(seq)),
+            Urgent::Disk(DiskReport::Synced(seq)) => {
+                self.own.inbox.progress().set_synced(seq);
+                self.input(now, Input::Persisted(seq));
+            }
             Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
             Urgent::Disk(DiskReport::InTheWay) => self.input(now, Input::LogInTheWay),
             Urgent::Disk(DiskReport::Failed { seq, why }) => {
@@ -134,6 +141,8 @@ impl Iteration<'_> {
                 let status = report::status(&self.own.status, self.own.was_suspect, raft, store);
                 let _ = reply.send(Box::new(status));
             }
+            Urgent::Members(reply) => _ = reply.send(report::group_members(raft)),
+            Urgent::StoreAt(index, reply) => self.own.host.capture.request(index, reply),
             Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
             Urgent::Node(_) | Urgent::Forwarded(..) => {
                 unreachable!("the loop takes it out of the batch")
@@ -229,6 +238,7 @@ impl Iteration<'_> {
         match output {
             Output::Write(write) => {
                 self.own.publisher.wrote(write.seq);
+                self.own.inbox.progress().set_written(write.seq);
                 self.own.flusher.write(write);
             }
             Output::Send(message) => {

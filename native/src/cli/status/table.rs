@@ -128,6 +128,7 @@ impl Row {
         let problems = self.problems().into_iter();
         problems
             .filter(|one| one.severity != Severity::Warning && one.kind != "not_participating")
+            .filter(|one| one.node == Some(self.member.id) && !one.concerns_peer())
             .map(|one| one.message)
             .collect()
     }

@@ -124,6 +124,42 @@ async fn a_majority_that_runs_out_of_disk_space_is_warned_of() {
     }
 }
 
+/// Nodes of earlier releases send only the fields that this test sets.
+#[tokio::test]
+async fn every_node_counts_toward_fault_tolerance() {
+    let urls = [1, 2, 3].map(|id| format!("http://h:{id}"));
+    let to = Endpoints::new(&urls, 1).unwrap();
+    let kinds = async |change: fn(&mut Status), down: Option<u64>| {
+        let reports = (1..).zip(&urls).map(|(id, url)| {
+            let mut own = report(id, 7, Some(1));
+            own.members.push(member(3));
+            if id == 2 {
+                change(&mut own);
+            }
+            let report = match down == Some(id) {
+                true => Err(NoStatus::Other("refused".into())),
+                false => Ok(own),
+            };
+            (url.clone(), report)
+        });
+        let problems = Overview::from(&to, reports.collect()).await.problems();
+        let kinds = problems
+            .iter()
+            .map(|it| format!("{} {:?}", it.kind, it.node));
+        Vec::from_iter(kinds).join(", ")
+    };
+    let broken_link = |own: &mut Status| own.members[2].trouble = Some("timed out".into());
+    assert_eq!(kinds(|_| (), None).await, "");
+    assert_eq!(kinds(broken_link, None).await, "peer_unreachable Some(2)");
+    assert_eq!(kinds(broken_link, Some(3)).await, "unreachable Some(3)");
+    assert_eq!(
+        kinds(|own| own.leader = None, None).await,
+        "not_ready Some(2)"
+    );
+    let silent_range = |own: &mut Status| own.leaderless_ranges.push("zoo".into());
+    assert_eq!(kinds(silent_range, None).await, "not_ready Some(2)");
+}
+
 /// An endpoint that is out of the cluster is named, and not believed.
 #[tokio::test]
 async fn the_node_that_knows_most_is_believed() {

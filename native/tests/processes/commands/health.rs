@@ -101,6 +101,47 @@ fn a_failing_backup_is_a_warning_until_one_succeeds() {
 }
 
 #[test]
+fn an_invalid_dns_record_is_a_warning_until_it_is_corrected() {
+    let cluster = Cluster::new(4, &[]);
+    let _node = cluster.launch_node(1, &format!("{ALONE} --dns 127.0.0.1:0"));
+    let put = |port| format!(r#"put /skydns/test/db {{"host":"a","port":{port}}} --endpoint @1"#);
+    cluster.expect_cli(&put(r#""5432""#), DONE);
+    assert_reported(&cluster, "dns_record_invalid", "warning", "/skydns/test/db");
+    cluster.expect_cli(&put("5432"), DONE);
+    cluster.expect_cli("status --json --endpoint @1", r#""problems": []"#);
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn memory_is_measured_again_after_a_failure_and_warns_before_it_is_full() {
+    use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+    let cluster = Cluster::start(1, &["--memory-bytes=144MiB"]);
+    cluster.leader().await;
+    let pid = Pid::from_raw(cluster.pid(1).cast_signed());
+    let no_files = Rlimit {
+        current: Some(3),
+        ..getrlimit(Resource::Nofile)
+    };
+    let normal = prlimit(pid, Resource::Nofile, no_files).unwrap();
+    cluster.expect_log(1, "memory limit is not enforced");
+    prlimit(pid, Resource::Nofile, normal).unwrap();
+    for key in 0.. {
+        if cluster.memory(1) > (144 << 20) / 100 * 72 {
+            break;
+        }
+        cluster
+            .put_with_retry(1, &key.to_string(), &"v".repeat(200_000))
+            .await;
+    }
+    assert_reported(
+        &cluster,
+        "memory_high",
+        "warning",
+        "over 70% of its 144 MiB",
+    );
+}
+
+#[test]
 fn a_nospace_alarm_leaves_with_its_member() {
     let cluster = Cluster::new(4, &[]);
     let _node = cluster.launch_node(1, ALONE);

@@ -38,6 +38,7 @@ fn nodes_trust_each_other_once_they_have_the_same_folder() {
     let (learner, long) = (format!("{ca} --endpoint https://@3"), "x".repeat(100_000));
     cluster.expect_cli(&format!("put long {long} {learner}"), DONE);
     cluster.expect_cli(&format!("get long {learner}"), &long);
+    cluster.expect_cli(&format!("member promote 3 {learner}"), DONE);
     cluster.expect_cli(&format!("status --check {learner}"), DONE);
     cluster.expect_cli(&format!("backup copy {learner}"), DONE);
     cluster.expect_curl(&format!("{ca} https://@3/v1/past"), r#""node":2,"boot""#);

@@ -33,8 +33,11 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
 fn a_failed_disk_ends_it() {
     let rig = start();
     rig.put("1");
+    let progress = rig.inbox.progress();
+    assert_eq!(progress.written(), progress.synced());
     rig.files.fail_after(0);
     assert!(matches!(rig.put("2"), WriteOutcome::Unknown));
+    assert!(progress.written() > progress.synced());
     let end = rig.end();
     assert!(
         matches!(&end, Err(NodeError::Disk(why)) if why.contains("wants this call")),

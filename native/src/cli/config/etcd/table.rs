@@ -65,8 +65,8 @@ const TABLE: &[(&str, Meaning)] = &[
     ("pre-vote strict-reconfig-check enable-grpc-gateway socket-reuse-address",
      Unneeded(&["true"], "always enabled")),
     ("initial-corrupt-check corrupt-check-time compact-hash-check-enabled compact-hash-check-time",
-     Unneeded(&[], "file checksums are verified at every start; `etcdctl endpoint hashkv` \
-                    compares nodes")),
+     Unneeded(&[], "file checksums are verified at every start, and leaders always compare \
+                    their replicas")),
     ("auto-compaction-mode",
      Unneeded(&["periodic"], "history retention is time-based; revision-based retention is not \
                               supported")),

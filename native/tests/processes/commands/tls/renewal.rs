@@ -100,12 +100,19 @@ fn a_node_warns_until_its_certificate_is_renewed_by_one_that_other_nodes_accept(
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     });
     cluster.expect_log(1, "usage for server authentication");
+    let status = format!("status {CA} --endpoint https://@1");
+    cluster.expect_cli(
+        &status,
+        "WARNING: node 1: it rejected its changed certificate",
+    );
+    cluster.expect_curl(&metrics, "certificate_rejected{node=\"1\"} 1");
     cluster.expect_curl(&metrics, "certificates_expiring{node=\"1\"} 1");
 
     authority.sign("node");
     node.signal(Signal::HUP).unwrap();
     cluster.expect_log(1, "received SIGHUP");
     cluster.expect_curl(&metrics, "certificates_expiring{node=\"1\"} 0");
+    cluster.expect_curl(&metrics, "certificate_rejected{node=\"1\"} 0");
 }
 
 #[test]

@@ -1,0 +1,35 @@
+//! The server's replica comparison finds a replica that runs a mutant.
+
+#![cfg(feature = "sabotage")]
+
+use raftwerk_kv::{Command, Request, Store, sabotage};
+use raftwerk_node::comparison::{Divergence, GroupMember};
+
+/// The replicas that are reported after all three restart from a snapshot. Only replica 2 runs the mutant.
+fn reported(mutant: Option<&'static str>) -> Vec<u64> {
+    let mut store = Store::new();
+    for (index, command) in (1..).zip([Command::OpenSession, Command::put("a", "1")]) {
+        store.apply(index, 0, &Request::from(command).encode());
+    }
+    let digests = [1, 2, 3].map(|id| {
+        let _active = mutant.filter(|_| id == 2).map(sabotage::activate);
+        let restarted = Store::decode(&store.encode()).expect("a valid snapshot");
+        (id, restarted.content_digest())
+    });
+    let members = digests.map(|(id, _)| GroupMember {
+        id,
+        is_voter: true,
+        match_index: 2,
+    });
+    let mut divergence = Divergence::default();
+    divergence.update(&members, &digests.into());
+    assert!(!divergence.is_undecided);
+    Vec::from_iter(divergence.replicas)
+}
+
+/// No key or revision shows what this mutant loses.
+#[test]
+fn a_replica_that_lost_its_sessions_is_reported() {
+    assert_eq!(reported(None), [0; 0]);
+    assert_eq!(reported(Some("s11-no-sessions")), [2]);
+}

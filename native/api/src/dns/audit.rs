@@ -1,0 +1,126 @@
+//! Reports the keys below `/skydns/` that DNS skips because their values are not valid records.
+
+use super::records::check_target;
+use super::service::{ROOT, Service};
+use crate::group::Group;
+use raftwerk_kv::{KeyValue, Store};
+use raftwerk_net::background;
+use raftwerk_wire::client::health::{HealthProblem, Severity};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+pub const DNS_RECORD_INVALID: &str = "dns_record_invalid";
+
+/// The pause after a scan is this multiple of its duration, within these bounds.
+const PAUSE_FACTOR: u32 = 100;
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// A problem names this many keys, each cut to this length.
+const LISTED_KEYS: usize = 5;
+const LISTED_KEY_BYTES: usize = 128;
+
+const PAGE_KEYS: usize = 1_024;
+
+/// Scans the records whenever the store has changed. Never returns.
+pub async fn run(main: &Group) {
+    let (mut scanned, mut pause) = (0, MIN_PAUSE);
+    loop {
+        sleep(pause).await;
+        if main.local().inbox.progress().revision() == scanned {
+            continue;
+        }
+        let Some(store) = main.store_now().await else {
+            continue;
+        };
+        main.local().metrics.console_reads.inc();
+        let (revision, started) = (store.revision(), Instant::now());
+        if let Ok(problem) = background::run(move || scan(&store)).await {
+            main.node.set_findings("dns", Vec::from_iter(problem));
+            scanned = revision;
+        }
+        pause = (started.elapsed() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+    }
+}
+
+fn scan(store: &Store) -> Option<HealthProblem> {
+    let prefix = format!("{ROOT}/");
+    let (mut listed, mut count) = (Vec::new(), 0);
+    let mut last: Option<KeyValue> = None;
+    loop {
+        let after = last.as_ref().map(|item| &item.key[..]);
+        let mut page = store.range(prefix.as_bytes(), after, PAGE_KEYS);
+        for item in &page.items {
+            let Err(reason) = Service::read(item).and_then(|it| check_target(&it)) else {
+                continue;
+            };
+            count += 1;
+            if count <= LISTED_KEYS {
+                let key = &item.key[..item.key.len().min(LISTED_KEY_BYTES)];
+                listed.push(format!("{} ({reason})", key.escape_ascii()));
+            }
+        }
+        if !page.more {
+            break;
+        }
+        last = page.items.pop();
+    }
+    if count > LISTED_KEYS {
+        listed.push(format!("and {} more", count - LISTED_KEYS));
+    }
+    let message = format!(
+        "its DNS server skips invalid records: {}",
+        listed.join(", ")
+    );
+    let remedy = r#"Delete them, or use the form {"host":"10.0.0.5","port":5432}."#;
+    (count > 0).then(|| Severity::Warning.problem(DNS_RECORD_INVALID, &message, remedy))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request};
+
+    fn put(store: &mut Store, key: &str, value: &str) {
+        let put = Request::from(Command::put(key, value));
+        store.apply(store.applied() + 1, 0, &put.encode());
+    }
+
+    #[test]
+    fn records_that_are_never_served_are_named_without_their_values() {
+        let large = format!(r#"{{"text":"{}"}}"#, "x".repeat(5_000));
+        for (value, reason) in [
+            (r#"{"host":"10.0.0.5","Port":5432,"other":1}"#, None),
+            (r#"{"host":"db.example.com"}"#, None),
+            (r#"{"text":"hello"}"#, None),
+            (r#"{"host":"10.0.0.5","port":"5432"}"#, Some("wrong type")),
+            (r#"{"host":"10.0.0.5","port":65536}"#, Some("wrong type")),
+            (r#"{"host":"10.0.0.5",}"#, Some("not a JSON object")),
+            ("10.0.0.5", Some("not a JSON object")),
+            (r#"{"host":"10.0.0.5:5432"}"#, Some("not an IP address")),
+            (r#"{"hots":"10.0.0.5"}"#, Some("no host")),
+            (&large, Some("larger than")),
+        ] {
+            let mut store = Store::new();
+            put(&mut store, "/skydns/test/a\n", value);
+            put(&mut store, "/skydnsx", "other");
+            let message = scan(&store).map(|problem| problem.message);
+            assert_eq!(message.is_some(), reason.is_some(), "{value}");
+            if let Some((message, reason)) = message.zip(reason) {
+                assert!(message.contains("/skydns/test/a\\n ("), "{message}");
+                assert!(message.contains(reason), "{message}");
+                assert!(!message.contains("10.0"), "{message}");
+            }
+        }
+    }
+
+    #[test]
+    fn all_pages_are_counted() {
+        let mut store = Store::new();
+        for number in 0..PAGE_KEYS + 6 {
+            put(&mut store, &format!("/skydns/test/{number}"), "");
+        }
+        let message = scan(&store).unwrap().message;
+        assert!(message.ends_with("and 1025 more"), "{message}");
+    }
+}

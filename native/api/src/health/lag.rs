@@ -1,0 +1,172 @@
+//! Detects a disk, a store or a follower that has stopped keeping up.
+//!
+//! Each is sampled once per second, and is overdue if it has not reached its goal of [`SECONDS`] samples ago.
+//! Nothing is sent to other nodes.
+
+use super::{DISK_STALLED, NOT_READY, local_groups, name_of};
+use crate::group::Group;
+use crate::groups::Groups;
+use raftwerk_channels::inbox::Urgent;
+use raftwerk_core::NodeId;
+use raftwerk_wire::client::health::HealthProblem;
+use raftwerk_wire::client::health::Severity::Degraded;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::sleep;
+
+/// How long progress may be overdue before it is reported.
+const SECONDS: usize = 3;
+
+/// The recent values of a goal, such as the commit index, oldest first.
+#[derive(Default)]
+struct Goals([u64; SECONDS]);
+
+impl Goals {
+    /// Adds a sample. Returns the value that should have been reached by now.
+    fn sample(&mut self, goal: u64) -> u64 {
+        let due = std::mem::replace(&mut self.0[0], goal);
+        self.0.rotate_left(1);
+        due
+    }
+}
+
+#[derive(Default)]
+struct ReplicaGoals {
+    writes: Goals,
+    commit: Goals,
+    /// The term at the previous sample, if the replica was the leader.
+    led_term: Option<u64>,
+}
+
+/// What is overdue, by group name.
+#[derive(Default)]
+struct Overdue {
+    fsync: bool,
+    stores: Vec<String>,
+    followers: BTreeMap<u64, Vec<String>>,
+}
+
+/// Never returns.
+pub async fn run(groups: &Groups, data: &Path) {
+    let mut replicas = BTreeMap::<(u32, u64), ReplicaGoals>::new();
+    let mut probe = DiskProbe::default();
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        let mut previous = std::mem::take(&mut replicas);
+        let mut overdue = Overdue::default();
+        for group in local_groups(groups) {
+            let key = (group.number(), group.local().id);
+            let mut goals = previous.remove(&key).unwrap_or_default();
+            goals.sample(&group, &mut overdue).await;
+            replicas.insert(key, goals);
+        }
+        let is_idle = |goals: &ReplicaGoals| goals.writes.0[0] == goals.writes.0[SECONDS - 1];
+        overdue.fsync |= probe.is_overdue(data, replicas.values().all(is_idle));
+        groups.node.set_findings("lag", overdue.problems());
+    }
+}
+
+impl ReplicaGoals {
+    async fn sample(&mut self, group: &Group, overdue: &mut Overdue) {
+        let (peers, progress) = (&group.node.peers, group.local().inbox.progress());
+        overdue.fsync |= self.writes.sample(progress.written()) > progress.synced();
+        let due = self.commit.sample(progress.commit());
+        if progress.applied() < due {
+            overdue.stores.push(name_of(group).to_string());
+        }
+        let led_term = progress.leads().then(|| progress.term());
+        // A new leader does not know its followers' progress yet.
+        if std::mem::replace(&mut self.led_term, led_term) != led_term || led_term.is_none() {
+            return;
+        }
+        for member in group.ask(Urgent::Members).await.unwrap_or_default() {
+            let host = peers.groups.node_of(group.number(), NodeId(member.id));
+            // A broken link is already a problem of its own.
+            if member.is_voter && member.match_index < due && peers.state(host).0 {
+                let names = overdue.followers.entry(host).or_default();
+                names.push(name_of(group).to_string());
+            }
+        }
+    }
+}
+
+impl Overdue {
+    fn problems(&self) -> Vec<HealthProblem> {
+        let mut all = Vec::new();
+        if self.fsync {
+            let message = format!("an fsync has been pending for over {SECONDS} seconds");
+            let remedy = "Check its disk, and replace the node if the disk has failed.";
+            all.push(Degraded.problem(DISK_STALLED, &message, remedy));
+        }
+        if !self.stores.is_empty() {
+            let message = format!(
+                "it is over {SECONDS} seconds behind in applying the log of {}",
+                self.stores.join(", ")
+            );
+            let remedy = "Let it catch up before you stop another node, or check its CPU load.";
+            all.push(Degraded.problem(NOT_READY, &message, remedy));
+        }
+        for (follower, names) in &self.followers {
+            let message = format!(
+                "its follower on node {follower} is over {SECONDS} seconds behind in {}",
+                names.join(", ")
+            );
+            let remedy = "Let that node catch up before you stop another, or check its disk and \
+                          network.";
+            all.push(Degraded.problem("follower_lagging", &message, remedy));
+        }
+        all
+    }
+}
+
+/// Calls fsync on the data directory while the WAL is idle. A hung disk would otherwise go unnoticed until
+/// the node has to vote.
+#[derive(Default)]
+struct DiskProbe {
+    running: Option<JoinHandle<()>>,
+    seconds: usize,
+}
+
+impl DiskProbe {
+    fn is_overdue(&mut self, data: &Path, is_idle: bool) -> bool {
+        self.seconds += 1;
+        if self.seconds >= SECONDS && self.running.as_ref().is_none_or(JoinHandle::is_finished) {
+            let data = data.to_path_buf();
+            // Only the duration matters. The WAL reports I/O errors.
+            let sync = move || drop(File::open(data).and_then(|directory| directory.sync_all()));
+            self.running = is_idle.then(|| spawn_blocking(sync));
+            self.seconds = 0;
+        }
+        self.seconds >= SECONDS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_goal_is_due_three_samples_later() {
+        let mut goals = Goals::default();
+        let due = [10, 20, 30, 40, 40, 40, 40].map(|goal| goals.sample(goal));
+        assert_eq!(due, [0, 0, 0, 10, 20, 30, 40]);
+    }
+
+    /// Opening a FIFO blocks until it has a writer, which stands in for a hung disk.
+    #[tokio::test]
+    async fn an_idle_disk_that_hangs_is_overdue_until_it_responds() {
+        let directory = tempfile::tempdir().unwrap();
+        let fifo = directory.path().join("data");
+        let mut create = std::process::Command::new("mkfifo");
+        assert!(create.arg(&fifo).status().unwrap().success());
+        let mut probe = DiskProbe::default();
+        let overdue = [(); 2 * SECONDS].map(|()| probe.is_overdue(&fifo, true));
+        let _writer = File::create(&fifo).unwrap();
+        assert_eq!(overdue, [false, false, false, false, false, true]);
+        probe.running.take().unwrap().await.unwrap();
+        assert!(!probe.is_overdue(&fifo, false));
+    }
+}

@@ -1,0 +1,148 @@
+//! Leaders compare their replicas: a flipped bit is reported, and migrations under load are not.
+
+use crate::common::{Cluster, Writers, wait_for};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
+/// Flips a bit in every copy of `value` on a node's heap, as faulty RAM would in one.
+fn corrupt_memory(cluster: &Cluster, id: u64, value: &str) {
+    let process = format!("/proc/{}", cluster.pid(id));
+    let mut options = File::options();
+    options.read(true).write(true);
+    let memory = options.open(format!("{process}/mem")).unwrap();
+    let maps = std::fs::read_to_string(format!("{process}/maps")).unwrap();
+    let pagemap = File::open(format!("{process}/pagemap")).unwrap();
+    let mut page = vec![0; page_size()];
+    let size = page.len() as u64;
+    let mut flipped = 0;
+    for region in maps.lines().filter(|line| line.contains(" rw-p ")) {
+        let (start, rest) = region.split_once('-').unwrap();
+        let bounds = [start, rest.split(' ').next().unwrap()];
+        let [start, end] = bounds.map(|bound| u64::from_str_radix(bound, 16).unwrap());
+        let mut entries = vec![0; ((end - start) / size * 8) as usize];
+        pagemap
+            .read_exact_at(&mut entries, start / size * 8)
+            .unwrap();
+        for (at, entry) in (start..end).step_by(page.len()).zip(entries.chunks(8)) {
+            // Allocators reserve far more than they touch. These bits mean present or swapped.
+            if entry[7] >> 6 == 0 || memory.read_exact_at(&mut page, at).is_err() {
+                continue;
+            }
+            // Searching text is much faster than searching bytes in an unoptimized build.
+            if !String::from_utf8_lossy(&page).contains(value) {
+                continue;
+            }
+            let windows = (at..).zip(page.windows(value.len()));
+            for (address, found) in windows.filter(|(_, found)| *found == value.as_bytes()) {
+                memory.write_all_at(&[found[0] ^ 1], address).unwrap();
+                flipped += 1;
+            }
+        }
+    }
+    assert!(flipped > 0);
+}
+
+fn page_size() -> usize {
+    let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
+    let (_, rest) = maps.split_once("KernelPageSize:").unwrap();
+    let kibibytes = rest.split_whitespace().next().unwrap();
+    kibibytes.parse::<usize>().unwrap() << 10
+}
+
+async fn diverged(cluster: &Cluster, id: u64) -> Vec<String> {
+    let problems = cluster.status(id).await.problems.into_iter();
+    let diverged = problems.filter(|problem| problem.kind == "replica_diverged");
+    diverged.map(|problem| problem.message).collect()
+}
+
+/// Comparisons that any node has completed for `main` and for the range `zoo`.
+async fn comparisons(cluster: &Cluster) -> [u64; 2] {
+    let mut counts = [0; 2];
+    for id in cluster.ids() {
+        let of_range = cluster.range_metric(id, "zoo", "comparisons_total").await;
+        counts[0] += cluster.metric(id, "comparisons_total").await;
+        counts[1] += of_range.unwrap_or(0);
+    }
+    counts
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flipped_bit_is_critical_until_the_replica_agrees_again() {
+    let mut cluster = Cluster::start(3, &[]);
+    let leader = cluster.leader().await;
+    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    cluster.expect_cli("status --check --endpoint @1", "status: 0");
+    let victim = leader % 3 + 1;
+    let pattern = "a value that only this test writes";
+    for key in ["apple", "zebra"] {
+        // Twice, in case one copy crosses a page boundary.
+        cluster
+            .put_with_retry(leader, key, &pattern.repeat(2))
+            .await;
+        let path = format!("/v1/kv/{key}?read=follower");
+        assert_eq!(cluster.client(victim).get(&path).await.status, 200);
+    }
+    corrupt_memory(&cluster, victim, pattern);
+    let writers = Writers::start(&cluster);
+    for id in cluster.ids() {
+        wait_for("both groups", async || {
+            diverged(&cluster, id).await.len() == 2
+        })
+        .await;
+        let expected = ["main", "zoo"].map(|name| {
+            format!(
+                "the replica of {name} on node {victim} differs from the majority, so it may \
+                 return wrong data"
+            )
+        });
+        assert_eq!(diverged(&cluster, id).await, expected);
+    }
+    writers.wait_for_writes(10).await;
+    cluster.expect_cli("status --check --endpoint @1", "CRITICAL: node");
+    cluster.expect_cli("status --check --endpoint @1", "status: 1");
+    cluster.expect_curl("@1/metrics", "replica_diverged{node=\"1\"} 2");
+    cluster.expect_curl(&format!("@{victim}/readyz"), "differs from the majority");
+    cluster.expect_curl(&format!("@{leader}/readyz"), "200 OK");
+
+    // No snapshot was taken, so the log on its disk is intact.
+    cluster.kill(victim);
+    assert_eq!(diverged(&cluster, leader).await.len(), 2);
+    cluster.restart(victim);
+    cluster.expect_cli("status --check --endpoint @1", "status: 0");
+    writers.finish(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn migrations_and_snapshots_raise_no_alarm() {
+    let mut cluster = Cluster::start(3, &["--snapshot-entries=50", "--snapshot-keep=5"]);
+    let leader = cluster.leader().await;
+    cluster.expect_cli("range add zoo z.. --endpoint @1", "status: 0");
+    let restarted = leader % 3 + 1;
+    let migrate = async |cluster: &Cluster| {
+        for key in ["apple", "zebra", "zulu"] {
+            cluster.put_with_retry(leader, key, "1").await;
+        }
+        for change in ["split zoo zm --new top", "merge top zoo"] {
+            let line = format!("range {change} --endpoint @{leader}");
+            cluster.expect_cli(&line, "status: 0");
+        }
+    };
+    migrate(&cluster).await;
+    cluster.kill(restarted);
+    for key in ["apple", "zebra"].repeat(60) {
+        cluster.put_with_retry(leader, key, "2").await;
+    }
+    cluster.restart(restarted);
+    cluster.expect_cli("status --check --endpoint @1", "status: 0");
+    let before = comparisons(&cluster).await;
+    wait_for("both groups are compared", async || {
+        migrate(&cluster).await;
+        let now = comparisons(&cluster).await;
+        now[0] > before[0] && now[1] > before[1]
+    })
+    .await;
+    for id in cluster.ids() {
+        assert_eq!(diverged(&cluster, id).await, [""; 0]);
+        assert!(!cluster.log(id).contains("differs from"));
+    }
+}

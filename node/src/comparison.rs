@@ -1,0 +1,170 @@
+//! Compares the replicas of a group, to detect faulty RAM and bugs in the store.
+//!
+//! Replicas that have applied the same entries must have the same store. The leader picks a log index
+//! that no replica has passed yet. Each replica clones its store at that index ([`Capture`]) and hashes
+//! the clone in the background, so writes continue. The leader then looks for a majority
+//! ([`Divergence::update`]).
+//!
+//! ```text
+//!            applied   clones at   digest
+//! leader       40         45        a1
+//! follower     38         45        a1
+//! follower     39         45        7f     differs from the majority
+//! ```
+//!
+//! A log index is used instead of a revision, because leases, sessions, compactions and key migrations
+//! change a store without changing its revision.
+
+use raftwerk_kv::Store;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The feature level from which a node computes digests for its leader.
+pub const COMPARISON_LEVEL: u8 = 8;
+
+/// A pending request for a replica's store at a log index. `R` delivers the reply.
+#[derive(Debug)]
+pub struct Capture<R>(Option<(u64, R)>);
+
+impl<R> Default for Capture<R> {
+    fn default() -> Self {
+        Capture(None)
+    }
+}
+
+impl<R> Capture<R> {
+    /// Replaces any earlier request.
+    pub fn request(&mut self, index: u64, reply: R) {
+        self.0 = Some((index, reply));
+    }
+
+    /// Returns the request if `store` is the one that it wants, and drops it if the store is newer.
+    ///
+    /// `applied` is the last applied log index. Call this before each command, and after each batch.
+    pub fn poll(&mut self, store: &Store, applied: u64) -> Option<R> {
+        let (index, reply) = self.0.take_if(|(index, _)| applied >= *index)?;
+        (store.applied() <= index).then_some(reply)
+    }
+}
+
+/// A member of a group, as its leader sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupMember {
+    /// Its ID in the group.
+    pub id: u64,
+    /// Whether it counts toward a quorum.
+    pub is_voter: bool,
+    /// The leader's matchIndex for it.
+    pub match_index: u64,
+}
+
+/// The replicas of one group whose stores differ. The default means that none does.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Divergence {
+    /// Their IDs in the group.
+    pub replicas: BTreeSet<u64>,
+    /// No digest had a majority, so some of these replicas may be intact.
+    pub is_undecided: bool,
+}
+
+impl Divergence {
+    /// Applies the result of a comparison. A replica is cleared only by agreeing with a majority of the
+    /// voters, or by leaving the group. `digests` has the members that responded.
+    pub fn update(&mut self, members: &[GroupMember], digests: &BTreeMap<u64, u64>) {
+        self.replicas
+            .retain(|id| members.iter().any(|member| member.id == *id));
+        let voters = || members.iter().filter(|member| member.is_voter);
+        let has_majority = |digest: &&u64| {
+            let agreeing = voters().filter(|voter| digests.get(&voter.id) == Some(*digest));
+            2 * agreeing.count() > voters().count()
+        };
+        if let Some(majority) = digests.values().find(has_majority) {
+            self.replicas.retain(|id| !digests.contains_key(id));
+            let differing = digests.iter().filter(|(_, digest)| *digest != majority);
+            self.replicas.extend(differing.map(|(id, _)| *id));
+            self.is_undecided = false;
+            return;
+        }
+        // A replica that is known to be wrong casts no doubt on the others.
+        let mut trusted = digests.clone();
+        trusted.retain(|id, _| self.is_undecided || !self.replicas.contains(id));
+        if trusted.values().min() != trusted.values().max() {
+            self.replicas.extend(trusted.into_keys());
+            self.is_undecided = true;
+        }
+        self.is_undecided &= !self.replicas.is_empty();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request};
+
+    /// Members 1 to `voters` vote, and the others are learners. A digest of 0 means no response.
+    fn compare(state: &mut Divergence, voters: u64, digests: &[u64]) -> (Vec<u64>, bool) {
+        let member = |id| GroupMember {
+            id,
+            is_voter: id <= voters,
+            match_index: 0,
+        };
+        let members = Vec::from_iter((1..=digests.len() as u64).map(member));
+        let digests = (1..).zip(digests.iter().copied());
+        let responses = digests.filter(|(_, digest)| *digest != 0).collect();
+        state.update(&members, &responses);
+        (Vec::from_iter(state.replicas.clone()), state.is_undecided)
+    }
+
+    #[test]
+    fn only_a_majority_of_voters_decides() {
+        for (voters, digests, replicas, is_undecided) in [
+            (3, &[7, 7, 7][..], &[][..], false),
+            (3, &[7, 0, 0], &[], false),
+            (3, &[8, 7, 7], &[1], false),
+            (3, &[7, 7, 7, 8], &[4], false),
+            (3, &[7, 7, 8, 8, 8], &[3, 4, 5], false),
+            (3, &[7, 8, 0], &[1, 2], true),
+            (3, &[7, 8, 9], &[1, 2, 3], true),
+            (2, &[7, 8], &[1, 2], true),
+        ] {
+            let found = compare(&mut Divergence::default(), voters, digests);
+            assert_eq!(found, (replicas.to_vec(), is_undecided), "{digests:?}");
+        }
+    }
+
+    #[test]
+    fn a_replica_stays_reported_until_it_agrees_or_leaves() {
+        let mut state = Divergence::default();
+        for (digests, replicas) in [
+            (&[7, 7, 8][..], &[3][..]),
+            (&[7, 7, 0], &[3]),
+            (&[7, 0, 8], &[3]),
+            (&[7, 7, 7], &[]),
+            (&[7, 7, 8], &[3]),
+            (&[7, 7], &[]),
+        ] {
+            let found = compare(&mut state, 3, digests);
+            assert_eq!(found, (replicas.to_vec(), false), "{digests:?}");
+        }
+    }
+
+    fn apply(store: &mut Store, index: u64, command: Command) {
+        store.apply(index, 0, &Request::from(command).encode());
+    }
+
+    #[test]
+    fn a_capture_gets_the_store_at_its_index_or_nothing() {
+        let mut store = Store::new();
+        let mut capture = Capture::default();
+        capture.request(3, ());
+        apply(&mut store, 1, Command::put("a", "1"));
+        assert_eq!(capture.poll(&store, 2), None);
+        // Entries 2 to 4 hold no commands.
+        assert_eq!(capture.poll(&store, 4), Some(()));
+        capture.request(4, ());
+        apply(&mut store, 5, Command::put("a", "2"));
+        assert_eq!(capture.poll(&store, 5), None);
+        assert!(capture.0.is_none());
+    }
+}
