@@ -20,6 +20,7 @@ use raftwerk_core::{
     Ticket, Time,
 };
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 
 /// The state machine. It must be deterministic: the same commands give the same balance on every node.
 #[derive(Default)]
@@ -50,8 +51,10 @@ struct Node {
 impl Node {
     /// Starts a node from its disk. The account is empty until the committed log is applied again.
     fn boot(id: NodeId, disk: Durable, now: Time) -> Node {
-        // The seed spreads the election timeouts, so each node needs its own.
-        let config = Config::server(id, ClusterId(1), id.0);
+        // Every start needs a new seed, because it numbers the read requests. With the same seed, a
+        // delayed response from before a restart could match a new request and cause a stale read.
+        let seed = RandomState::new().hash_one(id);
+        let config = Config::server(id, ClusterId(1), seed);
         Node {
             raft: Raft::boot(config, disk.clone(), now).expect("the disk is intact"),
             disk,
@@ -194,4 +197,32 @@ fn main() {
 #[test]
 fn the_account_survives_the_crash_of_the_leader() {
     main();
+}
+
+#[test]
+fn a_response_from_before_a_restart_serves_no_read() {
+    use raftwerk_core::{Body, ReadPath};
+    let read = |cluster: &mut Cluster, id: NodeId| {
+        cluster.wait_for(|all| all.nodes[&id].raft.view().leader());
+        let node = cluster.nodes.get_mut(&id).unwrap();
+        let accepted = node.raft.read(cluster.now, Ticket(1), ReadPath::Follower);
+        accepted.unwrap();
+    };
+    let mut cluster = Cluster::new();
+    let leader = cluster.wait_for(Cluster::leader);
+    let follower = NodeId(leader.0 % 3 + 1);
+    read(&mut cluster, follower);
+    let is_response = |message: &&Message| matches!(message.body, Body::ReadIndexReply { .. });
+    let delayed = cluster.wait_for(|all| all.network.iter().find(is_response).cloned());
+
+    let disk = cluster.nodes.remove(&follower).unwrap().disk;
+    cluster.book(leader, Ticket(1), 100);
+    let restarted = Node::boot(follower, disk, cluster.now);
+    cluster.nodes.insert(follower, restarted);
+    read(&mut cluster, follower);
+    let node = cluster.nodes.get_mut(&follower).unwrap();
+    node.drive(cluster.now, &mut cluster.network);
+    node.raft.receive(cluster.now, delayed);
+    let mut outputs = std::iter::from_fn(|| node.raft.poll());
+    assert!(!outputs.any(|output| matches!(output, Output::ReadAt { .. })));
 }

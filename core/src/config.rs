@@ -16,7 +16,8 @@ pub struct Config {
     /// Its cluster; messages of any other are ignored.
     pub cluster: ClusterId,
     /// Seed of this node's random numbers: election timeouts and the first number of its read
-    /// requests. Every node needs its own seed, and a new one after each restart.
+    /// requests. Every node needs its own seed, and a new one after each restart. If a seed is reused,
+    /// a delayed response from before the restart can match a new request and cause a stale read.
     pub seed: u64,
     /// How long things take.
     pub timing: Timing,
@@ -131,7 +132,7 @@ const fn lease_safety() -> Span {
 }
 
 impl Config {
-    /// Settings for real servers on a LAN.
+    /// Settings for real servers on a LAN. Pass a new random [`seed`](Config::seed) at every start.
     #[must_use]
     pub fn server(id: NodeId, cluster: ClusterId, seed: u64) -> Config {
         Config {
