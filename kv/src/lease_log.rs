@@ -104,6 +104,11 @@ impl LeaseLog {
         self.records.rows(first..self.records.len())
     }
 
+    /// Whether the log has a record of a lease.
+    pub fn contains(&self, lease: SharedLease) -> bool {
+        self.by_lease.get(&lease).is_some()
+    }
+
     /// Whether the log records the expiry or revocation of a lease.
     pub fn has_ended(&self, lease: SharedLease) -> bool {
         self.by_lease.get(&lease).is_some_and(|it| it.0.has_ended)

@@ -41,6 +41,8 @@ pub(crate) struct Deadlines {
     renewed: BTreeSet<i64>,
     clock: LeaseClock,
     leader: Leadership,
+    /// When this group could serve renewals. It matters in `main`, which renews shared leases.
+    pub availability: shared::Availability,
 }
 
 /// A clock that stands still while there is no leader.

@@ -111,6 +111,17 @@ impl Groups {
         let (mut search, mut map) = self.search(group, caller, query, FOR_RENEWAL).await?;
         // If it has just ended, the next attempt reports that.
         let lease = search.lease().ok_or_else(old_map)?;
+        // A copy whose expiry `main` rejected during an upgrade revokes itself, and the lease log cannot
+        // stop that. So the first renewal also restarts the copies, which fails if one is being revoked.
+        if !search.has_gap() && !Box::pin(self.is_logged(lease)).await {
+            let renewal = self.search(
+                group,
+                Origin::NODE.caller,
+                Query::KeepAlive(id),
+                FOR_RENEWAL,
+            );
+            (search, map) = Box::pin(renewal).await?;
+        }
         if !search.has_gap() {
             match self.log(LeaseStep::Renew, lease).await? {
                 Some(true) => return Ok(true),
@@ -219,6 +230,11 @@ impl Groups {
             Err(error) if error.kind() == ErrorKind::TooOld => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    async fn is_logged(&self, lease: SharedLease) -> bool {
+        let main = self.main.store_now().await;
+        main.is_some_and(|main| main.lease_log().is_some_and(|log| log.contains(lease)))
     }
 
     async fn has_copies(&self, group: &Group, lease: i64) -> Result<bool, ApiError> {

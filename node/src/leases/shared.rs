@@ -3,20 +3,51 @@
 //!
 //! The request names the last record that the deadlines account for. So it is safe even if it is delayed,
 //! or if this node lags behind `main` or has lost its leadership.
+//!
+//! Clients cannot renew while `main` has no leader, so every copy gets a full TTL after such an outage.
 
 use super::Deadlines;
-use raftwerk_core::Time;
+use raftwerk_core::{Span, Time};
 use raftwerk_kv::{Command, LeaseLog, LeaseStep, SharedLease, Store};
 use std::collections::BTreeSet;
 
 /// The most records read, or leases expired, at once.
 const BATCH: usize = 4_096;
 
+/// Tracks a group's outages: gaps in leader contact that exceed the election timeout.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Availability {
+    /// An outage begins at this time, unless there is contact first. The start counts as contact.
+    until: Option<Time>,
+    /// The end of the last outage.
+    since: Time,
+}
+
+impl Availability {
+    /// `contact` is when this member last heard a leader or, as the leader, a quorum.
+    pub fn update(&mut self, now: Time, contact: Option<Time>, election_timeout: Span) {
+        let until = self.until.get_or_insert(now + election_timeout);
+        if let Some(contact) = contact {
+            if contact > *until {
+                self.since = contact;
+            }
+            *until = (contact + election_timeout).max(*until);
+        }
+    }
+
+    /// When the last outage ended, or `None` during an outage.
+    pub fn since(self, now: Time) -> Option<Time> {
+        (self.until? >= now).then_some(self.since)
+    }
+}
+
 /// A leader's state for shared leases.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
     /// The last record of the lease log that was read.
     seen: u64,
+    /// The end of the last outage of `main` that the deadlines account for.
+    outage_end: Time,
     /// Leases that wait for `main` to end them. They are not in the expiry order.
     pub overdue: BTreeSet<i64>,
     /// The next expiries bypass the lease log.
@@ -24,6 +55,23 @@ pub(super) struct Progress {
 }
 
 impl Deadlines {
+    /// Extends each shared lease to a full TTL after `outage_end`. A new leader repeats this, because
+    /// followers do not.
+    pub fn extend_after_outage(&mut self, outage_end: Time, store: &Store) {
+        if !self.counts_for(self.term) || outage_end <= self.leader.shared.outage_end {
+            return;
+        }
+        self.leader.shared.outage_end = outage_end;
+        for lease in store.leases().filter(|lease| lease.copies.is_some()) {
+            let ttl = lease.seconds.saturating_mul(1_000_000);
+            let end = self.clock.at(outage_end).saturating_add(ttl);
+            if self.ends.get(&lease.id).is_some_and(|own| *own < end) {
+                self.reschedule(lease.id);
+                self.end_at(lease.id, end);
+            }
+        }
+    }
+
     /// Restarts the TTL of renewed leases. Returns the ended leases that the store still has.
     pub fn follow_lease_log(
         &mut self,
@@ -31,6 +79,8 @@ impl Deadlines {
         store: &Store,
         now: Time,
     ) -> Vec<SharedLease> {
+        // Once the log exists, it may hold a renewal that a local expiry would miss.
+        self.leader.shared.expires_locally = false;
         let mut ended = Vec::new();
         if !self.counts_for(self.term) {
             return ended;
@@ -53,8 +103,9 @@ impl Deadlines {
         ended
     }
 
-    /// Reads the lease log from its start again. This can only extend a deadline.
+    /// Applies the lease log and the last outage again. This can only extend a deadline.
     pub fn rewind_lease_log(&mut self) {
+        self.leader.shared.outage_end = Time(0);
         self.leader.shared.seen = 0;
     }
 

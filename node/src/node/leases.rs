@@ -14,15 +14,17 @@ const EXPIRY_INTERVAL: Span = Span::millis(100);
 impl<C: Caller> Node<C> {
     pub(super) fn advance_shared_leases(&mut self, now: Time, group: u32, host: &mut impl Host) {
         let main = self.group(MAIN);
-        let Some(main) = main
+        let replica = main
             .replica
             .as_ref()
-            .filter(|_| main.leader.leader.is_some())
-        else {
+            .filter(|_| main.leader.leader.is_some());
+        let Some(outage_end) = replica.and_then(|main| main.leases.availability.since(now)) else {
             // Clients cannot renew now, so their leases get a full TTL when `main` is back.
+            self.cancel_expiry(now, group);
             return self.replica_mut(group).leases.rewind_lease_log();
         };
-        if let Some(log) = main.store().lease_log().cloned() {
+        self.replica_mut(group).extend_shared_leases(outage_end);
+        if let Some(log) = self[MAIN].store().lease_log().cloned() {
             self.replica_mut(group).follow_lease_log(now, &log, host);
         }
         if now >= self.group(group).next_expiry
@@ -33,11 +35,23 @@ impl<C: Caller> Node<C> {
         }
     }
 
+    /// Keeps an expiry request from being retried at the next leader of `main`.
+    fn cancel_expiry(&mut self, now: Time, group: u32) {
+        let is_expiry = |owner: &Owner<C>| matches!(owner, Owner::Expiry(it) if *it == group);
+        if self.group(group).next_expiry == Time::NEVER && self.calls.cancel(is_expiry) {
+            self.group(group).next_expiry = now;
+        }
+    }
+
     /// An expiry request has ended. If it succeeded, the lease log has its result.
     pub(super) fn expiry_ended(&mut self, now: Time, group: u32, error: Option<End<Box<Failure>>>) {
+        // The upgrade may have finished since the rejection, and clients may have renewed in the lease log.
+        let main = self.group(MAIN).replica.as_ref();
+        let lacks_log = main.is_some_and(|main| main.store().lease_log().is_none());
         let own = self.group(group);
         own.next_expiry = now + EXPIRY_INTERVAL;
         if let (Some(replica), Some(end)) = (&mut own.replica, error)
+            && lacks_log
             && is_rejected_as(&end, ErrorKind::TooOld)
         {
             replica.leases.expire_locally();

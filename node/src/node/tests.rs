@@ -45,6 +45,8 @@ struct Rig {
     starting: bool,
     /// This node sends and receives nothing.
     silent: Option<usize>,
+    /// The Raft messages of this group are lost.
+    silent_group: Option<u32>,
     /// Each with the place of its sender, and its group.
     messages: Vec<(usize, u32, Message)>,
     answers: Vec<Result<Reply, End<Box<Failure>>>>,
@@ -187,7 +189,7 @@ impl Rig {
     fn turn(&mut self, at: usize, group: u32, messages: &[(usize, u32, Message)]) {
         let (now, id) = (self.now, self.nodes[at][group].raft().view().id());
         for (from, _, message) in messages.iter().filter(|it| it.1 == group && it.2.to == id) {
-            if self.reaches(*from, at) {
+            if self.reaches(*from, at) && self.silent_group != Some(group) {
                 self.nodes[at].input(now, group, ReplicaInput::Message(message.clone()));
             }
         }

@@ -15,6 +15,9 @@ impl<C> Replica<C> {
         let contact = leads.map(|_| now).or(view.leader_heard());
         let patience = view.config().timing.election_min;
         self.leases.turn(leads, contact, patience);
+        // A leader without a quorum cannot renew either, and its expiries would commit after the outage.
+        let contact = view.check_quorum().map(|timer| timer.set).or(contact);
+        self.leases.availability.update(now, contact, patience);
     }
 
     /// Proposes the end of leases whose time is over. If that entry is lost, the next leader ends
@@ -50,6 +53,11 @@ impl<C> Replica<C> {
         }
         self.expiry_check.get_or_insert((now, commit));
         due.map(|(time, _)| time)
+    }
+
+    /// Gives this group's copies of shared leases a full TTL after an outage of `main`.
+    pub(crate) fn extend_shared_leases(&mut self, outage_end: Time) {
+        self.leases.extend_after_outage(outage_end, &self.store);
     }
 
     /// Applies the lease log of `main` to this group's copies of shared leases.

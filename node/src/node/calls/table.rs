@@ -108,6 +108,14 @@ impl<C: Caller> Calls<C> {
         self.open.get(&attempt).is_none_or(|open| open.is_gone(now))
     }
 
+    /// Drops one open call whose owner matches, without a result. Returns false if there is none.
+    pub fn cancel(&mut self, matches: impl Fn(&Owner<C>) -> bool) -> bool {
+        let id = self.open.iter().find(|(_, open)| matches(&open.owner));
+        id.map(|(id, _)| *id)
+            .and_then(|id| self.remove(id))
+            .is_some()
+    }
+
     pub(super) fn next_id(&mut self) -> AttemptId {
         self.last_id += 1;
         AttemptId(self.last_id)

@@ -52,6 +52,16 @@ impl Rig {
         [MAIN, 1].map(|group| self.nodes[0][group].store().keys())
     }
 
+    fn run(&mut self, millis: u64) {
+        let end = self.now + Span::millis(millis);
+        self.until(|rig| rig.now >= end);
+    }
+
+    fn leader_of(&self, group: u32) -> Option<usize> {
+        let role = |at: &usize| self.nodes[*at][group].raft().view().role();
+        (0..3).find(|at| role(at) == raftwerk_core::trace::Role::Leader)
+    }
+
     fn abort_of_removal(&mut self) -> String {
         self.change(0, RangeChange::Remove { name: "r".into() });
         self.nodes[0].view().map.last_abort().unwrap().to_string()
@@ -82,6 +92,56 @@ fn renewals_in_main_keep_all_copies_alive_until_they_stop() {
     let end = rig.now + Span::millis(500);
     rig.until(|rig| rig.keys() == [0, 0]);
     assert!(rig.now < end && !rig.log(LeaseStep::Renew, lease));
+}
+
+/// The lease's deadline falls before, around and after the time at which the nodes notice the outage.
+#[test]
+fn a_shared_lease_gets_a_full_ttl_after_an_outage_of_main() {
+    for (is_renewed, changes_leader) in [(false, false), (false, true), (true, false)] {
+        for (before, outage) in [(500, 3_000), (1_500, 800), (1_750, 600)] {
+            let mut rig = Rig::with_lease(2);
+            let mut start = rig.now;
+            rig.change(0, add());
+            if is_renewed {
+                assert!(rig.log(LeaseStep::Renew, rig.shared().unwrap()));
+                start = rig.now;
+            }
+            rig.until(|rig| rig.now >= start + Span::millis(before));
+            rig.silent_group = Some(MAIN);
+            rig.run(outage);
+            rig.silent_group = None;
+            rig.until(|rig| rig.leader_of(MAIN).is_some());
+            let end = rig.now + Span::millis(1_990);
+            if changes_leader {
+                let transfer = Request::Admin(crate::AdminRequest::Transfer(None));
+                rig.call(rig.leader_of(1).unwrap(), Call::direct(1, transfer));
+            }
+            rig.until(|rig| rig.now >= end);
+            assert_eq!(rig.keys(), [1, 1], "{is_renewed} {changes_leader} {before}");
+            rig.run(500);
+            assert_eq!(rig.keys(), [0, 0], "{is_renewed} {changes_leader} {before}");
+        }
+    }
+}
+
+#[test]
+fn a_rejection_from_before_the_upgrade_ends_no_renewed_lease() {
+    let mut rig = Rig::with_lease(2);
+    rig.change(0, add());
+    let (lease, at) = (rig.shared().unwrap(), rig.leader_of(1).unwrap());
+    assert!(rig.log(LeaseStep::Renew, lease));
+    rig.run(10);
+    // The range's leader finds its copy overdue, and has not read the renewal yet.
+    let replica = rig.nodes[at].groups[1].replica.as_mut().unwrap();
+    let (mut expired, store) = (replica.leases.over(Time::NEVER), replica.store().clone());
+    replica.leases.hold_shared(&mut expired, &store);
+    let too_old = Failure::Replied(Reply::Write(WriteOutcome::TooOld(3)));
+    rig.nodes[at].expiry_ended(rig.now, 1, Some(End::Failed(too_old.into())));
+    let replica = rig.nodes[at].groups[1].replica.as_mut().unwrap();
+    let mut expired = replica.leases.over(Time::NEVER);
+    replica.leases.hold_shared(&mut expired, &store);
+    assert!(expired.is_empty(), "only `main` may end it");
+    assert!(replica.leases.shared_expiry(&store).is_some());
 }
 
 #[test]
