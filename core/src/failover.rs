@@ -1,12 +1,22 @@
 //! Fast failover: followers start pre-votes early when the host reports that the leader has stopped.
 //!
-//! The report is only a hint. It starts an ordinary pre-vote (thesis 9.6), which nodes that still
-//! follow the leader reject (thesis 4.2.3), so a false hint at a minority raises no term. The election
-//! timer keeps running. Early pre-votes end when that timer fires or is reset, or the term changes.
+//! The report is only a hint. Three rules keep a false hint from deposing a live leader:
+//!
+//! 1. The follower first probes the leader with a ReadIndex request. A live leader responds with a round
+//!    of heartbeats, which cancels the hint and reaches nodes that have just restarted.
+//! 2. It then starts an ordinary pre-vote (thesis 9.6), which nodes that still follow the leader reject
+//!    (thesis 4.2.3).
+//! 3. When a connection to a voter is restored, the leader may be reconnecting too. That cancels the hint,
+//!    and delays the effect of a new one until the leader has had time to reconnect.
+//!
+//! A leader is therefore replaced early only if the probe gets no timely response, and a quorum has a hint
+//! or no contact with it. The election timer keeps running. Early pre-votes end when that timer fires or
+//! is reset, or the term changes.
 //!
 //! All followers get the hint at about the same time, which invites split votes. They therefore start
 //! in the order of their ids, and a node that grants a pre-vote to a preferred candidate backs off.
 
+use crate::message::Body;
 use crate::raft::Raft;
 use crate::state::State;
 use crate::time::{Span, Time};
@@ -17,9 +27,16 @@ use std::hash::{Hash, Hasher};
 /// Consecutive voters start this fraction of a heartbeat interval apart.
 const SLOTS_PER_HEARTBEAT: u64 = 5;
 
-/// The next early pre-vote, if the leader of the current term was reported as stopped.
+/// No early pre-vote starts for this many heartbeat intervals after a reconnect: two for the leader to
+/// reconnect, and one for its heartbeat.
+const RECONNECT_HEARTBEATS: u64 = 3;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Failover(Option<EarlyPreVote>);
+pub(crate) struct Failover {
+    /// Set while the leader of the current term is reported as stopped.
+    next: Option<EarlyPreVote>,
+    not_before: Time,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct EarlyPreVote {
@@ -29,45 +46,73 @@ struct EarlyPreVote {
 
 impl Failover {
     pub fn due(self) -> Time {
-        self.0.map_or(Time::NEVER, |next| next.due)
+        self.next.map_or(Time::NEVER, |next| next.due)
     }
 
     pub fn cancel(&mut self) {
-        self.0 = None;
+        self.next = None;
     }
 }
 
 impl Hash for Failover {
     /// Adds nothing while unset, because saved simulator runs contain hashes without this field.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        if let Some(next) = self.0 {
+        if let Some(next) = self.next {
             next.hash(hasher);
         }
     }
 }
 
 impl Raft {
-    /// A hint that a peer's process has stopped, for example because its connection closed and a
-    /// reconnect was refused. If that peer is the leader, this node starts a pre-vote without waiting
-    /// for the election timeout.
+    /// A hint that a peer's process has stopped, for example because all connections to and from it
+    /// closed and a reconnect was refused. If that peer is the leader, this node starts a pre-vote
+    /// without waiting for the election timeout.
     ///
-    /// False and repeated hints are safe, and the leader's next message cancels the hint. It is ignored
-    /// unless `pre_vote` and `stickiness` are on and `lease_reads` is off.
+    /// False and repeated hints are safe, and the leader's next message cancels the hint. So does
+    /// [`link`](Self::link) when it reports a restored connection to a voter, and a new hint
+    /// then waits for three heartbeat intervals. A hint is ignored unless `pre_vote` and `stickiness`
+    /// are on and `lease_reads` is off.
     pub fn peer_stopped(&mut self, now: Time, peer: NodeId) {
         self.enter(now, Cause::Link(peer));
         let switches = self.config.switches;
         let is_enabled = switches.pre_vote && switches.stickiness && !switches.lease_reads;
         if is_enabled && self.state == State::Follower && self.leader == Some(peer) {
             self.forget_leader();
+            self.probe_leader(peer);
             self.schedule_pre_vote(peer, Span(0));
         }
     }
 
+    fn probe_leader(&mut self, leader: NodeId) {
+        // No read may reuse this number, or the response could serve it with an outdated index.
+        let request = self.reads.request.wrapping_add(1);
+        self.reads.request = request;
+        self.send(leader, Body::ReadIndex { request });
+    }
+
+    pub(crate) fn on_reconnect(&mut self, peer: NodeId) {
+        if self
+            .membership()
+            .is_some_and(|it| it.members.is_voter(peer))
+        {
+            let delay = Span(
+                self.config
+                    .timing
+                    .heartbeat
+                    .0
+                    .saturating_mul(RECONNECT_HEARTBEATS),
+            );
+            self.failover.cancel();
+            self.failover.not_before = self.now + delay;
+        }
+    }
+
     pub(crate) fn early_pre_vote_if_due(&mut self) {
-        let Some(next) = self.failover.0.take_if(|next| self.now >= next.due) else {
+        let Some(next) = self.failover.next.take_if(|next| self.now >= next.due) else {
             return;
         };
-        if self.may_campaign() {
+        // A learner that blocks an election campaigns only once, at its election timeout.
+        if self.may_campaign() && !self.blocks_election.0 {
             self.cause = Cause::Link(next.stopped);
             // Voters reject this attempt if their own hint has not arrived yet.
             self.schedule_pre_vote(next.stopped, self.config.timing.heartbeat);
@@ -78,7 +123,7 @@ impl Raft {
     /// Gives a candidate time to win after granting it a pre-vote. If two pre-votes cross, the newer
     /// log continues, or the lower id if the logs are equal.
     pub(crate) fn yield_to(&mut self, candidate: NodeId, last: LogId) {
-        let Some(next) = self.failover.0 else {
+        let Some(next) = self.failover.next else {
             return;
         };
         self.schedule_pre_vote(next.stopped, self.config.timing.heartbeat);
@@ -91,7 +136,8 @@ impl Raft {
         let voters = self.other_voters().into_iter();
         let ahead = voters.filter(|voter| *voter != stopped && *voter < self.id());
         let slot = self.config.timing.heartbeat.0 / SLOTS_PER_HEARTBEAT;
-        let due = self.now + delay + Span(slot * (ahead.count() as u64 + 1));
-        self.failover.0 = Some(EarlyPreVote { stopped, due });
+        let start = (self.now + delay).max(self.failover.not_before);
+        let due = start + Span(slot * (ahead.count() as u64 + 1));
+        self.failover.next = Some(EarlyPreVote { stopped, due });
     }
 }

@@ -156,9 +156,12 @@ impl Raft {
     }
 
     /// A hint about the connection to a peer. Down means that messages on the way are probably
-    /// lost.
+    /// lost. Up also cancels a [`peer_stopped`](Self::peer_stopped) hint.
     pub fn link(&mut self, now: Time, peer: NodeId, up: bool) {
         self.enter(now, Cause::Link(peer));
+        if up {
+            self.on_reconnect(peer);
+        }
         let first = self.log.first();
         if let State::Leader(leading) = &mut self.state
             && let Some(progress) = leading.peers.get_mut(&peer)

@@ -97,9 +97,73 @@ fn false_hints_at_a_minority_do_not_depose_the_leader() {
             hint(&mut c, minority.iter().copied());
             c.run(Span::millis(65));
         }
-        assert!(has_campaigned(&c, 2));
+        assert_eq!(has_campaigned(&c, 2), size > 2, "only while it is cut off");
+        assert_eq!(c.view(2).term(), Term(1));
         assert_leads(&c, 1, 1);
     }
+}
+
+#[test]
+fn false_hints_at_all_followers_do_not_depose_the_leader() {
+    for size in [3, 5] {
+        let mut c = cluster(size, |_| {});
+        hint(&mut c, 2..=size);
+        c.run(Span::millis(200));
+        assert_leads(&c, 1, 1);
+    }
+}
+
+#[test]
+fn a_false_hint_and_a_restarted_voter_do_not_depose_the_leader() {
+    for (hinted, restarted) in [(2, 3), (3, 2)] {
+        let mut c = cluster(3, |_| {});
+        c.restart(restarted);
+        hint(&mut c, [hinted]);
+        c.run(Span::millis(200));
+        assert_leads(&c, 1, 1);
+    }
+}
+
+#[test]
+fn a_hint_waits_until_the_leader_can_reach_a_restarted_voter() {
+    let mut c = cluster(3, |_| {});
+    c.partition(&[1], &[2, 3]);
+    c.restart(3);
+    c.feed(2, [Input::Link(NodeId(3), true)]);
+    hint(&mut c, [2]);
+    c.run(Span::millis(150));
+    assert!(!has_campaigned(&c, 2));
+    c.run(Span::millis(10));
+    assert_eq!(c.view(2).role(), Role::Leader);
+}
+
+/// The whole network fails briefly, and the followers reconnect before the leader does.
+#[test]
+fn a_reconnect_cancels_the_hint() {
+    let mut c = cluster(3, |_| {});
+    c.partition(&[1], &[2, 3]);
+    c.partition(&[2], &[3]);
+    hint(&mut c, [2, 3]);
+    c.run(Span::millis(200));
+    c.cut.retain(|(from, to)| *from == 1 || *to == 1);
+    c.feed(2, [Input::Link(NodeId(3), true)]);
+    c.feed(3, [Input::Link(NodeId(2), true)]);
+    c.run(Span::millis(200));
+    c.cut.clear();
+    c.run(Span::millis(3_000));
+    assert_leads(&c, 1, 1);
+}
+
+#[test]
+fn a_late_response_to_the_probe_serves_no_read() {
+    let is_response = |message: &Message| matches!(message.body, Body::ReadIndexReply { .. });
+    let mut c = cluster(3, |_| {});
+    hint(&mut c, [2]);
+    while c.deliver_if(|message| !is_response(message)) > 0 {}
+    let late = c.mail.remove(0);
+    c.read(2, 1, ReadPath::Follower).unwrap();
+    c.deliver(late);
+    assert_eq!(c.view(2).reads().len(), 1, "the read still waits");
 }
 
 #[test]

@@ -32,6 +32,8 @@
 //!   any time, because a leader cannot distinguish lost messages from delayed ones.
 //! - *The leadership transfer timeout*: a separate step. It is the shortest timeout, so that
 //!   waiting for it triggers nothing else.
+//! - *Failover hints*: the hint and each early pre-vote are separate steps. They advance a clock by far
+//!   less than the scope's election timeout, so they trigger nothing else.
 //! - *Retries*: a repeated read request is a duplicated message (`duplicates`), and a retransmitted
 //!   append is a delayed message.
 //! - *Disk stall detection* and *learner catch-up timeouts* are not modeled.

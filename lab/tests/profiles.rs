@@ -2,19 +2,30 @@
 
 use raftwerk_lab::profiles::{ALIASES, DEFAULT_STEPS, GROUP_PROFILES, Profile, run};
 use raftwerk_lab::runner::Counters;
-use raftwerk_sim::Action;
-use raftwerk_sim::ranges::Event;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
 
-fn counters(profile: &str, seed: u64) -> Counters {
-    run(profile, seed).unwrap_or_else(|why| panic!("{profile}, seed {seed}: {why}"))
+/// The counters of a passing run. Each seed is simulated once, and shared by all tests.
+fn counters(profile: &'static str, seed: u64) -> Counters {
+    type Run = Arc<OnceLock<Result<Counters, String>>>;
+    static RUNS: Mutex<BTreeMap<(&str, u64), Run>> = Mutex::new(BTreeMap::new());
+    let shared = Arc::clone(
+        RUNS.lock()
+            .expect("no panic")
+            .entry((profile, seed))
+            .or_default(),
+    );
+    let result = shared.get_or_init(|| run(profile, seed)).clone();
+    result.unwrap_or_else(|why| panic!("{profile}, seed {seed}: {why}"))
 }
 
-/// Runs seeds until each named counter has reached `least`.
-fn assert_reaches(profile: &str, least: u64, names: &str) {
-    let (mut total, mut missing) = (
-        Counters::default(),
-        Vec::from_iter(names.split_whitespace()),
-    );
+/// Runs seeds until each counter in the space-separated list has reached `least`.
+fn assert_reaches(profile: &'static str, least: u64, names: &str) {
+    assert_reaches_all(profile, least, names.split_whitespace().collect());
+}
+
+fn assert_reaches_all(profile: &'static str, least: u64, mut missing: Vec<&str>) {
+    let mut total = Counters::default();
     for seed in 0..200 {
         total.merge(&counters(profile, seed));
         missing.retain(|name| total.get(name) < least);
@@ -118,19 +129,18 @@ fn clients_meet_failovers_expiry_compaction_and_permission_changes() {
 
 #[test]
 fn clients_meet_freezes_and_disk_stalls() {
-    let (mut freezes, mut stalls) = (0, 0);
-    for seed in 0..200 {
-        let outcome = Profile::named("service").unwrap().run(seed);
-        assert_eq!(outcome.failure(), None, "seed {seed}");
-        for (_, action) in outcome.script.actions {
-            freezes += u64::from(matches!(action, Event::Freeze(_)));
-            stalls += u64::from(matches!(action, Event::Machine(Action::StallDisk(_))));
-        }
-        if freezes.min(stalls) >= 10 {
-            return;
-        }
+    assert_reaches_all("service", 10, vec!["freeze", "disk hangs"]);
+}
+
+#[test]
+fn learners_campaign_after_interrupted_promotions() {
+    assert_reaches("promotions", 3, "raft.learner_campaigns");
+    for seed in 0..8 {
+        assert!(
+            counters("lost-promotion", seed).get("raft.learner_campaigns") > 0,
+            "seed {seed}"
+        );
     }
-    panic!("only {freezes} freezes and {stalls} disk stalls");
 }
 
 /// Applying a batch takes longer than a session client's first timeout.

@@ -79,8 +79,10 @@ pub(crate) struct Checks {
     votes: Vec<(u64, NodeId)>,
     /// By node: the newest term in which it voted. Survives a crash.
     promised: Vec<u64>,
-    /// By node: the newest log for which a candidate has requested its vote or pre-vote.
-    solicited: BTreeMap<NodeId, LogId>,
+    /// The learners that have blocked a candidate since they last heard from a leader.
+    blockers: BTreeMap<NodeId, elections::Blocker>,
+    /// How often such a learner has campaigned.
+    pub learner_campaigns: u64,
     oracle: Oracle,
     /// Requests, as (session, sequence), whose clients were told that they failed.
     failed: BTreeSet<(u64, u64)>,

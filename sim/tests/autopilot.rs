@@ -100,7 +100,9 @@ fn healing_detects_a_failed_node_that_is_still_a_voter() {
 #[test]
 fn random_runs_with_an_autopilot_pass() {
     let piloted = (0..400).filter(|seed| Setup::random(*seed).autopilot.is_some());
-    for seed in piloted.take(12) {
+    let seeds = Vec::from_iter(piloted.take(12));
+    assert_eq!(seeds.len(), 12, "too few seeds select an autopilot");
+    for seed in seeds {
         random_run(seed, 6_000);
     }
 }

@@ -85,3 +85,23 @@ fn a_candidate_that_missed_the_demotion_does_not_make_a_learner_campaign() {
     c.time_out(4);
     assert_eq!(campaigns(&c, 4), 0);
 }
+
+#[test]
+fn a_learner_that_grants_a_pre_vote_does_not_campaign() {
+    let mut c = blocked(&voters(&[1, 2, 3, 4]), |_| {});
+    c.time_out(4);
+    c.forge(1, 4, 3, pre_vote(4, (3, 9)));
+    c.time_out(4);
+    assert_eq!(campaigns(&c, 4), 0);
+}
+
+#[test]
+fn a_failover_hint_does_not_make_the_learner_campaign_repeatedly() {
+    let mut c = blocked(&voters(&[1, 2, 3, 4]), |_| {});
+    c.feed(4, [crate::kit::Input::PeerStopped(NodeId(3))]);
+    c.forge(1, 4, 2, pre_vote(3, (1, 3)));
+    c.partition(&[4], &[1, 2]);
+    c.run(Span::millis(2_000));
+    let pre_votes = c.count(4, |kind| matches!(kind, Kind::StartedPreVote { .. }));
+    assert_eq!(pre_votes, 1);
+}

@@ -25,6 +25,10 @@ pub(crate) enum Action {
     Silence(u8),
     /// A leadership transfer times out.
     Wait(u8),
+    /// The host reports that a follower's leader has stopped, which may be false.
+    Hint(u8),
+    /// The next early pre-vote after a hint is due.
+    EarlyPreVote(u8),
     /// A client proposes a command. The number serves as both ticket and command.
     Propose { node: u8, ticket: u8 },
     /// A request to change the membership to one of the scope's targets.
@@ -75,6 +79,8 @@ impl Action {
             Action::LinkUp { node, peer } => pack(13, node, peer),
             Action::Stall(node) => pack(14, node, 0),
             Action::Wait(node) => pack(15, node, 0),
+            Action::Hint(node) => pack(21, node, 0),
+            Action::EarlyPreVote(node) => pack(22, node, 0),
             Action::Change {
                 node,
                 target,
@@ -98,6 +104,8 @@ impl Action {
             | Action::Heartbeat(node)
             | Action::Silence(node)
             | Action::Wait(node)
+            | Action::Hint(node)
+            | Action::EarlyPreVote(node)
             | Action::Tick(node)
             | Action::Change { node, .. }
             | Action::Transfer { node, .. }
@@ -124,6 +132,8 @@ impl Action {
             | Action::Heartbeat(node)
             | Action::Silence(node)
             | Action::Wait(node)
+            | Action::Hint(node)
+            | Action::EarlyPreVote(node)
             | Action::Tick(node)
             | Action::Change { node, .. }
             | Action::Transfer { node, .. }
@@ -199,6 +209,8 @@ impl Action {
                 node,
                 kept: argument,
             },
+            21 => Action::Hint(node),
+            22 => Action::EarlyPreVote(node),
             kind => unreachable!("no action of kind {kind}"),
         }
     }
@@ -242,6 +254,8 @@ mod tests {
             Action::Heartbeat(node),
             Action::Silence(node),
             Action::Wait(node),
+            Action::Hint(node),
+            Action::EarlyPreVote(node),
             Action::Tick(node),
             Action::Propose { node, ticket: 7 },
             Action::Change {

@@ -125,6 +125,8 @@ fn words(table: &Table, action: Action) -> String {
         Action::Timeout(node) => format!("{}'s election timer fires", name(node)),
         Action::Heartbeat(node) => format!("{}'s heartbeat timer fires", name(node)),
         Action::Silence(node) => format!("{} hears no node for an election timeout", name(node)),
+        Action::Hint(node) => format!("{} gets a hint that its leader has stopped", name(node)),
+        Action::EarlyPreVote(node) => format!("{}'s early pre-vote is due", name(node)),
         Action::Tick(node) => format!("{}'s clock advances by one step", name(node)),
         Action::Wait(node) => format!("the transfer of {} takes too long", name(node)),
         Action::Change {

@@ -116,6 +116,7 @@ impl Moves {
             Action::Heartbeat(_) => Some(Budget::Heartbeats),
             Action::Silence(_) => Some(Budget::Silences),
             Action::Wait(_) => Some(Budget::Waits),
+            Action::Hint(_) | Action::EarlyPreVote(_) => Some(Budget::Hints),
             Action::Propose { .. } => Some(Budget::Proposals),
             Action::Change { .. } => Some(Budget::Changes),
             Action::Transfer { .. } => Some(Budget::Transfers),

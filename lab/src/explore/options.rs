@@ -106,6 +106,9 @@ impl Moves {
         if leads && may(Budget::Waits) {
             options.push(Action::Wait(node));
         }
+        if !leads && may(Budget::Hints) && facts.term.0 < self.scope.terms {
+            options.extend([Action::Hint(node), Action::EarlyPreVote(node)]);
+        }
         if may(Budget::Reboots) {
             let kept = 0..=facts.writes as u8;
             options.extend(kept.map(|kept| Action::Reboot { node, kept }));

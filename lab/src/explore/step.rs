@@ -25,6 +25,10 @@ pub(crate) enum Input<'a> {
     Silence,
     /// A leadership transfer times out.
     Wait,
+    /// The host reports that the leader has stopped.
+    Hint,
+    /// The clock advances to the next early pre-vote, if there is one.
+    EarlyPreVote,
     /// The clock advances by one step.
     Tick,
     /// A membership change request.
@@ -103,6 +107,17 @@ impl StepResult {
             Input::Heartbeat => host.raft.fire(now, Timer::Heartbeat),
             Input::Silence => self.wait(setting.config.timing.election_max),
             Input::Wait => self.wait(setting.config.timing.transfer_limit),
+            Input::Hint => {
+                let leader = host.raft.view().leader().unwrap_or(NOBODY);
+                host.raft.peer_stopped(now, leader);
+            }
+            Input::EarlyPreVote => {
+                let (due, election) = (host.raft.deadline(), host.raft.view().election());
+                if election.is_some_and(|election| due < election.due) {
+                    host.now = due;
+                    host.raft.expire(due);
+                }
+            }
             Input::Tick => self.tick(setting),
             Input::Change(ticket, target) => {
                 let taken = host.raft.reconfigure(now, ticket, target.clone()).is_ok();

@@ -235,6 +235,8 @@ impl Table {
             Action::Heartbeat(_) => Input::Heartbeat,
             Action::Silence(_) => Input::Silence,
             Action::Wait(_) => Input::Wait,
+            Action::Hint(_) => Input::Hint,
+            Action::EarlyPreVote(_) => Input::EarlyPreVote,
             Action::Change {
                 target,
                 ticket: number,

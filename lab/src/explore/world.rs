@@ -23,6 +23,8 @@ pub struct Budgets {
     pub silences: u8,
     /// Leadership transfer timeouts.
     pub waits: u8,
+    /// Failover hints and early pre-votes, together.
+    pub hints: u8,
     /// Proposals; at most eight.
     pub proposals: u8,
     /// Membership changes; at most four.
@@ -65,6 +67,7 @@ pub(crate) enum Budget {
     Delays,
     Forgeries,
     Corruptions,
+    Hints,
 }
 
 /// The maximum number of terms in a world.
@@ -231,6 +234,7 @@ impl World {
             (Budget::Heartbeats, budgets.heartbeats),
             (Budget::Silences, budgets.silences),
             (Budget::Waits, budgets.waits),
+            (Budget::Hints, budgets.hints),
             (Budget::Proposals, budgets.proposals),
             (Budget::Changes, budgets.changes),
             (Budget::Transfers, budgets.transfers),

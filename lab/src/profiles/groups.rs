@@ -5,7 +5,9 @@
 mod availability;
 mod commit_notice;
 mod hard;
+mod hints;
 mod late;
+mod promotions;
 mod staleness;
 
 use super::{Driver, LINEARIZABILITY, PluginEntry, Profile, TRACE};
@@ -35,6 +37,28 @@ pub static GROUP_PROFILES: &[Profile] = &[
         about: "Like `reads`, with lease reads and restarts.",
         setup: leases,
         driver: Driver::Events,
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "promotions",
+        about: "Learners are promoted and demoted while links and leaders fail.",
+        setup: promotions::random,
+        driver: Driver::Events,
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "lost-promotion",
+        about: "A learner's log blocks every voter after its promotion was lost. A leader must be \
+                elected.",
+        setup: promotions::one_learner,
+        driver: Driver::Scenario(promotions::lost_promotion),
+        plugins: CHECKERS,
+    },
+    Profile {
+        name: "failover-hints",
+        about: "False hints must not depose the leader, and true hints must replace it quickly.",
+        setup: hints::setup,
+        driver: Driver::Scenario(hints::false_then_true),
         plugins: CHECKERS,
     },
     Profile {

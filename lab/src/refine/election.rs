@@ -33,7 +33,7 @@ const OWN_LOG: Rule = Rule {
 };
 const VOTER_CAMPAIGNS: Rule = Rule {
     says: "only a voter campaigns, or a removed one whose removal is not committed, or a learner \
-           whose log has blocked a candidate",
+           whose log has blocked a candidate since its last campaign",
     section: "P6, T4.2.2",
 };
 const NEXT_TERM: Rule = Rule {
@@ -185,7 +185,7 @@ fn timed_out(state: &State, id: NodeId) -> RuleResult {
 
 /// T9.6: a pre-vote asks whether a campaign could succeed, and changes neither term nor vote.
 fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) -> RuleResult {
-    may_campaign(state, id, last)?;
+    may_campaign(state, id, last, false)?;
     let term = state.node(id).term;
     must(proposed.0 == term.0 + 1, NEXT_TERM, || {
         format!("{proposed} in term {term}")
@@ -200,7 +200,8 @@ fn started_pre_vote(state: &mut State, id: NodeId, proposed: Term, last: LogId) 
     Ok(())
 }
 
-fn may_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
+/// `follows_pre_vote`: the campaign continues, so a learner need not have blocked another candidate.
+fn may_campaign(state: &mut State, id: NodeId, last: LogId, follows_pre_vote: bool) -> RuleResult {
     timed_out(state, id)?;
     let node = state.node(id);
     must(last == node.last(), OWN_LOG, || {
@@ -214,9 +215,14 @@ fn may_campaign(state: &State, id: NodeId, last: LogId) -> RuleResult {
     let before = state.membership_before(id).filter(|_| open);
     let may = newest.is_some_and(|(_, members)| votes(members)) || before.is_some_and(votes);
     let blocks = newest.is_some_and(|(entry, _)| node.blocked_under == Some(entry));
-    must(may || blocks, VOTER_CAMPAIGNS, || {
+    let is_unused = follows_pre_vote || !node.has_campaigned;
+    must(may || (blocks && is_unused), VOTER_CAMPAIGNS, || {
         format!("{id} is in no {newest:?}")
-    })
+    })?;
+    if blocks && !follows_pre_vote {
+        state.node_mut(id).has_campaigned = true;
+    }
+    Ok(())
 }
 
 /// P5.2: a candidate increments its term, votes for itself and sends RequestVote to its peers.
@@ -226,7 +232,7 @@ fn started_election(
     reason: ElectionReason,
     last: LogId,
 ) -> RuleResult {
-    may_campaign(state, id, last)?;
+    may_campaign(state, id, last, reason == ElectionReason::PreVoteWon)?;
     match reason {
         ElectionReason::Timeout => {}
         ElectionReason::PreVoteWon => pre_vote_won(state, id)?,

@@ -132,6 +132,7 @@ pub(super) fn booted(
         snapshots,
         asked: false,
         blocked_under: None,
+        has_campaigned: false,
         untold,
         installing: None,
         highest,

@@ -31,6 +31,8 @@ pub(super) struct Node {
     pub votes: BTreeMap<NodeId, bool>,
     /// The membership under which this node, as a learner, has blocked a candidate by having a newer log.
     pub blocked_under: Option<LogId>,
+    /// Whether it has campaigned since then.
+    pub has_campaigned: bool,
     /// For a leader: how much each peer is known to have on disk (matchIndex).
     pub matched: BTreeMap<NodeId, Index>,
     /// The last indexes of the snapshots that may be active on disk; 0 if there may be none. The node cannot

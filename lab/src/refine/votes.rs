@@ -180,7 +180,9 @@ fn refused(
         && members.learners.contains(&id)
         && theirs > entry
     {
-        state.node_mut(id).blocked_under = Some(entry);
+        let node = state.node_mut(id);
+        node.blocked_under = Some(entry);
+        node.has_campaigned = false;
     }
     let kind = if pre { "pre-vote" } else { "vote" };
     must(fits, VALID_REJECTION, || {

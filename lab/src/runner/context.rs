@@ -192,6 +192,7 @@ impl Context {
             let counts = self.cluster.world(group).counts();
             self.count("run.events", counts.events);
             self.count("raft.elections", counts.elections);
+            self.count("raft.learner_campaigns", counts.learner_campaigns);
             self.count("raft.commits", counts.commits);
             self.count("clients.responses", counts.answered);
             self.count("clients.unknown_outcomes", counts.unknown);

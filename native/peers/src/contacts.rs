@@ -88,6 +88,13 @@ impl Contacts {
         }
     }
 
+    /// Whether a node has an open connection to this one, and its handshake was accepted.
+    pub fn is_connected(&self, node: u64) -> bool {
+        let state = lock(&self.0);
+        let mut open = state.open.get(&node).into_iter().flatten();
+        open.any(|open| open.boot.is_some())
+    }
+
     /// Notes that a connection has ended. Returns whether its node has to be forgotten now.
     pub fn ended(&self, node: u64, number: u64) -> bool {
         let mut state = lock(&self.0);

@@ -5,9 +5,9 @@
 //! TCP itself may take many minutes to notice a dead one, and its retries then lie up to two
 //! minutes apart, even after the network works again.
 //!
-//! If a connection ends and a reconnect fails promptly, the peer's process has probably stopped, which
-//! triggers fast failover. Any network error counts, not only a refusal: a proxy in front of a stopped
-//! process accepts the connection and then closes it.
+//! If a connection ends, a reconnect fails promptly and the peer's own connection has ended too, its
+//! process has probably stopped, which triggers fast failover. Any network error counts, not only a
+//! refusal: a proxy in front of a stopped process accepts the connection and then closes it.
 
 use crate::greet::{self, OTHER_DISK, REFUSED, close_code, read_hello, short};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
@@ -120,7 +120,11 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
     loop {
         let end = match open(peers, link, &url, patience).await {
             Err(end) => {
-                if matches!(end, End::Lost(_)) && url == link.url() && Instant::now() < hint_until {
+                let is_gone = matches!(end, End::Lost(_))
+                    && url == link.url()
+                    // Otherwise only the path to the peer is down, for example because its proxy restarts.
+                    && !peers.contacts.is_connected(link.id);
+                if is_gone && Instant::now() < hint_until {
                     peers.links.report_stopped(link);
                 }
                 end

@@ -19,5 +19,6 @@ mod moved;
 mod observe;
 mod past;
 mod peers;
+mod proxies;
 mod survivor;
 mod users;

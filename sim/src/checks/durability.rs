@@ -13,10 +13,6 @@ impl Checks {
             self.promised.resize(self.promised.len().max(at + 1), 0);
             self.promised[at] = self.promised[at].max(message.term.0);
         }
-        if let Body::Vote { last, .. } | Body::PreVote { last, .. } = message.body {
-            let newest = self.solicited.entry(message.to).or_insert(last);
-            *newest = last.max(*newest);
-        }
         match &message.body {
             Body::VoteReply { granted: true } => {
                 self.on_vote_without_members(raft, message.to);

@@ -6,21 +6,52 @@
 use super::quorum::Quorum;
 use super::{Check, Checks};
 use crate::node::Node;
-use raftwerk_core::{NodeId, Raft};
+use raftwerk_core::{LogId, NodeId, Raft};
+
+/// A learner whose log has blocked a candidate, which allows it one campaign.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Blocker {
+    /// The entry that makes it a learner.
+    membership: LogId,
+    has_campaigned: bool,
+}
 
 impl Checks {
+    /// A node has handled a vote or pre-vote request from a candidate whose log ends with `theirs`.
+    pub(super) fn on_vote_request(&mut self, raft: &Raft, theirs: LogId) {
+        let view = raft.view();
+        if let Some(membership) = view.membership()
+            && membership.members.learners.contains(&view.id())
+            && membership.id < theirs
+            && theirs < view.last()
+        {
+            let blocker = Blocker {
+                membership: membership.id,
+                has_campaigned: false,
+            };
+            self.blockers.insert(view.id(), blocker);
+        }
+    }
+
     /// A candidate must be a voter in the membership that it knows to be committed. (A voter that
-    /// an uncommitted change removes may still be needed, pitfall M5.) A learner may campaign only
-    /// if a candidate with a newer membership has treated it as a voter.
-    pub(super) fn on_campaign(&mut self, raft: &Raft) {
+    /// an uncommitted change removes may still be needed, pitfall M5.) A learner may campaign once
+    /// after it has blocked a candidate. The election that follows a pre-vote is the same campaign.
+    pub(super) fn on_campaign(&mut self, raft: &Raft, follows_pre_vote: bool) {
         let view = raft.view();
         let membership = view.membership();
+        if let Some(blocker) = self.blockers.get_mut(&view.id())
+            && membership.is_some_and(|membership| membership.id == blocker.membership)
+        {
+            if follows_pre_vote {
+                return;
+            }
+            if !std::mem::replace(&mut blocker.has_campaigned, true) {
+                self.learner_campaigns += 1;
+                return;
+            }
+        }
         let may = membership.is_some_and(|membership| {
-            let is_solicited = membership.members.contains(view.id())
-                && self.solicited.get(&view.id()) > Some(&membership.id);
-            is_solicited
-                || membership.index() > view.commit()
-                || membership.members.is_voter(view.id())
+            membership.index() > view.commit() || membership.members.is_voter(view.id())
         });
         if !may {
             let detail = format!("{} campaigns; its members are {membership:?}", view.id());

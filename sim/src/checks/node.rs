@@ -123,7 +123,7 @@ impl Checks {
         }
         let began = was.role != now.role || was.term != now.term;
         if began && matches!(now.role, Role::PreCandidate | Role::Candidate) {
-            self.on_campaign(raft);
+            self.on_campaign(raft, was.role == Role::PreCandidate);
         }
         if now.role == Role::Leader && (was.role != Role::Leader || was.term != now.term) {
             self.elected(node.id, raft, now.term);

@@ -31,6 +31,7 @@ enum MessageKind {
     Leader,
     /// RequestVote, with the candidate's last log entry.
     Vote(LogId),
+    PreVote(LogId),
     Other,
 }
 
@@ -43,6 +44,7 @@ impl Arrival {
             Body::Append { prev, entries, .. } if !follow(*prev, entries) => MessageKind::Other,
             Body::Append { .. } | Body::SnapshotOffer { .. } => MessageKind::Leader,
             Body::Vote { last, .. } => MessageKind::Vote(*last),
+            Body::PreVote { last, .. } => MessageKind::PreVote(*last),
             _ => MessageKind::Other,
         };
         Arrival {
@@ -89,6 +91,10 @@ impl Checks {
             arrival.what == MessageKind::Leader && own_term && view.leader() == Some(arrival.from);
         if spoke {
             self.start_quiet_period(raft, now);
+            self.blockers.remove(&view.id());
+        }
+        if let MessageKind::Vote(theirs) | MessageKind::PreVote(theirs) = arrival.what {
+            self.on_vote_request(raft, theirs);
         }
         let (Some(was), Some(is)) = (arrival.was, view.election()) else {
             return;

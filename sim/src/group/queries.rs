@@ -40,6 +40,7 @@ impl Group {
         Counts {
             events: self.events,
             elections: self.checks.elections(),
+            learner_campaigns: self.checks.learner_campaigns,
             commits: self.checks.committed(),
             answered: self.clients.iter().map(|client| client.answered).sum(),
             unknown: self.clients.iter().map(|client| client.unknown).sum(),

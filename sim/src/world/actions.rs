@@ -44,10 +44,19 @@ impl World {
     /// Tells a running node that a peer has stopped, which may be false. This is for tests: simulated
     /// crashes are silent, and recordings do not contain hints.
     pub fn hint_stopped(&mut self, node: u64, peer: u64) {
+        self.hint(node, Input::PeerStopped(NodeId(peer)));
+    }
+
+    /// Like [`hint_stopped`](Self::hint_stopped), but reports a restored connection.
+    pub fn hint_reconnected(&mut self, node: u64, peer: u64) {
+        self.hint(node, Input::Link(NodeId(peer), true));
+    }
+
+    fn hint(&mut self, node: u64, hint: Input) {
         let at = node as usize - 1;
         if self.nodes[at].condition == Up {
             self.begin_at(self.now);
-            self.feed(at, 0, Input::PeerStopped(NodeId(peer)));
+            self.feed(at, 0, hint);
             self.settle();
         }
     }

@@ -13,6 +13,8 @@ pub struct Counts {
     pub events: u64,
     /// Elections won.
     pub elections: u64,
+    /// Campaigns of learners whose log blocked an election.
+    pub learner_campaigns: u64,
     /// Entries committed.
     pub commits: u64,
     /// Client operations that got a response.

@@ -5,6 +5,7 @@ use crate::explore::host::HostFault;
 use crate::explore::scope::{Order, Scope, Validation};
 use crate::explore::start::LED;
 use crate::explore::world::Budgets;
+use raftwerk_core::Span;
 
 pub(super) fn scopes() -> Vec<Scope> {
     vec![
@@ -15,6 +16,7 @@ pub(super) fn scopes() -> Vec<Scope> {
         five_votes(),
         pre_vote(),
         sticky(),
+        hints(),
         election_far(),
     ]
 }
@@ -141,6 +143,33 @@ fn sticky() -> Scope {
         ..Scope::new(
             "sticky",
             "voters keep a leader that they hear; one that hears no other node steps down",
+        )
+    }
+}
+
+/// Failover hints, true or false, at any followers and at any time.
+fn hints() -> Scope {
+    Scope {
+        terms: 3,
+        start: LED,
+        budgets: Budgets {
+            hints: 4,
+            reboots: 1,
+            ..Budgets::default()
+        },
+        configure: |config| {
+            config.switches.pre_vote = true;
+            config.switches.stickiness = true;
+            config.timing.election_min = Span::millis(10_000);
+            config.timing.election_max = Span::millis(20_000);
+        },
+        lost: empty_appends,
+        // Early pre-votes prefer the lower ID.
+        symmetric: false,
+        validation: Validation::Steps,
+        ..Scope::new(
+            "hints",
+            "followers get failover hints and start early pre-votes, one crash; heartbeats lost",
         )
     }
 }

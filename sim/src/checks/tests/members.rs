@@ -4,7 +4,7 @@ use super::super::{Check, Checks};
 use super::{failing_checks, name, others, run, settled};
 use crate::action::Action;
 use crate::setup::Setup;
-use raftwerk_core::{Durable, Entry, EntryBody, Index, Members, NodeId, Raft, Time};
+use raftwerk_core::{Durable, Entry, EntryBody, Index, LogId, Members, NodeId, Raft, Term, Time};
 
 #[test]
 fn a_leader_that_nobody_voted_for_is_detected() {
@@ -26,13 +26,39 @@ fn an_election_participant_without_a_membership_is_detected() {
     let config = Setup::playground(3, 1).config(1, 1);
     let raft = Raft::boot(config, Durable::default(), Time(0)).unwrap();
     for part in [
-        |checks: &mut Checks, raft: &Raft| checks.on_campaign(raft),
+        |checks: &mut Checks, raft: &Raft| checks.on_campaign(raft, false),
         |checks: &mut Checks, raft: &Raft| checks.on_vote_without_members(raft, NodeId(2)),
     ] {
         let mut checks = Checks::default();
         part(&mut checks, &raft);
         let seen = checks.violation().map(|violation| violation.check);
         assert_eq!(seen, Some(name(Check::Campaign)));
+    }
+}
+
+#[test]
+fn a_learner_may_campaign_once_after_it_has_blocked_a_candidate() {
+    let mut members = Members::of_voters([NodeId(2), NodeId(3)]);
+    members.learners.push(NodeId(1));
+    let mut disk = Durable::bootstrap(&members);
+    let (id, body) = (LogId::new(2, 2), EntryBody::Noop);
+    disk.entries.push(Entry { id, body });
+    disk.hard_state.term = Term(2);
+    let config = Setup::playground(3, 1).config(1, 1);
+    let mut raft = Raft::boot(config, disk, Time(0)).unwrap();
+    assert!(raft.recall(id));
+    // The candidates' logs: before the membership, between it and the learner's log, and after that.
+    for (theirs, allowed) in [((0, 1), 0), ((1, 2), 1), ((2, 2), 0)] {
+        let mut checks = Checks::default();
+        checks.on_vote_request(&raft, LogId::new(theirs.0, theirs.1));
+        for _ in 0..allowed {
+            checks.on_campaign(&raft, false);
+            checks.on_campaign(&raft, true);
+        }
+        assert_eq!(checks.violation(), None);
+        checks.on_campaign(&raft, false);
+        let seen = checks.violation().map(|violation| violation.check);
+        assert_eq!(seen, Some(name(Check::Campaign)), "{theirs:?}");
     }
 }
 

@@ -1,0 +1,86 @@
+//! Interrupted promotions, after which a learner may have to campaign.
+
+use super::availability::{act, play, put, started, until};
+use super::late;
+use raftwerk_sim::{Action, Churn, FaultPlan, Purpose, Setup, Stream, World};
+
+const LEARNER: u64 = 4;
+
+/// Frequent membership changes, and partitions that often leave no stable leader.
+pub(super) fn random(seed: u64) -> Setup {
+    let mut rng = Stream::new(seed, Purpose::Profile, 5);
+    let mut setup = super::reads(seed);
+    setup.nodes = rng.within(4, 5);
+    setup.learners = setup.nodes - 3;
+    // Idle clients leave the run's events to elections.
+    setup.clients = 1;
+    (setup.workload.pause_min, setup.workload.pause_max) = (100_000, 1_000_000);
+    setup.faults = FaultPlan {
+        pause_min: 20_000,
+        pause_max: rng.between(100_000, 500_000),
+        lasts_min: 200_000,
+        lasts_max: rng.between(500_000, 2_000_000),
+        max_down: 2,
+        aim_per_million: 800_000,
+        crash: rng.below(4) as u32,
+        isolate: 4,
+        partition: 4,
+        ..FaultPlan::default()
+    };
+    setup.faults.churn = Churn {
+        pause_min: 5_000,
+        pause_max: rng.between(20_000, 100_000),
+        transfer: 0,
+        one: 4,
+        many: rng.below(3) as u32,
+    };
+    setup
+}
+
+pub(super) fn one_learner(seed: u64) -> Setup {
+    Setup {
+        nodes: LEARNER,
+        learners: 1,
+        ..late::setup(seed)
+    }
+}
+
+/// The first leader appends the promotion only to its own log. The second replicates its first entry only
+/// to the learner, and stays down.
+pub(super) fn lost_promotion(world: &mut World) {
+    let Some((first, ..)) = started(world) else {
+        return;
+    };
+    put(world, first, "x");
+    play(world, 1_000_000);
+    act(world, Action::Isolate(first));
+    let promotion = Action::Reconfigure {
+        node: first,
+        voters: (1..=LEARNER).collect(),
+        learners: Vec::new(),
+    };
+    act(world, promotion);
+    play(world, 20_000);
+    act(world, Action::Crash(first));
+
+    let timeout = 20 * world.setup().timing.election_max.0;
+    until(world, timeout, |world| world.leaders().next().is_some());
+    let Some(second) = world.leaders().next().map(|id| id.0) else {
+        return world.report_unavailable(format!("no node replaces S{first}"));
+    };
+    let third = 6 - first - second;
+    act(world, Action::StallDisk(third));
+    play(world, 100_000);
+    act(world, Action::Crash(second));
+    act(world, Action::Crash(third));
+    act(world, Action::ResumeDisk(third));
+    act(world, Action::Restart(third));
+    act(world, Action::Restart(first));
+    act(world, Action::Heal);
+    play(world, timeout);
+    if world.leaders().all(|id| id.0 == LEARNER) {
+        world.report_unavailable(format!(
+            "S{second} is down, and no voter leads after {timeout} us"
+        ));
+    }
+}
