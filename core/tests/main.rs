@@ -10,7 +10,6 @@ mod kit;
 mod membership;
 mod offers;
 mod paper;
-mod properties;
 mod sabotage;
 mod snapshots;
 mod suspect;

@@ -29,7 +29,7 @@ use crate::plugins::users::Users;
 use crate::plugins::wal::{self, RealWal};
 use crate::plugins::watches::Watches;
 use crate::plugins::{faults, operator};
-use crate::runner::{Counters, Plugin, Source, Streams};
+use crate::runner::{Plugin, Source, Streams};
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Setup, World};
 
@@ -353,16 +353,4 @@ impl PluginEntry {
         self.is_required = true;
         self
     }
-}
-
-/// Runs one seed of a profile with the default options.
-///
-/// # Errors
-/// The violation.
-///
-/// # Panics
-/// If there is no such profile.
-pub fn run(name: &str, seed: u64) -> Result<Counters, String> {
-    let outcome = Profile::named(name).expect("the profile exists").run(seed);
-    outcome.failure().map_or(Ok(outcome.counters), Err)
 }

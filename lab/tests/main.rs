@@ -8,7 +8,6 @@ mod explore;
 mod late_pre_vote;
 mod linear;
 mod mutation;
-mod profiles;
 mod ranges;
 mod refine;
 mod scenarios;

@@ -1,13 +1,13 @@
 //! The profiles pass, and reach the situations that they exist for.
 
-use raftwerk_lab::profiles::{ALIASES, DEFAULT_STEPS, GROUP_PROFILES, Profile, run};
-use raftwerk_lab::runner::Counters;
+use raftwerk_lab::profiles::{ALIASES, CLUSTER_PROFILES, DEFAULT_STEPS, GROUP_PROFILES, Profile};
+use raftwerk_lab::runner::{Counters, Outcome, Script};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
-/// The counters of a passing run. Each seed is simulated once, and shared by all tests.
-fn counters(profile: &'static str, seed: u64) -> Counters {
-    type Run = Arc<OnceLock<Result<Counters, String>>>;
+/// The outcome of a passing run. Each seed is simulated once, and shared by all tests.
+fn outcome(profile: &'static str, seed: u64) -> Outcome {
+    type Run = Arc<OnceLock<Outcome>>;
     static RUNS: Mutex<BTreeMap<(&str, u64), Run>> = Mutex::new(BTreeMap::new());
     let shared = Arc::clone(
         RUNS.lock()
@@ -15,8 +15,13 @@ fn counters(profile: &'static str, seed: u64) -> Counters {
             .entry((profile, seed))
             .or_default(),
     );
-    let result = shared.get_or_init(|| run(profile, seed)).clone();
-    result.unwrap_or_else(|why| panic!("{profile}, seed {seed}: {why}"))
+    let outcome = shared.get_or_init(|| Profile::named(profile).expect("a profile").run(seed));
+    assert_eq!(outcome.failure(), None, "{profile}, seed {seed}");
+    outcome.clone()
+}
+
+fn counters(profile: &'static str, seed: u64) -> Counters {
+    outcome(profile, seed).counters
 }
 
 /// Runs seeds until each counter in the space-separated list has reached `least`.
@@ -61,6 +66,18 @@ fn single_group_profiles_pass_under_their_checkers() {
             name != "lying-disk",
             "{name}"
         );
+    }
+}
+
+#[test]
+fn a_recorded_script_replays_its_run_exactly() {
+    let state = |it: Outcome| (it.script.to_string(), it.hash, it.counters);
+    for profile in CLUSTER_PROFILES {
+        for seed in 0..3 {
+            let outcome = outcome(profile.name, seed);
+            let script: Script = outcome.script.to_string().parse().unwrap();
+            assert_eq!(state(script.run()), state(outcome));
+        }
     }
 }
 

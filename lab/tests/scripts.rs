@@ -1,8 +1,8 @@
 //! The regression scripts in `lab/scripts`, and the recording, parsing and shrinking of scripts.
 
 use raftwerk_kv::Command;
-use raftwerk_lab::profiles::{CLUSTER_PROFILES, Driver, Profile, plugin};
-use raftwerk_lab::runner::{Context, Outcome, Plugin, Script};
+use raftwerk_lab::profiles::{Driver, Profile, plugin};
+use raftwerk_lab::runner::{Context, Plugin, Script};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_wire::view::NodeCondition::Frozen;
@@ -30,14 +30,12 @@ fn regression_scripts_pass_and_reach_their_counters() {
 }
 
 #[test]
-fn a_recorded_script_replays_its_run_exactly() {
-    let state = |it: Outcome| (it.script.to_string(), it.hash, it.counters);
-    for profile in CLUSTER_PROFILES {
-        for seed in 0..3 {
-            let outcome = profile.run(seed);
-            let script: Script = outcome.script.to_string().parse().unwrap();
-            assert_eq!(state(script.run()), state(outcome));
-        }
+fn a_short_run_passes_and_its_script_replays_it() {
+    for name in ["mixed", "service"] {
+        let outcome = Profile::named(name).unwrap().script(1).generate(2_000);
+        assert_eq!(outcome.failure(), None, "{name}");
+        let script: Script = outcome.script.to_string().parse().unwrap();
+        assert_eq!(script.run().hash, outcome.hash, "{name}");
     }
 }
 
@@ -142,6 +140,7 @@ fn a_majority_must_elect_the_first_leader() {
 mod mutants {
     use super::*;
     use raftwerk_lab::mutation::Mutant;
+    use raftwerk_lab::runner::Outcome;
 
     /// A comment `# Catches NAME...` lists the mutants that a script must detect.
     #[test]

@@ -1,8 +1,7 @@
-//! Fast failover with simulated networks and disks, and false hints during random faults.
+//! Fast failover with simulated networks and disks.
 
-use raftwerk_core::rng::Rng;
 use raftwerk_core::{Span, Term};
-use raftwerk_sim::{Action, Setup, World, heal};
+use raftwerk_sim::{Action, Setup, World};
 
 fn run(world: &mut World, millis: u64) {
     let until = world.now() + millis * 1_000;
@@ -57,23 +56,5 @@ fn one_broken_link_does_not_depose_the_leader() {
         }
         assert_eq!(world.newest_leader(), Some(leader), "seed {seed}");
         assert_eq!(term(&world, follower), before, "seed {seed}");
-    }
-}
-
-#[test]
-fn false_hints_during_random_faults_violate_no_invariant() {
-    for seed in 0..100 {
-        let (mut world, mut rng) = (World::new(&Setup::random(seed)), Rng::new(seed));
-        while world.events() < 5_000 && world.violation().is_none() && world.step() {
-            if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
-                let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);
-                nodes.for_each(|node| world.hint_stopped(node, leader));
-            }
-        }
-        if world.violation().is_none() {
-            heal(&mut world);
-        }
-        world.check_everything();
-        assert_eq!(world.violation(), None, "seed {seed}");
     }
 }

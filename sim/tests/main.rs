@@ -5,31 +5,15 @@ mod autopilot;
 mod challenges;
 mod failover;
 mod history;
-mod hostile;
 mod hosts;
 mod lessons;
 mod lying_disks;
 mod members;
+mod random;
 mod ranges;
 mod rules;
 mod snapshots;
 mod views;
 mod world;
 
-use raftwerk_sim::{Setup, World, heal};
-
-/// Runs a random world for this many events with faults, then heals it.
-fn random_run(seed: u64, steps: u64) -> World {
-    let mut world = World::new(&Setup::random(seed));
-    while world.events() < steps && world.violation().is_none() && world.step() {}
-    if world.violation().is_none() {
-        heal(&mut world);
-    }
-    world.check_everything();
-    assert_eq!(
-        world.violation(),
-        None,
-        "cargo xtask sim --profile classic --seed {seed} --steps {steps}"
-    );
-    world
-}
+use random::random_run;

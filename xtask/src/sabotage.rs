@@ -13,7 +13,7 @@ use crate::workspace::{Workspace, command_line};
 
 /// The tests of every crate that has rules to break, and what they need, in one build.
 pub fn tests() -> String {
-    format!("test {SABOTAGE} --lib --bins --test all")
+    format!("test {SABOTAGE} --lib --bins --test all --test sweeps")
 }
 
 /// Printed by a test if the build does not know the rule.

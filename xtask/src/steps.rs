@@ -24,7 +24,7 @@ use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use crate::{bundle, compose, image, installed, sabotage, sim, tidy};
 use rust::{CRATES, lint, lint_with_suites};
-use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, Suite};
+use suite::{BROWSER, CHAOS, CHECKER, NETWORK, PROCESSES, SWEEPS, Suite};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,6 +154,8 @@ pub const STEPS: &[Step] = &[
         .needing(&[etcd::NEEDS]).building(build_server).with_timers(),
     step("checker", When::Default, "`raftwerk check` with correct, buggy and misbehaving programs",
         |workspace| passed(CHECKER.run(workspace, &[]))).running(&[CHECKER]),
+    step("sweeps", When::Default, "the core's property tests, and the simulator tests that run many seeds",
+        |workspace| passed(SWEEPS.iter().try_for_each(|suite| suite.run(workspace, &[])))).running(&SWEEPS),
     step("storm-small", When::Default, "a few simulation runs of the main profiles", |workspace| {
         storm(workspace, "--seeds 20")?;
         storm(workspace, "--profile mixed --seeds 5")

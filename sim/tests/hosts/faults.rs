@@ -1,9 +1,7 @@
-//! Tests that every fault class is injected, and the effects of low disk space (pitfall D7) and of
-//! restart and leadership transfer bursts.
+//! The effects of low disk space (pitfall D7), and of restart and leadership transfer bursts.
 
 use super::{act, node, run};
-use crate::random_run;
-use raftwerk_sim::{Action, Bursts, FaultCounts, Op, SPACE_RESERVE, Setup, World, heal};
+use raftwerk_sim::{Action, Bursts, Op, SPACE_RESERVE, Setup, World, heal};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::NodeCondition;
 
@@ -33,18 +31,6 @@ fn settled() -> (World, u64) {
 fn injected(world: &World, name: &str) -> u64 {
     let found = world.injected().each().find(|(class, _)| *class == name);
     found.expect("there is such a class").1
-}
-
-/// A class that never has an effect proves nothing.
-#[test]
-fn x6_random_runs_inject_every_fault_class() {
-    let mut all = FaultCounts::default();
-    for seed in 0..400 {
-        all.add(&random_run(seed, 6_000).injected());
-    }
-    for (class, count) in all.each() {
-        assert!(count > 0, "{class} never struck");
-    }
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     // A mutant that times out counts as noticed, so a busy machine must not be enough for that.
     let line = format!(
         "mutants --in-place -p raftwerk-core --sharding round-robin --shard {shard}/{SHARDS} \
-         --timeout-multiplier 15 -- --tests -- --skip sabotage -Z unstable-options --fail-fast"
+         --timeout-multiplier 15 -- --lib --examples --test=* -- --skip sabotage -Z unstable-options --fail-fast"
     );
     let mut cargo = workspace.cargo();
     cargo.args(line.split_whitespace()).current_dir(&source);

@@ -25,6 +25,11 @@ pub const PROCESSES: Suite = Suite::new("raftwerk-native", "processes");
 pub const NETWORK: Suite = Suite::new("raftwerk-native", "network");
 pub const CHAOS: Suite = Suite::new("raftwerk-native", "chaos");
 pub const CHECKER: Suite = Suite::new("raftwerk-check", "checker");
+pub const SWEEPS: [Suite; 3] = [
+    Suite::new("raftwerk-core", "sweeps"),
+    Suite::new("raftwerk-sim", "sweeps"),
+    Suite::new("raftwerk-lab", "sweeps"),
+];
 pub const BROWSER: Suite = Suite::new("raftwerk-tests", "browser");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,39 @@
+//! Tests that simulate many seeds, which are too slow for plain `cargo test`.
+//! Run them with `cargo test -p raftwerk-sim --test sweeps`.
+
+mod hostile;
+mod random;
+
+use raftwerk_core::rng::Rng;
+use raftwerk_sim::{FaultCounts, Setup, World, heal};
+use random::random_run;
+
+/// A class that never has an effect proves nothing.
+#[test]
+fn x6_random_runs_inject_every_fault_class() {
+    let mut all = FaultCounts::default();
+    for seed in 0..400 {
+        all.add(&random_run(seed, 6_000).injected());
+    }
+    for (class, count) in all.each() {
+        assert!(count > 0, "{class} never struck");
+    }
+}
+
+#[test]
+fn false_hints_during_random_faults_violate_no_invariant() {
+    for seed in 0..100 {
+        let (mut world, mut rng) = (World::new(&Setup::random(seed)), Rng::new(seed));
+        while world.events() < 5_000 && world.violation().is_none() && world.step() {
+            if let Some(leader) = world.newest_leader().filter(|_| rng.between(0, 50) == 0) {
+                let nodes = (1..=world.setup().nodes).filter(|_| rng.between(0, 4) > 0);
+                nodes.for_each(|node| world.hint_stopped(node, leader));
+            }
+        }
+        if world.violation().is_none() {
+            heal(&mut world);
+        }
+        world.check_everything();
+        assert_eq!(world.violation(), None, "seed {seed}");
+    }
+}
