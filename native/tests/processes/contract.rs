@@ -1,7 +1,7 @@
 //! What programs rely on, as they see it: routes with status, headers and JSON fields; commands with
 //! exit status, JSON fields and flags; names of metrics; the same for the port of `raftwerk play`.
 //!
-//! `tests/released/COMMIT/contract.json` records this for each release; `released` explains how to
+//! `tests/released/RELEASE/contract.json` records this for each release; `released` explains how to
 //! add one. Remove an entry only by hand, and explain in the commit why no client can depend on it.
 
 mod script;

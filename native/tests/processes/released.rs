@@ -1,13 +1,13 @@
 //! Data that a release stored must open in every later version. `contract` covers the APIs.
 //!
-//! `tests/released/COMMIT` holds what each release's binary wrote, with the preallocated zeros cut off
+//! `tests/released/RELEASE` holds what each release's binary wrote, with the preallocated zeros cut off
 //! the WAL. For 698b3da that is a node with a snapshot, a session, deleted keys and binary data, and a
 //! second node that joined it. `stores` describes the later fixtures.
 //!
-//! For a new release, add its commit to [`RELEASES`] and run:
+//! For a new release, add its version to [`RELEASES`] and run:
 //!
 //! ```sh
-//! RELEASE_COMMIT=COMMIT RAFTWERK_RELEASED=BINARY \
+//! RELEASE=VERSION RAFTWERK_RELEASED=BINARY \
 //!   cargo test -p raftwerk-native --test processes -- --ignored record_fixtures
 //! ```
 
@@ -20,22 +20,22 @@ use raftwerk_wire::client::{
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
-/// The released commits, oldest first.
-pub const RELEASES: [&str; 3] = ["698b3da", "e3c4c09", "d4c2f89d"];
+/// The releases, oldest first. The first three all report version 0.1.0, so their commits name them.
+pub const RELEASES: [&str; 4] = ["698b3da", "e3c4c09", "d4c2f89d", "0.4.0"];
 
 /// The release whose fixtures are being recorded, and its binary.
 pub fn recording() -> (String, String) {
     let [release, binary] =
-        ["RELEASE_COMMIT", "RAFTWERK_RELEASED"].map(|name| std::env::var(name).expect(name));
+        ["RELEASE", "RAFTWERK_RELEASED"].map(|name| std::env::var(name).expect(name));
     assert!(RELEASES.contains(&release.as_str()), "unknown release");
     std::fs::create_dir_all(folder(&release)).unwrap();
     (release, binary)
 }
 
-/// The folder of a released commit.
-pub fn folder(commit: &str) -> PathBuf {
+/// The directory with the fixtures of a release.
+pub fn folder(release: &str) -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
-    tests.join("released").join(commit)
+    tests.join("released").join(release)
 }
 
 /// What a cluster held when it was stopped.

@@ -97,7 +97,7 @@ pub const COMMANDS: [&str; 22] = [
 ];
 
 /// What each later release added. A line is `$ COMMAND` or `METHOD PATH [BODY]`.
-pub const ADDITIONS: [(&str, &str); 2] = [
+pub const ADDITIONS: [(&str, &str); 3] = [
     (
         "e3c4c09",
         r#"
@@ -161,6 +161,16 @@ pub const ADDITIONS: [(&str, &str); 2] = [
         $ backup cluster.backup --json
         $ range merge late zoo --json
         $ range remove zoo --json",
+    ),
+    (
+        "0.4.0",
+        "
+        GET /v1/alarms
+        POST /v1/compact?revision=4
+        POST /v1/compact?revision=9999
+        $ alarm list --json
+        $ compact --json
+        $ range add yard --prefix y --dry-run --json",
     ),
 ];
 
