@@ -35,11 +35,14 @@ pub(crate) use import::{read_staged, write_piece};
 use import::{read_step, write_step};
 pub(crate) use lease::{read_lease, write_lease};
 pub(crate) use lease_log::{read_lease_log, write_lease_log};
+pub(crate) use transaction::{read_keys, write_keys};
 use transaction::{read_transaction, write_transaction};
 
 /// The newest request format that this build reads. Use it only as an upper bound: a feature must
 /// test for the version that introduced it, or raising this constant would reinterpret stored data.
 pub const REQUEST_VERSION: u8 = 8;
+/// From the first request of this version on, a key migration compacts only the intervals that it moves.
+pub const MIGRATED_VERSION: u8 = 8;
 /// The version with the [lease log](crate::LeaseLog). From the first request of this version on, the
 /// store rejects [`Command::RevokeLeases`] for a shared lease.
 pub const LEASE_LOG_VERSION: u8 = 7;

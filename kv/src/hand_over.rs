@@ -4,8 +4,9 @@
 //! from its own keys, and the target gets a copy in pieces. At the end one store keeps what it has staged,
 //! and the other drops it. The stores do not know each other: their host decides which does what.
 //!
-//! Keys leave and enter a store without events, so the store skips to a later revision, before which all
-//! counts as compacted. That ends the watches of these keys. Other watches go on.
+//! Keys leave and enter a store without events, so the store skips to a later revision, before which
+//! they count as compacted. That ends their watches. Other keys keep their history (see `migrated`). Below
+//! request format 8 they lose it too, and only their open watches continue.
 //!
 //! Guarantees: each step may be repeated. A step that arrives after the end of its hand-over changes
 //! nothing, since the ids rise.
@@ -122,7 +123,7 @@ impl Open {
     }
 }
 
-/// The revisions that a hand-over has left out last. Only its own keys differ between the two.
+/// The revisions that a hand-over below request format 8 has left out last. Only its own keys differ between the two.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Skip {
     pub from: u64,
@@ -335,7 +336,7 @@ impl Store {
         match (step, state.open.as_mut().filter(|_| id == state.id)) {
             (HandOverStep::Keep { revision }, Some(open)) => {
                 let revision = revision.max(open.staged.newest + 1);
-                state.skip = self.skip_for(&open.parts, revision);
+                self.skip_for(&mut state.skip, &open.parts, revision);
                 self.unstage(&open.staged);
                 if open.is_target {
                     state.received = id;
@@ -359,7 +360,7 @@ impl Store {
             (HandOverStep::Keep { .. } | HandOverStep::Drop { .. }, None) => {}
             (HandOverStep::Seal { parts, whole, home }, None) if is_new => {
                 let open = self.seal(parts, whole, &home)?;
-                state.skip = self.skip_for(&open.parts, 0);
+                self.skip_for(&mut state.skip, &open.parts, 0);
                 (state.id, state.open) = (id, Some(open));
             }
             (HandOverStep::Receive { parts }, None) if is_new => {
@@ -477,7 +478,10 @@ impl Store {
         self.bytes += staged.bytes;
     }
 
-    fn skip_for(&mut self, parts: &[Keys], revision: u64) -> Skip {
+    fn skip_for(&mut self, skip: &mut Skip, parts: &[Keys], revision: u64) {
+        if self.migrated.is_some() {
+            return self.skip_migrated(parts, revision);
+        }
         let from = self.revision;
         self.summarize_deletions(from);
         let summary = self.imports.as_mut().and_then(|it| it.deletions.take());
@@ -489,11 +493,11 @@ impl Store {
             parts.iter().for_each(|part| summary.record(part, moved));
             self.imports.get_or_insert_default().deletions = Some(summary);
         }
-        Skip {
+        *skip = Skip {
             from,
             to: self.revision,
             parts: parts.to_vec(),
-        }
+        };
     }
 }
 

@@ -16,6 +16,7 @@ use crate::hand_over::HandOvers;
 use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
+use crate::migrated::Migrated;
 use crate::range::Keys;
 use crate::record::Record;
 use crate::store::{Past, Store};
@@ -134,12 +135,20 @@ impl Store {
     ///
     /// Outside the log, this is only for a store that becomes the first snapshot of a new cluster.
     pub fn skip_to(&mut self, revision: u64) {
+        self.advance_origin(revision);
+        self.past = Past::Versions(Versions::new(self.revision, Vec::new()));
+        self.imports.get_or_insert_default().deletions = None;
+        if let Some(migrated) = &mut self.migrated {
+            *migrated = Migrated::new(self.revision);
+        }
+    }
+
+    /// Skips to this revision, or above the current one if that is higher.
+    pub(crate) fn advance_origin(&mut self, revision: u64) {
         // One revision more would leave a watch that is up to date nothing to miss.
         self.revision = revision.min(MAX_FIRST_REVISION).max(self.revision + 2);
-        self.past = Past::Versions(Versions::new(self.revision, Vec::new()));
         self.settings.get_or_insert_default();
-        let imports = self.imports.get_or_insert_default();
-        (imports.origin, imports.deletions) = (self.revision, None);
+        self.imports.get_or_insert_default().origin = self.revision;
     }
 
     pub(crate) fn staged(&self) -> Option<&Staged> {

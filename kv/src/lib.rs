@@ -45,6 +45,7 @@ mod lease_log;
 mod lease_note;
 mod leases;
 mod limits;
+mod migrated;
 mod payload;
 mod range;
 mod record;
@@ -73,7 +74,8 @@ pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag, keys_of};
 pub use entry::{
-    IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION,
+    IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, REQUEST_VERSION, SETTINGS_VERSION,
+    TRANSACTION_VERSION,
 };
 pub use hand_over::{HandOverStep, Piece, PieceCursor};
 pub use history::{Change, Changes, Compacted};
@@ -84,8 +86,8 @@ pub use leases::{Copies, Lease};
 pub use limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES,
     MAX_KEPT_CHANGES, MAX_KEY_BYTES, MAX_LEASE_RECORDS, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
-    MAX_OPERATIONS, MAX_REMEMBERED_BYTES, MAX_SESSIONS, MAX_SHORT_KEY_BYTES, MAX_TRANSACTION_BYTES,
-    MAX_VALUE_BYTES,
+    MAX_MIGRATED_INTERVALS, MAX_OPERATIONS, MAX_REMEMBERED_BYTES, MAX_SESSIONS,
+    MAX_SHORT_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
 };
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;

@@ -97,3 +97,7 @@ const _: () = assert!((MAX_SHORT_KEY_BYTES + MAX_VALUE_BYTES) as u64 <= MAX_HIST
 
 /// The most shared leases that the [lease log](crate::LeaseLog) keeps a record of.
 pub const MAX_LEASE_RECORDS: usize = 100_000;
+
+/// A store remembers this many intervals that migrations have moved. Beyond that, it compacts all keys up to
+/// the oldest of those migrations.
+pub const MAX_MIGRATED_INTERVALS: usize = 1_024;

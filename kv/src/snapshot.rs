@@ -4,7 +4,7 @@
 //! **To change the format**: older members load the snapshots of newer ones, so a new version may
 //! be written only when all members can read it. That is so once the store has met a request of
 //! format 4, which is proposed only when all members understand it. Until then, version 1 is written.
-//! Versions 3 to 5 follow the first requests of formats 5 to 7 in the same way.
+//! Versions 3 to 6 follow the first requests of formats 5 to 8 in the same way.
 //!
 //! | version | after applied, time, revision and digest                | file       |
 //! |---------|----------------------------------------------------------|------------|
@@ -13,6 +13,7 @@
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
 //! | 4       | imports and hand-overs, then as 3, with higher limits    | `versions` |
 //! | 5       | the lease log, then as 4, with a summary of deletions    | `versions` |
+//! | 6       | migrated intervals, then as 5, with numbered revisions   | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -30,6 +31,7 @@ use crate::entry::{
 };
 use crate::import::Imports;
 use crate::limits::MAX_SESSIONS;
+use crate::migrated::Migrated;
 use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{Past, Store};
 
@@ -43,6 +45,8 @@ const SETTINGS_VERSION: u8 = 3;
 const IMPORTS_VERSION: u8 = 4;
 /// Version of a store that has a lease log, too.
 const LEASE_LOG_VERSION: u8 = 5;
+/// Version of a store that keeps its history through key migrations.
+const MIGRATED_VERSION: u8 = 6;
 
 /// No store gets this far: etcd counts revisions in signed numbers. The limit keeps forged bytes
 /// from preparing an overflow.
@@ -121,7 +125,7 @@ impl Store {
 
     fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
-        if !(CHANGES_VERSION..=LEASE_LOG_VERSION).contains(&version) {
+        if !(CHANGES_VERSION..=MIGRATED_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -129,6 +133,9 @@ impl Store {
         store.time = from.number()?;
         let revision = from.number()?;
         store.digest = from.number()?;
+        if version >= MIGRATED_VERSION {
+            store.migrated = Some(Migrated::read(&mut from)?);
+        }
         if version >= LEASE_LOG_VERSION {
             store.lease_log = Some(read_lease_log(&mut from)?);
         }
@@ -163,6 +170,7 @@ impl Store {
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.past {
             Past::Changes(_) => CHANGES_VERSION,
+            Past::Versions(_) if self.migrated.is_some() => MIGRATED_VERSION,
             Past::Versions(_) if self.lease_log.is_some() => LEASE_LOG_VERSION,
             Past::Versions(_) if self.imports.is_some() => IMPORTS_VERSION,
             Past::Versions(_) if self.settings.is_some() => SETTINGS_VERSION,
@@ -172,6 +180,9 @@ impl Store {
         out.number(self.time);
         out.number(self.revision);
         out.number(self.digest);
+        if let Some(migrated) = &self.migrated {
+            migrated.write(out);
+        }
         if let Some(log) = &self.lease_log {
             write_lease_log(out, log);
         }

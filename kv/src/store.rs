@@ -26,13 +26,15 @@ use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
 use crate::entry::{
-    Form, IMPORT_VERSION, LEASE_LOG_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer,
+    Form, IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, SETTINGS_VERSION,
+    TRANSACTION_VERSION, write_answer,
 };
 use crate::history::{Change, History};
 use crate::import::Imports;
 use crate::lease_log::LeaseLog;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_REMEMBERED_BYTES;
+use crate::migrated::Migrated;
 use crate::record::{Header, Record};
 use crate::session::{SessionInfo, Sessions};
 use crate::table::Table;
@@ -56,6 +58,8 @@ pub struct Store {
     pub(crate) imports: Option<Imports>,
     /// `None` until the first request of format 7.
     pub(crate) lease_log: Option<LeaseLog>,
+    /// `None` until the first request of format 8.
+    pub(crate) migrated: Option<Migrated>,
 }
 
 /// What the store knows about the past.
@@ -105,6 +109,7 @@ impl Store {
             settings: None,
             imports: None,
             lease_log: None,
+            migrated: None,
         }
     }
 
@@ -138,6 +143,9 @@ impl Store {
                 }
                 if Request::version_of(entry) >= LEASE_LOG_VERSION {
                     self.lease_log.get_or_insert_default();
+                }
+                if Request::version_of(entry) >= MIGRATED_VERSION && self.migrated.is_none() {
+                    self.migrated = Some(Migrated::new(self.origin()));
                 }
                 self.answer(index, request, detail)
             }
@@ -223,6 +231,7 @@ impl Store {
     /// The request format that a node must know to load a snapshot of this store; 0: any.
     pub fn request_version(&self) -> u8 {
         match self.past {
+            _ if self.migrated.is_some() => MIGRATED_VERSION,
             _ if self.lease_log.is_some() => LEASE_LOG_VERSION,
             _ if self.imports.is_some() => IMPORT_VERSION,
             _ if self.settings.is_some() => SETTINGS_VERSION,

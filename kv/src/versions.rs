@@ -264,10 +264,7 @@ impl Versions {
             .is_some_and(|old| old.id.0 <= revision)
         {
             let old = self.replaced.remove_at(0);
-            self.bytes -= old.bytes();
-            if old.has_signpost {
-                self.signposts.remove(&(old.id.1, old.id.0));
-            }
+            self.release(old);
         }
         while self
             .revisions
@@ -278,17 +275,47 @@ impl Versions {
         }
     }
 
+    /// Removes all changes and past versions of some keys, and the revisions that changed no others.
+    pub fn remove_keys(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
+        for Revision { number, changes } in self.revisions.clone().iter() {
+            if !changes.iter().any(|change| is_removed(&change.key)) {
+                continue;
+            }
+            self.revisions.remove(number);
+            self.changes -= changes.len();
+            let kept = changes.iter().filter(|change| !is_removed(&change.key));
+            let kept = Vec::from_iter(kept.cloned());
+            if !kept.is_empty() {
+                self.push(*number, kept);
+            }
+        }
+        for old in self.replaced.clone().iter() {
+            if is_removed(&old.id.1) {
+                self.replaced.remove(&old.id);
+                self.release(old.clone());
+            }
+        }
+    }
+
+    /// Accounts for a version that was taken out of `replaced`.
+    fn release(&mut self, old: PastVersion) {
+        self.bytes -= old.bytes();
+        if old.has_signpost {
+            self.signposts.remove(&(old.id.1, old.id.0));
+        }
+    }
+
     /// The changes after a revision, oldest first.
     pub fn after(&self, revision: u64) -> Rows<'_, Revision> {
         let first = self.revisions.rank(|number| *number <= revision);
         self.revisions.rows(first..self.revisions.len())
     }
 
-    /// The versions that were current at the compaction revision and are not any more.
-    pub fn replaced_since_compaction(&self) -> Table<Record> {
+    /// The past versions that match, in key order. At most one version of a key may match.
+    pub fn replaced_where(&self, matches: impl Fn(&Record) -> bool) -> Table<Record> {
         let mut found = Table::new();
         for old in self.replaced.iter().map(PastVersion::record) {
-            if old.mod_revision() <= self.compacted {
+            if matches(&old) {
                 found.insert(old);
             }
         }

@@ -39,8 +39,8 @@ pub struct Watch {
     pub previous: bool,
     /// Everything up to this revision was read.
     after: u64,
-    /// How many changes of the next revision were read.
-    offset: usize,
+    /// After a fragment: the place and the key of the first unread change of the next revision.
+    unread: Option<(usize, Payload)>,
     /// The unread changes that [`Watch::resume`] has rebuilt, last first. They precede `after`.
     rebuilt: Vec<Change>,
 }
@@ -74,7 +74,7 @@ impl Watch {
             deletes: true,
             previous: false,
             after,
-            offset: 0,
+            unread: None,
             rebuilt: Vec::new(),
         }
     }
@@ -88,7 +88,7 @@ impl Watch {
     /// Leaves out the changes up to this revision. A watch never moves back.
     pub fn skip_to(&mut self, revision: u64) {
         if revision > self.after {
-            (self.after, self.offset) = (revision, 0);
+            (self.after, self.unread) = (revision, None);
         }
     }
 
@@ -101,7 +101,12 @@ impl Watch {
             let revision = store.compacted_revision();
             return Err(Compacted { revision });
         }
-        store.can_watch(store.past_skip(&self.keys, self.after))
+        match store.compacted_revision_of(&self.keys) {
+            revision if store.past_skip(&self.keys, self.after) < revision => {
+                Err(Compacted { revision })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads the next revision that has events; `None`: the store has no more. An update ends with
@@ -114,9 +119,13 @@ impl Watch {
             return Ok(Some(update));
         }
         self.skip_to(store.past_skip(&self.keys, self.after));
+        let revision = store.compacted_revision_of(&self.keys);
+        if self.after < revision {
+            return Err(Compacted { revision });
+        }
         let mut events = Vec::new();
         let (mut current, mut size) = (0, 0);
-        for (revision, place, key) in store.changed_keys(self.after, self.offset)? {
+        for (revision, place, key) in store.changed_keys(self.after, self.offset(store))? {
             if revision > current && !events.is_empty() {
                 break;
             }
@@ -124,7 +133,7 @@ impl Watch {
                 continue;
             };
             if size >= bytes && !events.is_empty() {
-                (self.after, self.offset) = (revision - 1, place);
+                (self.after, self.unread) = (revision - 1, Some((place, key.detached())));
                 return Ok(Some(Update {
                     revision,
                     events,
@@ -156,7 +165,21 @@ impl Watch {
             return 0;
         };
         let revision = versions.changes_of(self.after + 1);
-        revision.map_or(0, |revision| revision.changes.len() - self.offset)
+        revision.map_or(0, |revision| revision.changes.len() - self.offset(store))
+    }
+
+    /// How many changes of the next revision were read. A migration may have removed some of them since.
+    fn offset(&self, store: &Store) -> usize {
+        let (Some((place, key)), Past::Versions(versions)) = (&self.unread, &store.past) else {
+            return 0;
+        };
+        let revision = versions.changes_of(self.after + 1);
+        let changes = revision.map_or(&[][..], |revision| &revision.changes);
+        if changes.get(*place).is_some_and(|change| change.key == *key) {
+            return *place;
+        }
+        let moved_to = changes.iter().position(|change| change.key == *key);
+        moved_to.unwrap_or(0)
     }
 
     /// The event for the change of a key, if this watch wants it.
@@ -200,20 +223,13 @@ impl Event {
 type ChangedKeys<'a> = Box<dyn Iterator<Item = (u64, usize, &'a Payload)> + 'a>;
 
 impl Store {
-    /// Checks that all changes after this revision are still known.
-    ///
-    /// # Errors
-    /// Some are compacted.
-    pub fn can_watch(&self, after: u64) -> Result<(), Compacted> {
-        match self.compacted_revision() {
-            revision if after < revision => Err(Compacted { revision }),
-            _ => Ok(()),
-        }
-    }
-
-    /// The changes after a revision, without the first `offset` of the next one.
+    /// The changes after a revision, without the first `offset` of the next one, and without those that
+    /// a migration has removed.
     fn changed_keys(&self, after: u64, mut offset: usize) -> Result<ChangedKeys<'_>, Compacted> {
-        self.can_watch(after)?;
+        let revision = self.compacted_revision();
+        if after < revision {
+            return Err(Compacted { revision });
+        }
         Ok(match &self.past {
             // Here each revision is one change, so there is no offset.
             Past::Changes(history) => {

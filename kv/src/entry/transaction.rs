@@ -154,7 +154,7 @@ fn read_operation(from: &mut Reader, room: usize) -> Result<Operation, DecodeErr
     })
 }
 
-pub(super) fn write_keys(out: &mut impl Sink, keys: &Keys) {
+pub(crate) fn write_keys(out: &mut impl Sink, keys: &Keys) {
     match keys {
         Keys::One(key) => {
             out.byte(0);
@@ -172,7 +172,7 @@ pub(super) fn write_keys(out: &mut impl Sink, keys: &Keys) {
     }
 }
 
-pub(super) fn read_keys(from: &mut Reader) -> Result<Keys, DecodeError> {
+pub(crate) fn read_keys(from: &mut Reader) -> Result<Keys, DecodeError> {
     let what = from.byte()?;
     let mut key = || Ok::<Payload, DecodeError>(from.string()?.into());
     let keys = match what {

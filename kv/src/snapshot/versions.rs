@@ -2,6 +2,9 @@
 //!
 //! It holds the state at the compaction revision and the changes since, which are made again when it
 //! is read. So the parts cannot contradict each other.
+//!
+//! From version 6 on, an interval that has migrated since the compaction starts at its migration instead.
+//! Migrations also skip and remove revisions, so each revision has its number, and a 0 ends the list.
 
 use super::{read_sessions, write_sessions};
 use crate::codec::{DecodeError, Reader, Sink};
@@ -9,6 +12,7 @@ use crate::command::Payload;
 use crate::entry::{
     Form, borrow_key, borrow_value, read_key, read_lease, write_key_value, write_lease,
 };
+use crate::migrated::Migrated;
 use crate::record::{Header, Record};
 use crate::store::{Batch, Past, Store};
 use crate::table::Builder;
@@ -24,7 +28,11 @@ impl Store {
         }
         let compacted = versions.compacted();
         out.number(compacted);
-        if compacted > 0 {
+        if compacted > 0 || self.migrated.is_some() {
+            let is_first = |record: &Record| {
+                let written = record.mod_revision();
+                written <= compacted || self.last_migration_of_key(record.key(), written) > written
+            };
             let mut write = |record: &Record| {
                 out.flag(true);
                 if self.settings.is_some() {
@@ -32,13 +40,9 @@ impl Store {
                 }
                 write_key_value(out, &record.item(), Form::Leases);
             };
-            let replaced = versions.replaced_since_compaction();
+            let replaced = versions.replaced_where(is_first);
             let mut replaced = replaced.iter().peekable();
-            for item in self
-                .keys
-                .iter()
-                .filter(|item| item.mod_revision() <= compacted)
-            {
+            for item in self.keys.iter().filter(|item| is_first(item)) {
                 while let Some(old) = replaced.next_if(|old| old.key() < item.key()) {
                     write(old);
                 }
@@ -51,7 +55,10 @@ impl Store {
             out.number(changes.len() as u64);
             changes.iter().for_each(|change| out.string(&change.key));
         }
-        for Revision { changes, .. } in versions.after(compacted) {
+        for Revision { number, changes } in versions.after(compacted) {
+            if self.migrated.is_some() {
+                out.number(*number);
+            }
             out.number(changes.len() as u64);
             for change in &**changes {
                 out.string(&change.key);
@@ -62,6 +69,9 @@ impl Store {
                     out.signed(record.header().lease);
                 }
             }
+        }
+        if self.migrated.is_some() {
+            out.number(0);
         }
     }
 
@@ -74,10 +84,10 @@ impl Store {
         self.sessions = read_sessions(from, self, Form::Leases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
-        if compacted > revision || compacted < self.origin() {
+        if compacted > revision || compacted < self.history_origin() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
-        let newest = if compacted > 0 {
+        let newest = if compacted > 0 || self.migrated.is_some() {
             self.read_compacted(from, compacted, older)?
         } else {
             Vec::new()
@@ -86,6 +96,9 @@ impl Store {
         versions.positions_after = self.origin();
         self.past = Past::Versions(versions);
         self.revision = compacted.max(1);
+        if self.migrated.is_some() {
+            self.read_numbered_changes(from, revision)?;
+        }
         while self.revision < revision {
             self.read_changes(from)?;
         }
@@ -141,7 +154,9 @@ impl Store {
             if !header.has_possible_numbers() {
                 return Err(DecodeError::Inconsistent("revisions of a key"));
             }
-            if mod_revision > compacted {
+            let start = self.last_migration_of_key(&key, compacted);
+            let has_migrated = start > compacted;
+            if mod_revision > start - u64::from(has_migrated) {
                 let what = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(what));
             }
@@ -149,7 +164,7 @@ impl Store {
             if position > 0 && !has_position {
                 return Err(DecodeError::Inconsistent("position of a key"));
             }
-            changed += usize::from(mod_revision == compacted);
+            changed += usize::from(mod_revision == compacted && !has_migrated);
             let record = Record::new(header, &key, value);
             self.leases.hold(record.key(), 0, header.lease);
             self.bytes += record.bytes();
@@ -166,6 +181,7 @@ impl Store {
             if !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
+            self.check_unmoved(&key, compacted)?;
             match self.keys.get(&key) {
                 Some(item) if item.mod_revision() == compacted => changed -= 1,
                 Some(_) => return Err(DecodeError::Inconsistent("the changes at the compaction")),
@@ -174,10 +190,39 @@ impl Store {
             keys.push(key);
         }
         // Only the first revision changes nothing, and one to which the store has skipped.
-        if changed > 0 || keys.is_empty() != (compacted == self.origin().max(1)) {
+        // A migration may also have skipped this revision, or removed its changes.
+        let is_plausible = keys.is_empty() == (compacted == self.origin().max(1))
+            || (keys.is_empty() && self.migrated.is_some());
+        if changed > 0 || !is_plausible {
             return Err(DecodeError::Inconsistent("the changes at the compaction"));
         }
         Ok(keys)
+    }
+
+    /// Checks that a key has not migrated after a revision, which would have removed its change there.
+    fn check_unmoved(&self, key: &[u8], revision: u64) -> Result<(), DecodeError> {
+        if self.last_migration_of_key(key, revision) > revision {
+            return Err(DecodeError::Inconsistent("a change before a migration"));
+        }
+        Ok(())
+    }
+
+    /// Replays the revisions of version 6, and ends at the store's `newest` revision.
+    fn read_numbered_changes(&mut self, from: &mut Reader, newest: u64) -> Result<(), DecodeError> {
+        let invalid = DecodeError::Inconsistent("order of revisions");
+        while let revision @ 1.. = from.number()? {
+            if revision <= self.revision || revision > newest {
+                return Err(invalid);
+            }
+            self.revision = revision - 1;
+            self.read_changes(from)?;
+        }
+        let migration = self.migrated.as_ref().map_or(0, Migrated::newest);
+        if migration > self.origin() || self.revision.max(self.origin()) != newest {
+            return Err(invalid);
+        }
+        self.revision = newest;
+        Ok(())
     }
 
     /// Makes the changes of the next revision again.
@@ -186,12 +231,14 @@ impl Store {
         if count == 0 {
             return Err(DecodeError::Inconsistent("a revision without changes"));
         }
+        let revision = self.revision + 1;
         let (mut batch, mut seen) = (Batch::after(self.revision), BTreeSet::new());
         for _ in 0..count {
             let key = read_key(from)?;
             if count > 1 && !seen.insert(key.clone()) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
+            self.check_unmoved(&key, revision)?;
             if from.flag("change")? {
                 let (value, [lease]) = borrow_value(from)?;
                 self.put(&mut batch, &key, value, lease.cast_signed());

@@ -37,7 +37,7 @@ impl Store {
         }
     }
 
-    pub(super) fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
+    pub(crate) fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
         if revision <= self.revision {
             self.summarize_deletions(revision);
         }

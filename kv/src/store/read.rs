@@ -5,7 +5,7 @@ use std::iter::Peekable;
 use super::{Past, Store};
 use crate::answer::{KeyValue, StoreError};
 use crate::command::Payload;
-use crate::history::{Changes, Compacted};
+use crate::history::{Change, Changes, Compacted};
 use crate::range::{Keys, Order, Range, RangeResult};
 use crate::record::Record;
 use crate::table::Rows;
@@ -65,14 +65,20 @@ impl Store {
             let revision = self.revision;
             return Err(StoreError::Future { revision });
         }
-        let oldest = self.oldest_revision();
+        let oldest = self.oldest_revision_of(&range.keys);
         if revision < oldest {
             return Err(StoreError::Compacted { revision: oldest });
         }
         Ok(self.read_at(range, revision))
     }
 
-    /// The oldest revision that can be read; 0 if all can.
+    /// The oldest revision at which all of these keys can be read; 0 if any will do.
+    pub fn oldest_revision_of(&self, keys: &Keys) -> u64 {
+        self.last_migration_of(keys, self.oldest_revision())
+    }
+
+    /// The compaction revision: the oldest that can be read, unless the keys have migrated since. 0 if
+    /// nothing is compacted.
     pub fn oldest_revision(&self) -> u64 {
         match &self.past {
             Past::Changes(_) => self.revision,
@@ -94,7 +100,7 @@ impl Store {
                 more = changes.next().is_some();
             }
             Past::Versions(versions) => {
-                let known = self.compacted_revision();
+                let known = self.compacted_revision_of(&Keys::all());
                 if revision < known {
                     return Err(Compacted { revision: known });
                 }
@@ -115,7 +121,36 @@ impl Store {
         })
     }
 
-    /// Changes up to this revision are no longer kept; 0 while all are.
+    /// The deletions of these keys that are still kept, oldest first, each with its revision.
+    pub fn deletions(&self, keys: &Keys) -> Vec<(Payload, u64)> {
+        let mut found = Vec::new();
+        match &self.past {
+            Past::Changes(history) => {
+                for change in history.after(history.compacted()).into_iter().flatten() {
+                    if let Change::Deleted { key, revision } = change
+                        && keys.contains(key)
+                    {
+                        found.push((key.clone(), *revision));
+                    }
+                }
+            }
+            Past::Versions(versions) => {
+                for Revision { number, changes } in versions.after(0) {
+                    let deleted = changes.iter().filter(|change| change.difference < 0);
+                    let deleted = deleted.filter(|change| keys.contains(&change.key));
+                    found.extend(deleted.map(|change| (change.key.clone(), *number)));
+                }
+            }
+        }
+        found
+    }
+
+    /// Like [`Store::compacted_revision`], but also accounts for migrations of these keys.
+    pub fn compacted_revision_of(&self, keys: &Keys) -> u64 {
+        self.last_migration_of(keys, self.compacted_revision() + 1) - 1
+    }
+
+    /// Compaction has removed the changes up to this revision; 0 if it has removed none.
     pub fn compacted_revision(&self) -> u64 {
         match &self.past {
             Past::Changes(history) => history.compacted(),

@@ -36,7 +36,8 @@ impl Store {
             Past::Changes(_) => None,
             Past::Versions(versions) => Some(versions),
         };
-        let (all, oldest) = (Keys::all(), self.oldest_revision());
+        let all = Keys::all();
+        let oldest = self.oldest_revision_of(&all);
         // A quirk of etcd: if no key exists at the revision, it leaves no compacted put out.
         let any_key = self.items_at(&all, revision, false).next().is_some();
         let mut compacted: Vec<_> = self

@@ -107,7 +107,8 @@ impl Store {
         }
     }
 
-    fn past_changes(&self) -> u64 {
+    /// How many changes the MVCC history holds.
+    pub fn past_changes(&self) -> u64 {
         match &self.past {
             Past::Changes(_) => 0,
             Past::Versions(versions) => versions.changes() as u64,

@@ -14,12 +14,15 @@ impl Watch {
     /// the previous versions. Read them promptly, because the watch keeps them in memory.
     pub fn resume(mut self, store: &Store) -> Option<Watch> {
         let (first, compacted) = (self.after.checked_add(1)?, store.oldest_revision());
+        if store.last_migration_of(&self.keys, first) > first {
+            return None;
+        }
         let (mut changes, mut was_never_deleted) = (Vec::new(), false);
         for record in store.items_at(&self.keys, compacted, false) {
             let item = record.into_item();
             // Revisions before a restore or migration may belong to another history.
             was_never_deleted = matches!(self.keys, Keys::One(_))
-                && first >= store.origin().max(item.create_revision);
+                && first >= store.history_origin().max(item.create_revision);
             if self.puts && item.mod_revision > first {
                 return None;
             }

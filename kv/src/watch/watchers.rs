@@ -81,7 +81,8 @@ impl Watchers {
         if self.quiet_count == 0 || before == self.revision {
             return;
         }
-        let Ok(changes) = store.changed_keys(before, 0) else {
+        let has_migrated = store.last_migration_of(&Keys::all(), before) > before;
+        let (Ok(changes), false) = (store.changed_keys(before, 0), has_migrated) else {
             // Any key may have changed. Each watch finds that out when it reads.
             (self.quiet, self.quiet_count) = (Intervals::default(), 0);
             for (id, state) in &mut self.states {

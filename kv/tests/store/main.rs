@@ -10,6 +10,7 @@ mod history;
 mod import;
 mod lease_log;
 mod limits;
+mod migrated;
 mod model;
 mod past;
 mod properties;

@@ -164,7 +164,7 @@ impl Ledger {
         } else if is_migrated {
             if !arrives && after.is_some() {
                 "is changed by a migration"
-            } else if has_past(cluster, group, &change) {
+            } else if has_past(cluster, group, &change, &item.key) {
                 "can be read as it was before its migration"
             } else {
                 ""
@@ -250,12 +250,12 @@ pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
     store.range(b"", None, usize::MAX).items
 }
 
-/// Whether a store wrongly serves reads at the revision before a migration.
-fn has_past(cluster: &Cluster, group: u32, change: &ModelChange) -> bool {
+/// Whether a store wrongly serves reads of a key at the revision before a migration.
+fn has_past(cluster: &Cluster, group: u32, change: &ModelChange, key: &Payload) -> bool {
     let past = Range {
         revision: change.revision - 1,
         count_only: true,
-        ..Range::of(Keys::all())
+        ..Range::of(Keys::One(key.clone()))
     };
     let store = cluster.store_at(group, change.index);
     store.is_some_and(|store| !matches!(store.read(&past), Err(StoreError::Compacted { .. })))

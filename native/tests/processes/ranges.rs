@@ -5,6 +5,7 @@ mod browse;
 mod etcd;
 mod failover;
 mod hand_over;
+mod history;
 mod interrupted;
 mod leases;
 mod moving;

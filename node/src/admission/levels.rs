@@ -12,7 +12,7 @@
 //! |       | values and transactions, hand-overs of keys; the leader compacts the history        |
 //! | 7     | request format 7: the lease log, for leases that key migrations have copied;        |
 //! |       | a summary of compacted deletions, so that idle watches can resume                   |
-//! | 8     | request format 8                                                                    |
+//! | 8     | request format 8: key migrations keep the history of other keys;                    |
 //! |       | store digests, with which a leader compares its replicas                            |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
@@ -31,7 +31,9 @@
 
 use super::Refusal;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
-use raftwerk_kv::{IMPORT_VERSION, LEASE_LOG_VERSION, REQUEST_VERSION, Request, Store};
+use raftwerk_kv::{
+    IMPORT_VERSION, LEASE_LOG_VERSION, MIGRATED_VERSION, REQUEST_VERSION, Request, Store,
+};
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);
@@ -138,7 +140,7 @@ impl Levels {
 
     /// Checks that all members understand a request, and raises it above the format of the store if
     /// possible. From format 6 on, the store keeps past versions and leaves compaction to the leader.
-    /// Only key migrations and compactions need format 7.
+    /// Only compactions need format 7, and only key migrations format 8.
     ///
     /// # Errors
     /// Returns the oldest member if it cannot read the request.
@@ -148,13 +150,13 @@ impl Levels {
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
-        for format in [LEASE_LOG_VERSION, IMPORT_VERSION] {
+        for format in [MIGRATED_VERSION, LEASE_LOG_VERSION, IMPORT_VERSION] {
             // A leader that is removing itself is not among the members.
             if format > store_format
                 && format <= self.own
                 && (format < LEASE_LOG_VERSION
                     || Request::is_migration(&request)
-                    || Request::is_compaction(&request))
+                    || (format == LEASE_LOG_VERSION && Request::is_compaction(&request)))
                 && self.all_understand(format, members)
                 && let Some(raised) = Request::raised(&request, format)
             {
@@ -244,8 +246,8 @@ mod tests {
     }
 
     #[test]
-    fn migrations_and_compactions_among_upgraded_members_are_raised_to_format_7() {
-        let mut levels = Levels::new(1, 7, BTreeMap::new(), FIRST_LEVEL);
+    fn migrations_and_compactions_among_upgraded_members_are_raised() {
+        let mut levels = Levels::new(1, 8, BTreeMap::new(), FIRST_LEVEL);
         let (put, step) = (Command::put("x", "1"), Command::void());
         let compact = Command::Compact { revision: 2 };
         for (level, command, expected) in [
@@ -254,6 +256,8 @@ mod tests {
             (6, &compact, 4),
             (7, &step, 7),
             (7, &compact, 7),
+            (8, &compact, 7),
+            (8, &step, 8),
         ] {
             levels.note(2, level);
             let request = Request::from(command.clone()).encode();

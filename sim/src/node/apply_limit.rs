@@ -71,7 +71,5 @@ impl ApplyLimiter {
 }
 
 fn kept_changes(store: &Store) -> Option<u64> {
-    let kept = store.changes_after(store.compacted_revision(), usize::MAX / 2);
-    let kept = kept.ok().filter(|_| store.keeps_versions())?;
-    Some(kept.items.len() as u64)
+    store.keeps_versions().then(|| store.past_changes())
 }

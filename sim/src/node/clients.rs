@@ -103,14 +103,14 @@ impl Host for CheckedHost<'_> {
         members: &raftwerk_core::Members,
         store: &Store,
     ) -> Result<Payload, u64> {
-        use raftwerk_kv::{LEASE_LOG_VERSION, Request};
+        use raftwerk_kv::{MIGRATED_VERSION, Request};
         if let Some(roster) = &mut self.roster {
             command = roster.in_common_form(command, members, store)?;
         }
         if self.state.is_none() || !Request::is_migration(&command) {
             return Ok(command);
         }
-        Ok(Request::raised(&command, LEASE_LOG_VERSION).map_or(command, Payload::from))
+        Ok(Request::raised(&command, MIGRATED_VERSION).map_or(command, Payload::from))
     }
 
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {

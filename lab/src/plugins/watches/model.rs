@@ -131,7 +131,9 @@ impl Position {
 
     /// The watch ends because the changes up to a revision are gone.
     pub fn compacted(&self, revision: u64, store: &Store) -> Result<(), String> {
-        if revision <= self.request.progress() || revision != store.compacted_revision() {
+        if revision <= self.request.progress()
+            || revision != store.compacted_revision_of(&self.request.keys)
+        {
             return Err(format!("wrongly ends as compacted up to {revision}"));
         }
         Ok(())

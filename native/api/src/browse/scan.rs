@@ -6,7 +6,7 @@
 
 use super::bodies::{BrowsePage, Entry, PREVIEW_BYTES, VersionPage};
 use crate::query::bytes;
-use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, Watch};
+use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -155,7 +155,7 @@ impl Filling<'_> {
 
     fn add_deleted(&mut self, store: &Store, readable: &[Keys]) {
         let mut gone = BTreeMap::new();
-        for (key, revision) in deletions(store, Keys::prefix(&self.listing.prefix)) {
+        for (key, revision) in store.deletions(&Keys::prefix(&self.listing.prefix)) {
             if store.get(&key).is_none() && readable.iter().any(|part| part.contains(&key)) {
                 gone.insert(key, revision);
             }
@@ -195,18 +195,6 @@ pub fn page(store: &Store, readable: &[Keys], listing: &Listing) -> BrowsePage {
     filling.page
 }
 
-/// The deletions of these keys that the store still knows, oldest first.
-fn deletions(store: &Store, keys: Keys) -> Vec<(Payload, u64)> {
-    let mut watch = Watch::new(keys, store.compacted_revision());
-    watch.puts = false;
-    let mut found = Vec::new();
-    while let Ok(Some(update)) = watch.read(store, usize::MAX) {
-        let changes = update.events.iter().map(|event| &event.change);
-        found.extend(changes.map(|change| (change.key().clone(), update.revision)));
-    }
-    found
-}
-
 /// A key at a revision, if it existed then and that is not compacted.
 fn at(store: &Store, key: &Payload, revision: u64) -> Option<KeyValue> {
     // To the store, 0 means now.
@@ -226,7 +214,7 @@ pub fn versions(
     whole: bool,
 ) -> VersionPage {
     let mut page = VersionPage {
-        compacted: store.oldest_revision(),
+        compacted: store.oldest_revision_of(&Keys::One(key.clone())),
         revision: store.revision(),
         ..VersionPage::default()
     };
@@ -241,7 +229,7 @@ pub fn versions(
         let (entry, written) = if let Some(item) = at(store, key, revision) {
             (Entry::of(&item, most), item.mod_revision)
         } else {
-            let all = deleted.get_or_insert_with(|| deletions(store, Keys::One(key.clone())));
+            let all = deleted.get_or_insert_with(|| store.deletions(&Keys::One(key.clone())));
             let Some(&(_, then)) = all.iter().rfind(|(_, then)| *then <= revision) else {
                 break;
             };

@@ -14,7 +14,7 @@ use crate::ranges::Ranges;
 use crate::service::Internal;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
-use raftwerk_kv::{Change, Store, StoreError};
+use raftwerk_kv::{Change, Keys, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
 use raftwerk_net::grpc::Status;
@@ -128,7 +128,8 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
     hashing(&call.clone(), move |store| {
         let newest = store.revision();
         let unused = newest == 1 && !store.keeps_versions();
-        let compacted = Some(store.oldest_revision()).filter(|oldest| *oldest > 0 && !unused);
+        let oldest = store.oldest_revision_of(&Keys::all());
+        let compacted = Some(oldest).filter(|oldest| *oldest > 0 && !unused);
         let revision = match u64::try_from(request.revision) {
             Ok(0) => newest,
             Ok(asked) if asked > newest => {

@@ -114,7 +114,7 @@ fn impact(plan: &Migration, map: &RangeMap) -> Vec<String> {
     let mut lines = vec![
         "Clients will notice the following:\n\
          - Requests for these keys block during the copy. HTTP requests fail if it takes over 5 seconds.\n\
-         - Watches on these keys end with a compaction error, and both groups lose their past revisions.\n\
+         - Watches on these keys end with a compaction error, and their past revisions are lost.\n\
          - `raftwerk lock` and `raftwerk elect` follow their keys."
             .to_string(),
     ];

@@ -1,0 +1,282 @@
+//! From request format 8 on, a migration compacts only the keys that it moves.
+
+use crate::{Log, bytes, item};
+use proptest::prelude::*;
+use raftwerk_kv::{
+    Answer, Change, Command, Compacted, HandOverStep, KeyValue, Keys, LEASE_LOG_VERSION,
+    MAX_MIGRATED_INTERVALS, MIGRATED_VERSION, Operation, Put, Range, Request, Store, StoreError,
+    Transaction, Watch, Watchers,
+};
+use std::collections::BTreeMap;
+
+/// The keys are single letters.
+const LETTERS: std::ops::Range<u8> = b'a'..b'g';
+
+fn between(first: u8, end: u8) -> Keys {
+    Keys::Between([first].into(), [end].into())
+}
+
+fn transaction(success: Vec<Operation>) -> Command {
+    Command::Transaction(Transaction {
+        success,
+        ..Transaction::default()
+    })
+}
+
+impl Log {
+    fn submit_as(&mut self, version: u8, command: Command) -> Answer {
+        let entry = Request::from(command).encode();
+        self.append(Request::raised(&entry, version).expect("its format is older"))
+    }
+
+    fn migrate(&mut self, version: u8, steps: impl IntoIterator<Item = HandOverStep>) {
+        let id = self.store.last_hand_over() + 1;
+        for step in steps {
+            let answer = self.submit_as(version, Command::HandOver { id, step });
+            assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
+        }
+    }
+
+    fn give_away(&mut self, version: u8, keys: Keys) {
+        self.migrate(version, [seal(keys), HandOverStep::Drop { fence: false }]);
+    }
+
+    fn read_at(&self, keys: Keys, revision: u64) -> Result<Vec<KeyValue>, StoreError> {
+        let found = self.store.read(&Range {
+            revision,
+            ..Range::of(keys)
+        })?;
+        assert_eq!(found.count, found.items.len() as u64);
+        Ok(found.items)
+    }
+}
+
+fn seal(keys: Keys) -> HandOverStep {
+    HandOverStep::Seal {
+        parts: vec![keys],
+        whole: false,
+        home: bytes("home"),
+    }
+}
+
+fn changes(mut watch: Watch, store: &Store) -> Result<Vec<Change>, Compacted> {
+    let mut changes = Vec::new();
+    while let Some(update) = watch.read(store, 0)? {
+        changes.extend(update.events.into_iter().map(|event| event.change));
+    }
+    Ok(changes)
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    /// One transaction that puts or deletes each of these keys.
+    Write(BTreeMap<u8, bool>),
+    /// Compact this far below the current revision.
+    Compact(u64),
+    GiveAway(Keys),
+    Abort(Keys),
+    /// Receive the interval, with one key that was written at this revision.
+    Receive(Keys, u64),
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let keys = || (LETTERS, 1..3_u8).prop_map(|(first, length)| between(first, first + length));
+    let step = prop_oneof![
+        6 => prop::collection::btree_map(LETTERS, prop::bool::weighted(0.7), 1..4).prop_map(Step::Write),
+        1 => (0..12_u64).prop_map(Step::Compact),
+        1 => keys().prop_map(Step::GiveAway),
+        1 => keys().prop_map(Step::Abort),
+        1 => (keys(), 2..30_u64).prop_map(|(keys, revision)| Step::Receive(keys, revision)),
+    ];
+    prop::collection::vec(step, 0..24)
+}
+
+/// Everything that has happened to a store.
+#[derive(Default)]
+struct Model {
+    states: BTreeMap<u64, Vec<KeyValue>>,
+    changes: Vec<Change>,
+    migrations: Vec<(u64, Keys)>,
+    compacted: u64,
+}
+
+impl Model {
+    fn apply(&mut self, log: &mut Log, step: Step) {
+        let before = log.store.revision();
+        let moved = match step {
+            Step::Write(keys) => {
+                let operations = keys.into_iter().map(|(key, is_put)| match is_put {
+                    true => Operation::Put(Put::new([key], before.to_string())),
+                    false => Operation::Delete {
+                        keys: Keys::One([key].into()),
+                        previous: false,
+                    },
+                });
+                log.submit(transaction(operations.collect()));
+                let made = log
+                    .store
+                    .changes_after(before, usize::MAX)
+                    .expect("they are new");
+                self.changes.extend(made.items);
+                None
+            }
+            Step::Compact(distance) => {
+                let revision = before.saturating_sub(distance);
+                log.submit(Command::Compact { revision });
+                self.compacted = self.compacted.max(revision);
+                None
+            }
+            Step::GiveAway(keys) => {
+                log.give_away(MIGRATED_VERSION, keys.clone());
+                Some(keys)
+            }
+            Step::Abort(keys) => {
+                let steps = [seal(keys.clone()), HandOverStep::Keep { revision: 0 }];
+                log.migrate(MIGRATED_VERSION, steps);
+                Some(keys)
+            }
+            Step::Receive(keys, _) if log.read_at(keys.clone(), 0) != Ok(Vec::new()) => None,
+            Step::Receive(keys, revision) => {
+                let key = str::from_utf8(keys.first()).expect("a letter");
+                let steps = [
+                    HandOverStep::Receive {
+                        parts: vec![keys.clone()],
+                    },
+                    HandOverStep::Add {
+                        leases: Vec::new(),
+                        items: vec![item(key, "moved", [revision, revision, 1])],
+                    },
+                    HandOverStep::Keep { revision },
+                ];
+                log.migrate(MIGRATED_VERSION, steps);
+                Some(keys)
+            }
+        };
+        let revision = log.store.revision();
+        self.migrations.extend(moved.map(|keys| (revision, keys)));
+        let state = log.read_at(Keys::all(), 0).expect("the current revision");
+        self.states.insert(revision, state);
+    }
+
+    fn check(&self, log: &Log, keys: &Keys, revision: u64) {
+        let moved = self.migrations.iter();
+        let moved = moved.filter(|(_, moved)| moved.overlap(keys).is_some());
+        let migration = moved.map(|(revision, _)| *revision).max().unwrap_or(0);
+        let oldest = migration.max(self.compacted);
+        let watch = Watch::new(keys.clone(), revision - 1);
+        let mut expected = self.changes.clone();
+        expected.retain(|change| change.revision() >= revision && keys.contains(change.key()));
+        let read = log.read_at(keys.clone(), revision);
+        if revision < oldest {
+            assert_eq!(read, Err(StoreError::Compacted { revision: oldest }));
+            let error = Compacted {
+                revision: oldest - 1,
+            };
+            assert_eq!(watch.check(&log.store), Err(error));
+            assert_eq!(changes(watch.clone(), &log.store), Err(error));
+            if let Some(resumed) = watch.resume(&log.store) {
+                assert!(revision >= migration);
+                assert_eq!(changes(resumed, &log.store), Ok(expected));
+            }
+            return;
+        }
+        let state = self.states.range(..=revision).next_back();
+        let mut state = state.map_or(Vec::new(), |(_, state)| state.clone());
+        state.retain(|item| keys.contains(&item.key));
+        assert_eq!(read, Ok(state), "{keys:?} at {revision}");
+        assert_eq!(changes(watch, &log.store), Ok(expected));
+    }
+}
+
+proptest! {
+    #[test]
+    fn only_migrated_keys_lose_their_history(steps in steps()) {
+        let (mut log, mut model) = (Log::default(), Model::default());
+        log.submit_as(MIGRATED_VERSION, Command::delete("none"));
+        for step in steps {
+            model.apply(&mut log, step);
+            let loaded = Store::decode(&log.store.encode()).unwrap();
+            prop_assert_eq!(&loaded, &log.store);
+            log.store = loaded;
+        }
+        let mut replayed = Log::default();
+        for entry in &log.entries {
+            replayed.append(entry.clone());
+        }
+        prop_assert_eq!(replayed.store.encode(), log.store.encode());
+        let newest = log.store.revision();
+        prop_assert!(replayed.store.records(newest).eq(log.store.records(newest)));
+        for first in LETTERS {
+            for keys in [Keys::One([first].into()), between(first, first + 3)] {
+                for revision in 1..=newest {
+                    model.check(&log, &keys, revision);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn older_entries_still_compact_the_whole_store() {
+    let mut log = Log::default();
+    log.put("a", "1");
+    log.give_away(LEASE_LOG_VERSION, between(b'm', b't'));
+    assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 5));
+    log.put("a", "2");
+    log.give_away(MIGRATED_VERSION, between(b'x', b'y'));
+    assert_eq!((log.store.oldest_revision(), log.store.encode()[0]), (4, 6));
+    let found = log.read_at(Keys::One(bytes("a")), 4);
+    assert_eq!(found, Ok(vec![item("a", "1", [2, 2, 1])]));
+    assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
+}
+
+#[test]
+fn a_migration_frees_the_history_of_its_keys() {
+    let mut log = Log::default();
+    log.give_away(MIGRATED_VERSION, between(b'x', b'y'));
+    log.put("m", "1");
+    log.put("m", "2");
+    log.delete("m");
+    log.give_away(MIGRATED_VERSION, between(b'm', b't'));
+    assert_eq!((log.store.bytes(), log.store.history_bytes()), (0, 0));
+}
+
+#[test]
+fn a_watch_continues_inside_a_revision_that_a_migration_has_shortened() {
+    let mut log = Log::default();
+    let puts = ["a1", "a2", "m1", "m2", "m3"].map(|key| Operation::Put(Put::new(key, "")));
+    log.submit(transaction(puts.into()));
+    let mut watch = Watch::new(Keys::prefix(b"m"), 1);
+    assert!(watch.read(&log.store, 0).unwrap().unwrap().fragment);
+    log.give_away(MIGRATED_VERSION, Keys::prefix(b"a"));
+    assert_eq!(watch.rest_of_revision(&log.store), 2);
+    let rest = changes(watch, &log.store).unwrap();
+    assert!(rest.iter().map(Change::key).eq(&["m2", "m3"].map(bytes)));
+}
+
+#[test]
+fn a_quiet_watch_of_a_migrated_interval_wakes_and_ends() {
+    let (mut log, mut watchers) = (Log::default(), Watchers::default());
+    let mut watch = Watch::new(Keys::prefix(b"m"), 1);
+    watchers.note(&log.store);
+    watchers.wait(1, &watch);
+    log.give_away(MIGRATED_VERSION, between(b'm', b't'));
+    watchers.note(&log.store);
+    assert!(watchers.take_due().contains(&1));
+    watchers.resume(1, &mut watch);
+    assert!(watch.read(&log.store, 0).is_err());
+}
+
+#[test]
+fn too_many_migrated_intervals_compact_the_oldest_history() {
+    let mut log = Log::default();
+    let interval = |number: usize| Keys::prefix(format!("m{number:04}").as_bytes());
+    for number in (0..MAX_MIGRATED_INTERVALS).chain([7]) {
+        log.give_away(MIGRATED_VERSION, interval(number));
+    }
+    assert_eq!(log.store.oldest_revision(), 0);
+    log.give_away(MIGRATED_VERSION, Keys::prefix(b"z"));
+    assert_eq!(log.store.oldest_revision(), 3);
+    assert_eq!(Watch::new(interval(0), 1).resume(&log.store), None);
+    assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
+}
