@@ -146,6 +146,7 @@ fn head_of(group: &Group) -> Head {
             .unwrap_or_default()
             .as_secs(),
         lead: group.node.settings().revision_lead.unwrap_or(0),
+        protected: group.node.settings().access.enabled,
         range: range.unwrap_or_default(),
         ..Head::default()
     }

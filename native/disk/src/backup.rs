@@ -122,6 +122,9 @@ pub struct Head {
     /// How far a restore had put the cluster ahead of the [`RevisionClock`].
     #[serde(skip_serializing_if = "is_zero")]
     pub lead: u64,
+    /// Whether the cluster had authentication enabled. A backup of a prefix or a range has no users to show it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub protected: bool,
     /// For a stale backup: the entries in the log of the node that it lacks ([`Unapplied`]).
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_entries: u64,

@@ -121,6 +121,15 @@ fn password_from(input: impl BufRead) -> Result<String, Failure> {
     }
 }
 
+/// Whether the cluster has authentication enabled.
+pub async fn is_enabled(to: &Endpoints) -> Result<bool, Failure> {
+    match to.ask(Method::GET, PATH, Bytes::new()).await {
+        Ok((_, response)) => Ok(read::<AccessList>(&response)?.enabled),
+        Err(failure) if failure.answer == Some(ErrorKind::Denied) => Ok(true),
+        Err(failure) => Err(failure),
+    }
+}
+
 async fn list(to: &Endpoints) -> Result<Output, Failure> {
     let list: AccessList = read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)?;
     let text = |name: &str| shown(name.as_bytes());

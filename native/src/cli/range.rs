@@ -6,6 +6,8 @@ mod plan;
 mod recover;
 mod rows;
 
+pub use hand_over::{remove, settled};
+
 use super::endpoints::{Endpoints, PAUSE, not_understood, read};
 use super::output::{Failure, Kind, Output};
 use super::{ClientFlags, examples};

@@ -1,8 +1,10 @@
 //! `restore`: brings a backup into a running cluster. One without keys becomes the store that was
 //! backed up (`whole`); any other gets the keys and values as ordinary writes (`merge`).
 //!
-//! Guarantees: nothing is written before the whole file was checked.
+//! Guarantees: nothing is written before the whole file was checked. Keys that needed a login become
+//! public only if the user asks for keys only.
 
+mod layout;
 pub mod leases;
 mod merge;
 pub mod whole;
@@ -11,14 +13,14 @@ use super::ClientFlags;
 use super::backup::BackupFile;
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
-use super::{older_versions, range, words};
+use super::{access, older_versions, range, words};
 use clap::Args;
 use raftwerk_disk::recover::LeaseCopies;
-use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::ranges::{MAIN, MAX_RANGES, RangeMap};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
-use whole::{NextRevision, Obstacle};
+use whole::{NextRevision, Obstacle, Restore};
 
 pub const HELP: &str = "\
 Examples:
@@ -28,13 +30,17 @@ Examples:
 
 The file is verified before anything is written. If the restore is interrupted, run it again.
 
-An empty cluster gets a full restore, provided that it has no ranges other than those in the backup.
-This includes ranges, keys with their revisions, leases, users and roles. The cluster appears empty
+An empty cluster gets a full restore, which includes ranges, keys with their revisions, leases, users
+and roles. It keeps its own ranges unless they conflict with the backup's. The cluster appears empty
 and rejects writes until the restore completes. The revision then jumps forward, so watchers must list
 their keys again. With --range, the same applies to a single empty range other than main.
 
 Otherwise, or with --below or --keys-only, only keys and values are restored. They get new revisions
-and no leases.";
+and no leases. If keys that required authentication would become public, one of these two flags is
+required.";
+
+const NOW_PUBLIC: &str = "warning: these keys required authentication, but this cluster has it \
+                          disabled, so anyone can read and change them";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -51,7 +57,7 @@ pub struct RestoreFlags {
     /// Overwrite existing keys that have a different value.
     #[arg(long)]
     overwrite: bool,
-    /// Restore only keys and values, even if the cluster is empty.
+    /// Restore only keys and values, even if the cluster is empty or the keys would become public.
     #[arg(long)]
     keys_only: bool,
     /// Continue from the backup's revision so that watches can resume. Safe only if the old cluster
@@ -87,12 +93,21 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
         detail: format!("{}. Nothing was changed", failure.detail),
         ..failure
     })?;
+    let was_protected = file.enables_authentication() || file.preamble.head.protected;
     let (file, fits) = match flags.reach.range.as_deref() {
         None => (&file, true),
         Some(name) => store_for(&file, name)?,
     };
-    let mut output = if fits && below.is_empty() && !flags.keys_only {
-        whole_or_merge(to, file, flags).await?
+    let needs_users = was_protected && !access::is_enabled(&to.in_range(None)).await?;
+    let wants_keys_only = flags.keys_only || !below.is_empty();
+    let brings_users = flags.reach.range.is_none() && file.enables_authentication();
+    if needs_users && !wants_keys_only && !brings_users {
+        return Err(would_be_public(
+            "a restore of one range or prefix includes no users",
+        ));
+    }
+    let mut output = if fits && !wants_keys_only {
+        whole_or_merge(to, file, flags, needs_users).await?
     } else {
         merge::merge(&targets(to, file, flags).await?, &below, flags.overwrite).await?
     };
@@ -100,9 +115,19 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     output.json["revision"] = head.revision.into();
     output.json["cluster"] = head.cluster.clone().into();
     output.json["omitted_entries"] = head.omitted_entries.into();
-    let notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
+    let mut notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
+    notes.extend((needs_users && wants_keys_only).then(|| NOW_PUBLIC.to_string()));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
     Ok(output)
+}
+
+fn would_be_public(reason: &str) -> Failure {
+    let detail = format!(
+        "the backup's keys require authentication, but they would become public because {reason}. \
+         Nothing was changed. Restore a complete backup into an empty cluster, enable \
+         authentication here first, or accept this with --keys-only"
+    );
+    Failure::new("unprotected", detail)
 }
 
 /// The store that `--range` takes from a backup, and whether it is known to be that of this range.
@@ -143,11 +168,13 @@ async fn targets<'a>(
     Ok(targets)
 }
 
-/// Restores the whole backup, or only its keys and values if the cluster cannot take more.
+/// Restores the whole backup, or only its keys and values if the cluster cannot take more and they do not
+/// need the backup's users.
 async fn whole_or_merge(
     to: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
+    needs_users: bool,
 ) -> Result<Output, Failure> {
     let highest = file.preamble.head.highest_revision();
     let start = match flags.revision {
@@ -162,13 +189,17 @@ async fn whole_or_merge(
         None => NextRevision::Clock,
     };
     let must_be_full = start != NextRevision::Clock;
-    let file = &relinked(to, file, flags).await?;
-    let warning = match whole::Restore::begin(to, file, None).await? {
-        Ok(restore) => return restore.complete(file, start).await,
+    let warning = match begin(to, file, flags).await? {
+        Ok((restore, file)) => return restore.complete(&file, start).await,
         Err(Obstacle::NotEmpty) if must_be_full => {
-            let why = "--revision or --continue-revisions requires an empty cluster with no \
-                       additional ranges. Nothing was changed";
+            let why = "--revision or --continue-revisions requires an empty cluster. Nothing was \
+                       changed";
             return Err(Failure::new("not_empty", why));
+        }
+        Err(Obstacle::NotEmpty) if needs_users => {
+            return Err(would_be_public(
+                "this cluster already has keys, so it would not get the backup's users",
+            ));
         }
         Err(Obstacle::NotEmpty) => None,
         Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !must_be_full => {
@@ -185,25 +216,52 @@ async fn whole_or_merge(
     Ok(output)
 }
 
-/// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
-async fn relinked(
+/// Begins a full restore. Also returns the backup in the form that the cluster needs.
+async fn begin(
     to: &Endpoints,
     file: &BackupFile,
     flags: &RestoreFlags,
-) -> Result<BackupFile, Failure> {
-    let mut file = file.clone();
+) -> Result<Result<(Restore, BackupFile), Obstacle>, Failure> {
+    let attempt = async |file: BackupFile| {
+        let begun = Restore::begin(to, &file, None).await?;
+        Ok::<_, Failure>(begun.map(|restore| (restore, file)))
+    };
     if let Some(name) = &flags.reach.range {
-        let view = range::look(&to.in_range(None)).await?;
-        if let Some(range) = view.map.named(name) {
-            if !view.awaits_keys(range) {
-                file.preamble
-                    .leases
-                    .extend(leases::shared_in(to, name).await);
-            }
-            let leases_of = async |group| leases::shared_in(to, view.map.name_of(group)).await;
-            let copies = LeaseCopies::collect(&view, range.group, leases_of).await;
-            file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
+        return attempt(relinked(to, file, name).await?).await;
+    }
+    let mut map = range::look(to).await?.map;
+    // A new cluster may still be creating the ranges of `--ranges`.
+    for _ in 0..MAX_RANGES {
+        let begun = attempt(layout::adapt(to, file, &map).await?).await?;
+        if !matches!(begun, Err(Obstacle::NotEmpty)) || whole::has_keys(to).await? {
+            return Ok(begun);
         }
+        let earlier = std::mem::replace(&mut map, range::settled(to).await?);
+        if progress_of(&earlier) == progress_of(&map) {
+            break;
+        }
+    }
+    Ok(Err(Obstacle::NotEmpty))
+}
+
+/// This changes whenever a range is added or removed, and not when replicas move.
+fn progress_of(map: &RangeMap) -> (usize, u64, bool) {
+    (map.ranges.len(), map.hand_overs, map.hand_over.is_some())
+}
+
+/// Restoring a single range replaces its leases. This keeps those that it still shares with other groups.
+async fn relinked(to: &Endpoints, file: &BackupFile, name: &str) -> Result<BackupFile, Failure> {
+    let mut file = file.clone();
+    let view = range::look(&to.in_range(None)).await?;
+    if let Some(range) = view.map.named(name) {
+        if !view.awaits_keys(range) {
+            file.preamble
+                .leases
+                .extend(leases::shared_in(to, name).await);
+        }
+        let leases_of = async |group| leases::shared_in(to, view.map.name_of(group)).await;
+        let copies = LeaseCopies::collect(&view, range.group, leases_of).await;
+        file.preamble.leases = copies.relink(&view.map, range.group, file.preamble.leases);
     }
     Ok(file)
 }

@@ -12,6 +12,7 @@ mod moving;
 mod plan;
 mod recovery;
 mod released;
+mod restore;
 mod routing;
 mod sharing;
 mod siblings;

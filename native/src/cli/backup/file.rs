@@ -106,6 +106,39 @@ impl BackupFile {
         check(format!("the keys of range {range}"), file)
     }
 
+    /// Distributes the keys of this store among temporary files, one for each preamble.
+    pub fn split(
+        &self,
+        preambles: &[Preamble],
+        index_of: impl Fn(&[u8]) -> usize,
+    ) -> Result<Vec<BackupFile>, Bad> {
+        let files = preambles.iter().map(|_| temporary());
+        let files = files.collect::<io::Result<Vec<File>>>()?;
+        let mut writers = Vec::new();
+        for (file, preamble) in files.iter().zip(preambles) {
+            writers.push(Writer::begin(BufWriter::new(file), preamble)?);
+        }
+        self.scan(&mut |item| {
+            let writer = &mut writers[index_of(&item.key)];
+            writer.push(item).map_err(in_temporary_folder)
+        })?;
+        for writer in writers {
+            drop(writer.finish().map_err(in_temporary_folder)?);
+        }
+        let stores = files.into_iter().map(|file| {
+            Ok(BackupFile {
+                kind: self.kind,
+                ..check(self.name.clone(), file)?
+            })
+        });
+        stores.collect()
+    }
+
+    /// Whether its users have authentication enabled.
+    pub fn enables_authentication(&self) -> bool {
+        self.users.as_ref().is_some_and(|users| users.enabled)
+    }
+
     /// This store, and those of its ranges.
     pub fn stores(&self) -> impl Iterator<Item = &BackupFile> {
         std::iter::once(self).chain(&self.ranges)

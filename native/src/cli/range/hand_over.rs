@@ -50,10 +50,37 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
             let fresh = fresh.ok().and_then(Result::ok);
             return Ok(table(&fresh.unwrap_or(view), &[]));
         }
-        let why = view.map.last_abort();
-        let why = why.map_or("The hand-over was aborted.".into(), ToString::to_string);
-        Err(Failure::new("aborted", format!("{why} No keys were moved")))
+        Err(aborted(&view.map))
     })
+}
+
+fn aborted(map: &RangeMap) -> Failure {
+    let why = map.last_abort();
+    let why = why.map_or("The hand-over was aborted.".into(), ToString::to_string);
+    Failure::new("aborted", format!("{why} No keys were moved"))
+}
+
+/// Removes a range, and waits for its migration.
+pub async fn remove(to: &Endpoints, name: &str) -> Result<(), Failure> {
+    let name = name.to_string();
+    let change = RangeChange::Remove { name };
+    let view = follow(to, &look(to).await?, &change).await?;
+    if is_done(&view.map, &change) {
+        return Ok(());
+    }
+    Err(aborted(&view.map))
+}
+
+/// The range map once no migration is in progress, or when the time limit has passed.
+pub async fn settled(to: &Endpoints) -> Result<RangeMap, Failure> {
+    let began = Instant::now();
+    loop {
+        let map = look(to).await?.map;
+        if map.hand_over.is_none() || began.elapsed() > to.patience() {
+            return Ok(map);
+        }
+        sleep(PAUSE).await;
+    }
 }
 
 /// `range abort`.

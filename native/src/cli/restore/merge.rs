@@ -143,8 +143,7 @@ fn left_out(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
     (leased > 0 || users > 0).then(|| {
         format!(
             "warning: only keys and values were restored, so {leased} leased keys are now \
-             permanent and {users} users were skipped. A full restore requires an empty cluster \
-             with no additional ranges"
+             permanent and {users} users were skipped. A full restore requires an empty cluster"
         )
     })
 }

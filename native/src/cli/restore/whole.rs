@@ -18,6 +18,7 @@ use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage, Status};
 use raftwerk_wire::figures::counted;
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Bytes of keys or leases in one piece, unless a single one has more. A node applies a piece in one go.
@@ -149,7 +150,7 @@ impl Restore {
             interrupted(failure, state, AGAIN)
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
-        let leases: usize = file.stores().map(|one| one.preamble.leases.len()).sum();
+        let leases = count_leases(file);
         let keys = head.all_keys();
         let goes_on = match head.ranges.len() {
             0 if head.range.is_empty() => "the cluster".to_string(),
@@ -247,6 +248,13 @@ impl Restore {
     }
 }
 
+/// The copies of a shared lease count as one lease.
+fn count_leases(file: &BackupFile) -> usize {
+    let leases = || file.stores().flat_map(|store| &store.preamble.leases);
+    let shared = leases().filter_map(|lease| Some((lease.id, lease.mark()?)));
+    BTreeSet::from_iter(shared).len() + leases().filter(|lease| lease.copies.is_none()).count()
+}
+
 /// A piece without keys.
 fn piece(ranges: Vec<SavedRange>, users: Vec<u8>, lead: u64) -> Vec<u8> {
     let head = Head {
@@ -280,7 +288,7 @@ pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
 }
 
 /// The id of the restore that was interrupted, if there is one.
-async fn unfinished(to: &Endpoints) -> Result<Option<u64>, Failure> {
+pub async fn unfinished(to: &Endpoints) -> Result<Option<u64>, Failure> {
     let (_, answer) = to
         .ask(Method::POST, "/v1/restore?do=find", Bytes::new())
         .await?;
@@ -288,7 +296,8 @@ async fn unfinished(to: &Endpoints) -> Result<Option<u64>, Failure> {
     Ok(id.and_then(|text| text.to_str().ok()?.parse().ok()))
 }
 
-async fn has_keys(to: &Endpoints) -> Result<bool, Failure> {
+/// Whether a list returns any key.
+pub async fn has_keys(to: &Endpoints) -> Result<bool, Failure> {
     let (_, answer) = to.ask(Method::GET, "/v1/kv?limit=1", Bytes::new()).await?;
     Ok(!read::<ListPage>(&answer)?.items.is_empty())
 }

@@ -1,0 +1,132 @@
+//! Adapts a full restore to an empty cluster that has ranges which the backup lacks.
+//!
+//! Such a range stays, and gets its keys from the backup's `main`, with copies of their leases, as if they
+//! had migrated. If it conflicts with a range of the backup, it is removed: two groups number their leases
+//! independently, so their keys cannot always be combined.
+
+use super::whole::{has_keys, unfinished};
+use crate::cli::backup::BackupFile;
+use crate::cli::endpoints::Endpoints;
+use crate::cli::output::{Failure, complain};
+use crate::cli::range;
+use raftwerk_disk::backup::{Bad, Head, Preamble, SavedRange};
+use raftwerk_kv::{Copies, Keys, Lease};
+use raftwerk_wire::ranges::{KeyRange, MAIN, MAX_RANGES, RangeMap};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The backup with a store for each range of the cluster. If the cluster has keys, nothing is changed.
+pub async fn adapt(
+    to: &Endpoints,
+    file: &BackupFile,
+    map: &RangeMap,
+) -> Result<BackupFile, Failure> {
+    let saved = &file.preamble.head.ranges;
+    let mut additional = map.ranges.clone();
+    additional.retain(|range| !saved.iter().any(|one| one.is(range)));
+    if additional.is_empty() {
+        return Ok(file.clone());
+    }
+    // An interrupted restore may already have activated the keys of some ranges.
+    let is_empty = is_empty(to, map).await?;
+    if !is_empty && unfinished(to).await?.is_none() {
+        return Ok(file.clone());
+    }
+    let mut kept = RangeMap::default();
+    for range in additional {
+        if saved.len() + kept.ranges.len() < MAX_RANGES && !conflicts(&range, saved) {
+            kept.ranges.push(range);
+        } else if is_empty {
+            let name = &range.name;
+            complain(&format!(
+                "removing the empty range {name}, which conflicts with the backup's ranges"
+            ));
+            range::remove(to, name).await?;
+        }
+    }
+    if kept.ranges.is_empty() {
+        return Ok(file.clone());
+    }
+    partition(file, &kept)
+        .map_err(|error| Failure::new("backup", format!("{}: {error}", file.name)))
+}
+
+/// Whether no group has a key.
+async fn is_empty(to: &Endpoints, map: &RangeMap) -> Result<bool, Failure> {
+    let ranges = map.ranges.iter().map(|range| range.name.as_str());
+    for name in std::iter::once(MAIN).chain(ranges) {
+        if has_keys(&range::naming(to, name)?).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+fn conflicts(range: &KeyRange, saved: &[SavedRange]) -> bool {
+    saved.iter().any(|saved| {
+        let first = saved.from.as_bytes().into();
+        let keys = match saved.to.as_bytes() {
+            [] => Keys::From(first),
+            end => Keys::Between(first, end.into()),
+        };
+        saved.name == range.name || keys.overlap(&range.keys()).is_some()
+    })
+}
+
+/// Moves the keys of these ranges out of the backup's `main`.
+fn partition(file: &BackupFile, map: &RangeMap) -> Result<BackupFile, Bad> {
+    // The stores are `main` and then the ranges.
+    let groups = Vec::from_iter(std::iter::once(0).chain(map.ranges.iter().map(|it| it.group)));
+    let store_of = |key: &[u8]| {
+        let group = map.group_of(key);
+        groups.iter().position(|it| *it == group).unwrap_or(0)
+    };
+    let mut stores = vec![Preamble::default(); groups.len()];
+    let mut used = BTreeSet::new();
+    let mut reader = file.read()?;
+    while let Some(item) = reader.next_key()? {
+        let store = store_of(&item.key);
+        stores[store].head.keys += 1;
+        used.insert((item.lease, store));
+    }
+    let head = &file.preamble.head;
+    for lease in &file.preamble.leases {
+        let with_keys = used.range((lease.id, 0)..=(lease.id, usize::MAX));
+        let mut holders = BTreeSet::from_iter(with_keys.map(|(_, store)| *store));
+        holders.extend(lease.anchors().iter().map(|key| store_of(key)));
+        holders.insert(0);
+        let mut lease = lease.clone();
+        if holders.len() > 1 {
+            let anchors = Vec::from_iter(holders.iter().map(|store| map.key_of(groups[*store])));
+            // A repeated restore must choose the same mark.
+            let mark = lease.mark().unwrap_or(head.restore_id(0));
+            lease.link(&Lease {
+                copies: Some(Arc::new(Copies { mark, anchors })),
+                ..lease.clone()
+            });
+        }
+        for store in holders {
+            stores[store].leases.push(lease.clone());
+        }
+    }
+    let mut added = Vec::new();
+    for (store, range) in stores[1..].iter_mut().zip(&map.ranges) {
+        store.head.range.clone_from(&range.name);
+        store.head.revision = head.revision;
+        added.push(SavedRange {
+            span: None,
+            ..SavedRange::new(map, range, head.revision, store.head.keys)
+        });
+    }
+    stores[0].users.clone_from(&file.preamble.users);
+    stores[0].head = Head {
+        keys: stores[0].head.keys,
+        ranges: Vec::new(),
+        ..head.clone()
+    };
+    let mut stores = file.split(&stores, store_of)?;
+    let mut main = stores.remove(0);
+    main.preamble.head.ranges = [head.ranges.clone(), added].concat();
+    main.ranges = [file.ranges.clone(), stores].concat();
+    Ok(main)
+}

@@ -1,0 +1,78 @@
+//! A restore keeps users and leases, whichever ranges the empty cluster has.
+
+use crate::common::{Cluster, wait_for};
+use axum::http::Method;
+use serde_json::json;
+
+const ROOT: &str = "--user root:r";
+
+fn backup(cluster: &Cluster, name: &str, flags: &str) -> String {
+    let file = cluster.directory().join(name).display().to_string();
+    cluster.run_all(&[format!("backup {file} {flags}").trim_end()]);
+    file
+}
+
+async fn range_names(cluster: &Cluster) -> Vec<String> {
+    let ranges = cluster.until(1, |_| true).await.map.ranges;
+    ranges.into_iter().map(|range| range.name).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn additional_ranges_get_their_keys_and_share_their_leases() {
+    let old = Cluster::after(&[
+        "lease grant 3600 --id 7",
+        "put a leased --lease 7",
+        "put c leased --lease 7",
+        "put n leased --lease 7",
+        "put x leased --lease 7",
+        "put d plain",
+        "range add last x..",
+    ])
+    .await;
+    let restore = format!("restore {}", backup(&old, "all", ""));
+    let new = Cluster::after(&[
+        "range add low b..f",
+        "range add high m..t",
+        "range add overlapping w..y",
+        &restore,
+    ])
+    .await;
+    assert_eq!(range_names(&new).await, ["low", "high", "last"]);
+    assert_eq!(new.all_keys(1).await, old.all_keys(1).await);
+    new.renewal_reaches("main", "high").await;
+    new.json_in("low", Method::POST, "/v3/lease/revoke", json!({"ID": 7}))
+        .await;
+    let is_revoked = async || new.all_keys(1).await.keys().eq(["d"]);
+    wait_for("the lease's keys are deleted in every group", is_revoked).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protected_keys_become_public_only_on_request() {
+    let old = Cluster::after(&["put a secret", "put n secret", "range add high m.."]).await;
+    old.add_users().await;
+    let whole = backup(&old, "whole", ROOT);
+    let prefix = backup(&old, "prefix", &format!("--prefix a {ROOT}"));
+    let range = backup(&old, "range", &format!("--range high {ROOT}"));
+
+    let open = Cluster::after(&["range add high m.."]).await;
+    let assert_rejected = async |arguments: &str, keys| {
+        let error = open.run(1, &format!("restore {arguments}")).unwrap_err();
+        assert!(error.contains("--keys-only"), "{arguments}: {error}");
+        assert_eq!(open.all_keys(1).await.len(), keys);
+    };
+    assert_rejected(&prefix, 0).await;
+    assert_rejected(&range, 0).await;
+    assert_rejected(&format!("{whole} --range high"), 0).await;
+    assert_rejected(&format!("{whole} --range main"), 0).await;
+    open.run_all(&["put stray 1"]);
+    assert_rejected(&whole, 1).await;
+    assert_rejected(&format!("{whole} --overwrite"), 1).await;
+    open.run_all(&[&format!("restore {whole} --keys-only")]);
+    assert_eq!(open.run(1, "get n").unwrap(), "secret");
+    open.add_users().await;
+    open.run_all(&[&format!("restore {whole} {ROOT}")]);
+
+    let empty = Cluster::after(&["range add low a..f", &format!("restore {whole}")]).await;
+    assert_eq!(empty.get(1, "a").await.status, 401);
+    assert_eq!(empty.run(1, "get a --user app:a").unwrap(), "secret");
+}
