@@ -1,5 +1,6 @@
 //! The reverse proxy behind `?node=N` and `raftwerk play`. The upstream node treats the request as a client's.
 
+use crate::budget::delivery;
 use crate::client::{Client, ClientError, Limits, stream};
 use crate::problem::ApiError;
 use crate::request_body;
@@ -11,6 +12,9 @@ use raftwerk_wire::problem::ErrorKind;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The largest response for a single key. A 10 MiB value can appear both in base64 and with six-byte escapes.
+const KEY_RESPONSE_BYTES: usize = 80 << 20;
 
 /// Headers that belong to one connection, or to the name of this server.
 const NOT_FORWARDED: [HeaderName; 10] = [
@@ -112,11 +116,14 @@ impl ProxyRequest {
             format!("{url}{}{}", self.path, self.query),
             self.headers.clone(),
         );
-        let limits = Limits {
+        let mut limits = Limits {
             connect: CONNECT_TIMEOUT,
             total: timeout,
             ..Limits::default()
         };
+        if self.path.starts_with("/v1/kv/") {
+            limits.body = KEY_RESPONSE_BYTES;
+        }
         let buffered = if self.is_streaming() {
             match stream::begin(client, &url, headers, limits).await? {
                 Ok(stream) => {
@@ -134,7 +141,9 @@ impl ProxyRequest {
             let (method, body) = (self.method.clone(), self.body.clone());
             client.request(method, &url, headers, body, limits).await?
         };
-        let mut response = Response::new(Body::from(buffered.body));
+        // The client has charged the body to the budget. A slow reader must yield that memory to others.
+        let body = delivery::whole(buffered.body, self.method != Method::GET);
+        let mut response = Response::new(Body::from(body));
         *response.status_mut() = buffered.status;
         *response.headers_mut() = end_to_end(buffered.headers);
         Ok(response)
@@ -148,9 +157,11 @@ impl ProxyRequest {
                 let why = format!("{why}. Nothing was done; try again shortly or use another node");
                 ApiError::new(ErrorKind::Unreachable, why)
             }
-            ClientError::TooLarge { .. } => {
+            ClientError::TooLarge { .. } if self.method == Method::GET => {
                 ApiError::new(ErrorKind::AnswerTooLarge, error.to_string())
             }
+            // Status 502 would tell the client that its write was not applied.
+            ClientError::TooLarge { .. } => self.error(ClientError::Unknown(error.to_string())),
             ClientError::Unknown(_) if self.method == Method::GET => ApiError::read_timeout(),
             ClientError::Unknown(why) if self.path.starts_with("/v1/cluster/") => {
                 ApiError::change_unknown(&why)
@@ -170,6 +181,9 @@ fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use axum::body::HttpBody;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
 
     #[test]
     fn the_node_is_taken_out_of_the_query() {
@@ -184,6 +198,47 @@ mod tests {
             assert_eq!((pinned, left.as_str()), (node, rest), "{query}");
         }
         assert!(take_node("node=x").is_err());
+    }
+
+    #[tokio::test]
+    async fn a_response_with_a_large_previous_value_is_relayed() {
+        const LENGTH: usize = 18 << 20;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert_ne!(stream.read(&mut [0; 4096]).await.unwrap(), 0);
+            let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {LENGTH}\r\n\r\n");
+            stream.write_all(head.as_bytes()).await.unwrap();
+            stream.write_all(&vec![0; LENGTH]).await.unwrap();
+        });
+        let request = ProxyRequest {
+            method: Method::PUT,
+            path: "/v1/kv/k".into(),
+            ..ProxyRequest::default()
+        };
+        let client = Client::default();
+        let response = request.send(&client, &url, Duration::from_secs(60)).await;
+        let length = response.unwrap().body().size_hint().exact();
+        assert_eq!(length, Some(LENGTH as u64));
+    }
+
+    #[test]
+    fn a_write_with_an_oversized_response_has_an_unknown_outcome() {
+        for (method, kind) in [
+            (Method::GET, ErrorKind::AnswerTooLarge),
+            (Method::PUT, ErrorKind::OutcomeUnknown),
+            (Method::POST, ErrorKind::OutcomeUnknown),
+            (Method::DELETE, ErrorKind::OutcomeUnknown),
+        ] {
+            let request = ProxyRequest {
+                method,
+                ..ProxyRequest::default()
+            };
+            let status = axum::http::StatusCode::OK;
+            let error = request.error(ClientError::TooLarge { status, limit: 1 });
+            assert_eq!(error.kind(), kind);
+        }
     }
 
     #[test]

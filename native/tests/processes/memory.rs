@@ -98,3 +98,16 @@ async fn reads_that_wait_for_response_memory_hold_no_copies() {
         }
     }
 }
+
+#[tokio::test]
+async fn proxied_responses_count_against_the_budget() {
+    let cluster = Cluster::start(2, &[]);
+    cluster.leader().await;
+    put(&cluster, 2, "b", 1_000_000).await;
+    let mut clients = slow_clients(&cluster, "/v1/kv/b?node=2&read=follower").await;
+    // Every request gets its value or an error.
+    for client in &mut clients {
+        read_until(client, b"\r\n\r\n").await;
+        assert!(cluster.memory(1) < 200 << 20);
+    }
+}
