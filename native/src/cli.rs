@@ -355,15 +355,9 @@ pub fn main() -> ExitCode {
             watch::watch(to, &flags).await
         }),
         Verb::Lease(what) => lease::run(what),
-        Verb::Lock(flags) => follow(&flags.hold.reach, Kind::Change, async |to| {
-            lock::lock(to, &flags.name, b"", &flags.hold).await
-        }),
-        Verb::Elect(flags) => follow(&flags.hold.reach, Kind::Change, async |to| {
-            elect::elect(to, &flags).await
-        }),
-        Verb::Register(flags) => follow(&flags.reach, Kind::Change, async |to| {
-            register::register(to, &flags).await
-        }),
+        Verb::Lock(flags) => lock::run(&flags.name, b"", &flags.hold),
+        Verb::Elect(flags) => elect::run(&flags),
+        Verb::Register(flags) => register::run(&flags),
         Verb::Member { what } => {
             let (reach, order) = what.split();
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);

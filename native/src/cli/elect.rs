@@ -2,8 +2,8 @@
 //! leader is the owner of a lock, and the value of its key names it.
 
 use super::endpoints::Endpoints;
-use super::lock::{HoldFlags, Queue, lock};
-use super::output::{Failure, Output, emit};
+use super::lock::{self, HoldFlags, Queue};
+use super::output::{Failure, Kind, Output, emit};
 use super::words::{from_json, shown};
 use clap::{ArgGroup, Args};
 use raftwerk_wire::client::Item;
@@ -11,6 +11,7 @@ use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
+use std::process::ExitCode;
 
 pub const HELP: &str = "\
 Examples:
@@ -42,10 +43,16 @@ fn campaign() -> ArgGroup {
 }
 
 /// `elect NAME [VALUE]`.
-pub async fn elect(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
-    if let Some(value) = &flags.value {
-        return lock(to, &flags.name, value.as_bytes(), &flags.hold).await;
+pub fn run(flags: &ElectFlags) -> ExitCode {
+    match &flags.value {
+        Some(value) => lock::run(&flags.name, value.as_bytes(), &flags.hold),
+        None => super::follow(&flags.hold.reach, Kind::Change, async |to| {
+            print_leader(to, flags).await
+        }),
     }
+}
+
+async fn print_leader(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
     let queue = Queue::open(to, &flags.name).await?;
     let mut leader = queue.contenders().await?.into_iter().next();
     if leader.is_none() && !flags.listen {

@@ -1,14 +1,21 @@
 //! `lock`: waits for a lock, and holds it while a command runs. An election is a lock with a value.
 //!
 //! Guarantees: the command starts only while this process owns the lock. If the lease cannot be
-//! renewed, the command is killed before the lease can expire, provided that this process runs.
+//! renewed, the command is killed before the lease can expire. It is also killed if this process dies;
+//! `wrapper` explains how.
 
 mod descendants;
+mod inherited;
 mod job;
 mod queue;
+mod signals;
+#[cfg(target_os = "linux")]
+mod tether;
+pub mod wrapper;
 
 pub use job::Job;
 pub use queue::Queue;
+pub use signals::Signals;
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, PAUSE};
@@ -18,13 +25,13 @@ use super::terminal;
 use super::words::shown;
 use clap::Args;
 use raftwerk_server::options::units;
-use raftwerk_server::signals::Signals;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::problem::ErrorKind;
 use rustix::process::Signal;
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::process::ExitCode;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -39,13 +46,15 @@ lease ID in hexadecimal, so do not store other keys or locks under NAME/. Withou
 prints the key once it has the lock, and holds the lock until Ctrl-C or SIGTERM. With COMMAND, its
 output is passed through, and --json applies only to errors from raftwerk.
 
-The lock is released once COMMAND's whole process group has exited. Signals are forwarded to the
-group, and Ctrl-Z is ignored. If the key is deleted or the lease is about to expire, the group receives
-SIGTERM, then SIGKILL within 2 seconds.
+The lock is released once COMMAND and its descendants have exited, except daemons that start their own
+session. COMMAND inherits the terminal, open files and ignored signals, and other signals are forwarded
+to it. Ctrl-Z suspends COMMAND and keeps the lock. If the key is deleted or the lease is about to
+expire, COMMAND and its descendants receive SIGTERM, then SIGKILL within 2 seconds.
 
-COMMAND keeps running if raftwerk receives SIGSTOP or SIGKILL, or crashes (SIGSEGV, SIGBUS, SIGILL,
-SIGFPE). To fence its writes, use a `txn` that requires the create_revision of $RAFTWERK_LOCK_KEY to
-equal $RAFTWERK_LOCK_REVISION. This fencing token increases with each holder.
+A second raftwerk process renews the lease. If either process is killed, the other kills COMMAND and
+its descendants. That cannot stop another user's processes or cover a paused host. To fence COMMAND's
+writes, use a `txn` that requires the create_revision of $RAFTWERK_LOCK_KEY to equal
+$RAFTWERK_LOCK_REVISION. This fencing token increases with each holder.
 
 The exit status is COMMAND's, except:
   1  An error or signal occurred before COMMAND started.
@@ -86,29 +95,32 @@ pub struct HoldFlags {
     command: Vec<OsString>,
 }
 
-/// Takes a lock, holds it and releases it. Returns the exit status.
-pub async fn lock(
+/// Takes a lock, holds it and releases it.
+pub fn run(name: &OsString, value: &[u8], flags: &HoldFlags) -> ExitCode {
+    let has_job = !flags.command.is_empty();
+    wrapper::run(&flags.reach, has_job, async |to, signals| {
+        lock(to, name, value, flags, signals).await
+    })
+}
+
+async fn lock(
     to: &Endpoints,
     name: &OsString,
     value: &[u8],
     flags: &HoldFlags,
+    signals: &mut Signals,
 ) -> Result<u8, Failure> {
-    let signals = Signals::catch().and_then(Signals::catch_hangup);
-    let mut signals = signals.map_err(|why| Failure::new("runtime", why))?;
     let mut lease = None;
     let acquired = tokio::select! {
         acquired = acquire(to, name, value, flags, &mut lease) => acquired.map_err(not_run),
-        signal = signals.next() => Err(Failure::new("interrupted", format!("received {signal}"))),
+        failure = signals.interruption() => Err(failure),
     };
     let status = match acquired {
-        Ok((queue, own, keeper)) => hold(&queue, &own, keeper, flags, &mut signals).await,
+        Ok((queue, own, keeper)) => hold(&queue, &own, keeper, flags, signals).await,
         Err(failure) => Err(failure),
     };
     if let Some(keeper) = lease {
-        tokio::select! {
-            () = keeper.release() => {}
-            _ = signals.next() => {}
-        }
+        signals.clean_up(keeper.release()).await;
     }
     status
 }
@@ -168,14 +180,14 @@ async fn hold(
     signals: &mut Signals,
 ) -> Result<u8, Failure> {
     terminal::prevent_suspension();
-    let mut loss = std::pin::pin!(loss(queue, own, keeper));
+    let loss = loss(queue, own, keeper);
     let Some((program, arguments)) = flags.command.split_first() else {
         let key = shown(&queue::key_of(own)?);
         emit(&Output::line(json!(own), key), flags.reach.json)?;
         return tokio::select! {
             biased;
             failure = loss => Err(failure),
-            _ = signals.next() => Ok(0),
+            _ = signals.interruption() => Ok(0),
         };
     };
     let environment = vec![
@@ -186,18 +198,15 @@ async fn hold(
         ),
     ];
     let mut job = Job::start(program, arguments, environment)?;
-    let failure = loop {
-        tokio::select! {
-            // If this process was frozen, the command may have ended without the lock.
-            biased;
-            failure = &mut loss => break failure,
-            status = job.end() => return Ok(status),
-            signal = signals.next() => job.pass_on(signal),
-        }
+    let failure = tokio::select! {
+        // If this process was frozen, the command may have ended without the lock.
+        biased;
+        failure = loss => failure,
+        status = job.run(signals) => return Ok(status),
     };
     job.signal(Signal::TERM);
     let grace = keeper.time_until(KILL_AT).unwrap_or_default().min(GRACE);
-    let _ = timeout(grace, job.end()).await;
+    let _ = timeout(grace, job.run(signals)).await;
     // Descendants that cannot be signaled must not hide the loss.
     let _ = timeout(GRACE, job.kill()).await;
     Err(failure)

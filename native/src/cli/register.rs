@@ -6,7 +6,7 @@
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode};
 use super::lease::Keeper;
-use super::lock::{Job, not_run};
+use super::lock::{Job, Signals, not_run, wrapper};
 use super::output::{Failure, Output, complain, emit};
 use super::terminal;
 use clap::{Args, value_parser};
@@ -16,12 +16,12 @@ use raftwerk_api::dns::{DOMAIN, RECORD_BYTES, key_of};
 use raftwerk_disk::identity::new_id;
 use raftwerk_peers::seeds;
 use raftwerk_server::options::units;
-use raftwerk_server::signals::Signals;
 use serde_json::json;
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::ffi::OsString;
 use std::net::IpAddr;
+use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -33,7 +33,7 @@ Nodes started with --dns resolve the name to the addresses and ports of all regi
 
 Without COMMAND, the record's key is printed and kept until Ctrl-C or SIGTERM. If the lease expires
 during an outage, COMMAND keeps running and the record is recreated. The exit status is COMMAND's, or
-1 if it did not start.";
+1 if it did not start. See `raftwerk help lock` for terminals and signals.";
 
 /// Pause before a lost record is made again.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -106,49 +106,53 @@ fn host(text: &str) -> Result<String, String> {
         .or_else(|_| name(text))
 }
 
-/// Registers a service, runs it and removes the record. Returns the exit status.
-pub async fn register(to: &Endpoints, flags: &RegisterFlags) -> Result<u8, Failure> {
+/// Registers a service, runs it and removes the record.
+pub fn run(flags: &RegisterFlags) -> ExitCode {
+    let has_job = !flags.command.is_empty();
+    wrapper::run(&flags.reach, has_job, async |to, signals| {
+        register(to, flags, signals).await
+    })
+}
+
+async fn register(
+    to: &Endpoints,
+    flags: &RegisterFlags,
+    signals: &mut Signals,
+) -> Result<u8, Failure> {
     let to = &to.repeating();
-    let record = Registration::new(to, flags).await?;
-    let signals = Signals::catch().and_then(Signals::catch_hangup);
-    let mut signals = signals.map_err(|why| Failure::new("runtime", why))?;
+    let record = tokio::select! {
+        record = Registration::new(to, flags) => record?,
+        failure = signals.interruption() => return Err(failure),
+    };
     let published = tokio::select! {
         published = record.publish() => published.map_err(not_run),
-        signal = signals.next() => Err(Failure::new("interrupted", format!("received {signal}"))),
+        failure = signals.interruption() => Err(failure),
     };
     let status = match published {
         Ok(keeper) => tokio::select! {
-            status = run(flags, &record.key, &mut signals) => status,
+            status = serve(flags, &record.key, signals) => status,
             never = record.keep(keeper) => match never {},
         },
         Err(failure) => Err(failure),
     };
     if let Some(keeper) = record.lease.take() {
-        tokio::select! {
-            () = keeper.release() => {}
-            _ = signals.next() => {}
-        }
+        signals.clean_up(keeper.release()).await;
     }
     status
 }
 
-async fn run(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Result<u8, Failure> {
+async fn serve(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Result<u8, Failure> {
     terminal::prevent_suspension();
     let Some((program, arguments)) = flags.command.split_first() else {
         emit(
             &Output::line(json!({ "key": key }), key.to_string()),
             flags.reach.json,
         )?;
-        signals.next().await;
+        signals.interruption().await;
         return Ok(0);
     };
     let mut job = Job::start(program, arguments, Vec::new())?;
-    loop {
-        tokio::select! {
-            status = job.end() => return Ok(status),
-            signal = signals.next() => job.pass_on(signal),
-        }
-    }
+    Ok(job.run(signals).await)
 }
 
 /// The record of this process.

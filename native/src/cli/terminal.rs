@@ -2,12 +2,14 @@
 
 use rustix::process::{Signal, getpgrp};
 use rustix::termios::{LocalModes, tcgetattr, tcgetpgrp};
+use std::fs::File;
+use std::io::stdin;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The catchable signals that suspend a process.
-pub const STOP_SIGNALS: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
+const STOP_SIGNALS: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
 
 static CATCHES_STOP_SIGNALS: AtomicBool = AtomicBool::new(false);
 
@@ -20,8 +22,13 @@ pub fn prevent_suspension() {
     }
 }
 
+/// Whether this process has a controlling terminal, even if all its streams are redirected.
+pub fn has_controlling_terminal() -> bool {
+    File::open("/dev/tty").is_ok() || tcgetpgrp(stdin()).is_ok()
+}
+
 /// Whether this is the controlling terminal, and another process group is in its foreground.
-pub fn is_background(terminal: impl AsFd) -> bool {
+fn is_background(terminal: impl AsFd) -> bool {
     tcgetpgrp(terminal).is_ok_and(|foreground| foreground != getpgrp())
 }
 

@@ -17,6 +17,7 @@ mod txn;
 mod unused;
 mod usability;
 mod watch;
+mod wrapper;
 
 use crate::common::{Cluster, TIMEOUT, wait_for};
 use crate::launcher::PROGRAM;

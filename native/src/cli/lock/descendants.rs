@@ -1,43 +1,82 @@
-//! Finds a job's processes when it shares this process's group, which may also contain the calling
-//! script and the rest of a pipeline.
+//! Finds a job's processes, whichever process group they are in. This works only on Linux.
 
-use rustix::process::{Pid, getpgrp, getpid};
+use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
 use std::fs;
 
-struct Process {
-    id: Pid,
+pub struct Process {
+    pub id: Pid,
     parent: Pid,
-    group: Pid,
+    /// `None` if it lies outside the PID namespace.
+    pub group: Option<Pid>,
+    pub session: Option<Pid>,
+    is_zombie: bool,
 }
 
-/// The descendants of this process that are in its process group, parents first. Requires `/proc`.
-pub fn in_own_group() -> Vec<Pid> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let all = entries.filter_map(|entry| process(entry.file_name().to_str()?));
-    let mut members = Vec::from_iter(all.filter(|process| process.group == getpgrp()));
-    let (mut found, mut visited) = (vec![getpid()], 0);
-    while let Some(&parent) = found.get(visited) {
-        found.extend(
-            members
-                .extract_if(.., |process| process.parent == parent)
-                .map(|child| child.id),
-        );
-        visited += 1;
+/// Makes this process the parent of its orphaned descendants, so that [`find`] still sees them. A
+/// container's init process may also never reap them.
+pub fn adopt_orphans() {
+    #[cfg(target_os = "linux")]
+    let _ = process::set_child_subreaper(Some(process::getpid()));
+}
+
+/// Whether this process has a child that it has not reaped.
+pub fn exist() -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    process::waitid(WaitId::All, options).is_ok()
+}
+
+/// The live descendants of this process, parents first, except the `unrelated` ones and theirs.
+pub fn find(unrelated: &[Pid]) -> Vec<Process> {
+    if !exist() {
+        return Vec::new();
     }
-    found.split_off(1)
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let all = entries.filter_map(|entry| read(entry.file_name().to_str()?));
+    let mut others = Vec::from_iter(all.filter(|process| !unrelated.contains(&process.id)));
+    let mut found = Vec::new();
+    let mut parents = vec![process::getpid()];
+    while let Some(parent) = parents.pop() {
+        for child in others.extract_if(.., |process| process.parent == parent) {
+            parents.push(child.id);
+            found.push(child);
+        }
+    }
+    found.retain(|process| !process.is_zombie);
+    found
 }
 
-fn process(name: &str) -> Option<Process> {
+/// Sends SIGKILL to the processes that [`find`] returns. Returns whether it reached any.
+pub fn kill_all(unrelated: &[Pid]) -> bool {
+    let mut has_killed = false;
+    for descendant in find(unrelated) {
+        has_killed |= process::kill_process(descendant.id, Signal::KILL).is_ok();
+    }
+    has_killed
+}
+
+/// The session of this process, as [`find`] reports it.
+pub fn own_session() -> Option<Pid> {
+    read(&process::getpid().as_raw_pid().to_string())?.session
+}
+
+fn read(name: &str) -> Option<Process> {
     // An exiting process reports a negative group.
     let pid = |text: &str| Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?);
     let id = pid(name)?;
-    // The format is `ID (NAME) STATE PARENT GROUP ...`, and NAME may contain any byte.
+    // The format is `ID (NAME) STATE PARENT GROUP SESSION ...`, and NAME may contain any byte.
     let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
     let stat = String::from_utf8_lossy(&stat);
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(1);
+    let fields = Vec::from_iter(stat.rsplit_once(") ")?.1.split(' '));
+    let [state, parent, group, session, ..] = fields[..] else {
+        return None;
+    };
+    // A process whose main thread has exited also looks like a zombie.
+    let threads = fields.get(17)?;
     Some(Process {
         id,
-        parent: pid(fields.next()?)?,
-        group: pid(fields.next()?)?,
+        parent: pid(parent)?,
+        group: pid(group),
+        session: pid(session),
+        is_zombie: state == "Z" && *threads == "1",
     })
 }

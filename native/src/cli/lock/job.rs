@@ -1,56 +1,44 @@
 //! The command that runs while a lock is held or a service is registered.
 //!
-//! It gets its own process group, so that signals reach its descendants, and it is finished only when
-//! that group is empty. On a terminal it shares this process's group, because only the foreground group
-//! can read from the terminal. Its processes are then signaled one by one.
+//! With a controlling terminal, it stays in the wrapper's process group, so that prompts, Ctrl-C and Ctrl-Z
+//! work as usual. Otherwise it gets its own group, so that a signal to the wrapper's group arrives only once.
+//!
+//! A job consists of the command and its descendants. Those that start their own session are daemons:
+//! the job neither waits for them nor forwards signals to them, but [`Job::kill`] includes them.
 
-use super::descendants;
+use super::signals::{self, Received, Signals};
+use super::{descendants, inherited};
 use crate::cli::output::Failure;
-use crate::cli::terminal::{STOP_SIGNALS, is_background};
-use futures_util::StreamExt;
-use futures_util::stream::{self, BoxStream};
+use crate::cli::terminal;
 use rustix::io::Errno;
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use std::ffi::{OsStr, OsString};
-use std::io::{IsTerminal, stdin};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::signal::unix::{self, SignalKind};
+use tokio::time::timeout;
 
-/// Group members that are not children of this process exit without a SIGCHLD.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Gives a program that handles SIGTSTP time to stop itself before it is resumed.
-const RESUME_DELAY: Duration = Duration::from_millis(200);
-
-/// `SIGRTMAX` on Linux.
-const LAST_SIGNAL: i32 = 64;
-
-/// Signals that the caller handles, that do not terminate a process, or that recur if a handler returns.
-#[rustfmt::skip]
-const NOT_CAUGHT: [Signal; 8] = [
-    Signal::HUP, Signal::INT, Signal::TERM,
-    Signal::CONT, Signal::PIPE, Signal::URG, Signal::WINCH,
-    Signal::BUS,
-];
+/// Processes can leave a job without a SIGCHLD, so it is also polled, less and less often.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A running command.
 pub struct Job {
     child: Pid,
-    has_own_group: bool,
     /// The group that the child leads or may create, as `timeout` does. `None` once its ID can be reused.
     group: Option<Pid>,
-    /// The terminal may have stopped the job. The shell will not resume it, because this process still runs.
-    is_suspended: bool,
+    session: Option<Pid>,
     /// The child's exit status, once it has been reaped.
     status: Option<u8>,
-    signals: BoxStream<'static, Signal>,
+    exits: unix::Signal,
+    #[cfg(target_os = "linux")]
+    _tether: Option<[std::os::unix::net::UnixStream; 2]>,
 }
 
 impl Job {
-    /// Starts a program with additional environment variables.
+    /// Starts a program with additional environment variables. Only a holder process may call this.
     pub fn start(
         program: &OsStr,
         arguments: &[OsString],
@@ -58,140 +46,145 @@ impl Job {
     ) -> Result<Job, Failure> {
         let mut command = Command::new(program);
         command.args(arguments).envs(environment);
-        let has_own_group = !stdin().is_terminal();
-        if has_own_group {
-            command.process_group(0);
-        }
-        // Adopt orphans: a container's init process may never reap them, and zombies stay in the group.
-        #[cfg(target_os = "linux")]
-        let _ = process::set_child_subreaper(Some(process::getpid()));
-        let signals = catch_signals();
-        let child = command.spawn().map_err(|why| {
-            Failure::new(
-                "command",
-                format!("cannot run {}: {why}", program.display()),
-            )
-        })?;
-        Ok(Job {
-            child: Pid::from_child(&child),
-            has_own_group,
-            group: Some(Pid::from_child(&child)),
-            is_suspended: false,
-            status: None,
-            signals,
+        Job::spawn(command).map_err(|error| {
+            let detail = format!("cannot run {}: {error}", program.display());
+            Failure::new("command", detail)
         })
     }
 
-    /// Forwards a signal that the caller has received.
-    pub fn pass_on(&self, name: &str) {
-        match name {
-            // The terminal has sent Ctrl-C to this process's group, but not to the child's.
-            "SIGINT" if !self.has_own_group && !is_background(stdin()) => {
-                if let Some(group) = self.group {
-                    let _ = process::kill_process_group(group, Signal::INT);
-                }
+    fn spawn(mut command: Command) -> io::Result<Job> {
+        inherited::pass_to(&mut command);
+        #[cfg(target_os = "linux")]
+        super::tether::tie_process(&mut command);
+        descendants::adopt_orphans();
+        let exits = unix::signal(SignalKind::child())?;
+        let session = descendants::own_session();
+        let has_terminal = terminal::has_controlling_terminal();
+        if !has_terminal {
+            command.process_group(0);
+            process::setpgid(None, None)?;
+            signals::relay_to_wrapper();
+        }
+        let child = Pid::from_child(&command.spawn()?);
+        if has_terminal {
+            // A parent in the same session would keep the job's group from counting as orphaned. The
+            // kernel would then let Ctrl-Z stop it even if no shell can resume it.
+            process::setsid().expect("a forked process leads no group");
+            signals::relay_to_wrapper();
+        }
+        Ok(Job {
+            child,
+            group: Some(child),
+            session,
+            status: None,
+            exits,
+            // If the kernel lacks this feature, the wrapper still stops the job.
+            #[cfg(target_os = "linux")]
+            _tether: super::tether::tie_group(child).ok(),
+        })
+    }
+
+    /// Forwards signals until the job has ended, and kills it if the wrapper dies. Returns the command's
+    /// exit status as a shell would.
+    pub async fn run(&mut self, signals: &mut Signals) -> u8 {
+        loop {
+            let received = tokio::select! {
+                status = self.end() => return status,
+                received = signals.next() => received,
+            };
+            match received {
+                Some(received) => self.forward(received),
+                None => return self.kill().await,
             }
-            "SIGINT" => self.signal(Signal::INT),
-            "SIGHUP" => self.signal(Signal::HUP),
-            _ => self.signal(Signal::TERM),
+        }
+    }
+
+    fn forward(&self, received: Received) {
+        let Received { signal, is_typed } = received;
+        if is_typed {
+            self.signal_group(signal);
+            return;
+        }
+        self.signal(signal);
+        if matches!(signal, Signal::HUP | Signal::INT | Signal::TERM) && !received.is_suppressed() {
+            // A stopped process cannot act on the signal.
+            self.signal(Signal::CONT);
         }
     }
 
     /// Sends a signal to all processes of the job.
     pub fn signal(&self, signal: Signal) {
-        self.send(signal);
-        if self.is_suspended {
-            // A stopped process cannot act on the signal.
-            self.send(Signal::CONT);
+        let group = self.signal_group(signal);
+        let mut others = self.members();
+        others.retain(|process| group.is_none() || process.group != group);
+        let mut ids = Vec::from_iter(others.iter().map(|process| process.id));
+        if self.status.is_none() && group.is_none() && !ids.contains(&self.child) {
+            ids.push(self.child);
         }
-    }
-
-    fn send(&self, signal: Signal) {
-        let leads_group = self
-            .group
-            .is_some_and(|group| process::kill_process_group(group, signal).is_ok());
-        if self.has_own_group {
-            return;
-        }
-        let mut all = descendants::in_own_group();
-        if self.status.is_none() && !leads_group && !all.contains(&self.child) {
-            all.push(self.child);
-        }
-        for id in all {
+        for id in ids {
             let _ = process::kill_process(id, signal);
         }
     }
 
-    /// Kills the job, including processes that it forks in the meantime.
-    pub async fn kill(&mut self) {
-        self.send(Signal::KILL);
-        while timeout(POLL_INTERVAL, self.end()).await.is_err() {
-            self.send(Signal::KILL);
-        }
+    /// Signals the child's own process group. Returns it, unless there is none.
+    fn signal_group(&self, signal: Signal) -> Option<Pid> {
+        self.group
+            .filter(|group| process::kill_process_group(*group, signal).is_ok())
     }
 
-    /// Waits for the whole process group, and returns the command's exit status as a shell would.
-    pub async fn end(&mut self) -> u8 {
+    /// Kills the job and its daemons, including processes that they fork in the meantime. Waits for those
+    /// that it may not kill.
+    pub async fn kill(&mut self) -> u8 {
+        let mut interval = MIN_POLL_INTERVAL;
         loop {
-            self.reap();
-            if let Some(status) = self.status.filter(|_| !self.has_descendants()) {
+            self.signal(Signal::KILL);
+            descendants::kill_all(&[]);
+            if let Some(status) = self.poll().filter(|_| !descendants::exist()) {
                 return status;
             }
-            let pause = if self.is_suspended {
-                RESUME_DELAY
-            } else {
-                POLL_INTERVAL
-            };
-            tokio::select! {
-                Some(signal) = self.signals.next() => {
-                    if STOP_SIGNALS.contains(&signal) {
-                        self.is_suspended = !self.has_own_group;
-                    } else if signal != Signal::CHILD {
-                        self.signal(signal);
-                    }
-                }
-                () = sleep(pause), if self.is_suspended || self.status.is_some() => {
-                    if self.is_suspended && !is_background(stdin()) {
-                        self.is_suspended = false;
-                        self.send(Signal::CONT);
-                    }
-                }
+            self.pause(&mut interval).await;
+        }
+    }
+
+    async fn end(&mut self) -> u8 {
+        let mut interval = MIN_POLL_INTERVAL;
+        loop {
+            match self.poll() {
+                Some(status) => return status,
+                None if self.status.is_some() => self.pause(&mut interval).await,
+                None => drop(self.exits.recv().await),
             }
         }
     }
 
-    fn reap(&mut self) {
+    async fn pause(&mut self, interval: &mut Duration) {
+        let _ = timeout(*interval, self.exits.recv()).await;
+        *interval = MAX_POLL_INTERVAL.min(2 * *interval);
+    }
+
+    /// Reaps children. Returns the exit status once all processes of the job have exited.
+    fn poll(&mut self) -> Option<u8> {
         while let Ok(Some((pid, status))) = process::wait(WaitOptions::NOHANG) {
-            if pid == self.child {
+            if pid == self.child && self.status.is_none() {
                 let signaled = status.terminating_signal().map(|signal| 128 + signal);
                 let code = status.exit_status().or(signaled);
                 self.status = code.and_then(|code| code.try_into().ok()).or(Some(u8::MAX));
             }
         }
-        if self.status.is_some() {
-            self.group
-                .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
-        }
+        let status = self.status?;
+        self.group
+            .take_if(|group| process::test_kill_process_group(*group) == Err(Errno::SRCH));
+        (self.group.is_none() && !self.has_members()).then_some(status)
     }
 
-    fn has_descendants(&self) -> bool {
-        self.group.is_some()
-            || (!self.has_own_group
-                && process::waitpgid(process::getpgrp(), WaitOptions::NOHANG).is_ok())
+    fn has_members(&self) -> bool {
+        // A scan can miss a process whose parent exits meanwhile. The next one finds it adopted.
+        (0..2).any(|_| !self.members().is_empty())
     }
-}
 
-/// Catches SIGCHLD, and every signal that would stop lease renewal while the command keeps running.
-/// Real-time signals are reported as SIGTERM.
-fn catch_signals() -> BoxStream<'static, Signal> {
-    let caught = (1..=LAST_SIGNAL).filter_map(|number| {
-        let reported = match Signal::from_named_raw(number) {
-            Some(named) if NOT_CAUGHT.contains(&named) => return None,
-            named => named.unwrap_or(Signal::TERM),
-        };
-        // This fails for signals that do not exist or cannot be caught.
-        let mut listener = signal(SignalKind::from_raw(number)).ok()?;
-        Some(stream::poll_fn(move |context| listener.poll_recv(context)).map(move |()| reported))
-    });
-    stream::select_all(caught).boxed()
+    fn members(&self) -> Vec<descendants::Process> {
+        let mut members = descendants::find(&[]);
+        members.retain(|process| process.session == self.session);
+        members
+    }
 }

@@ -4,8 +4,6 @@ use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
 use crate::common::{Cluster, wait_blocking};
 use rustix::process::{Pid, Signal, kill_process};
-use std::fs::File;
-use std::os::unix::process::CommandExt;
 
 pub fn started(nodes: usize) -> Cluster {
     let cluster = Cluster::start(nodes, &[]);
@@ -64,8 +62,8 @@ fn a_contender_that_gives_up_leaves_neither_its_key_nor_its_lease() {
     let key = owner.line();
     let changes = start(&cluster, "watch job/ --prefix --from 3", "");
     for (words, signal, status) in [
-        ("lock job --ttl 600", Some(Signal::INT), 1),
-        ("elect job me --ttl 600", Some(Signal::HUP), 1),
+        ("lock job --ttl 600", Some(Signal::TERM), 1),
+        ("elect job me --ttl 600", Some(Signal::USR1), 1),
         ("lock job --ttl 600 --wait 1", None, 3),
     ] {
         let contender = start(&cluster, words, "echo ran");
@@ -171,30 +169,6 @@ fn the_lease_is_held_until_the_whole_process_group_has_exited() {
         kill_process(worker, Signal::KILL).unwrap();
         assert_eq!(job.end(), Some(128 + signal.as_raw()));
         assert_eq!(said(&cluster, &["lease", "list"]), "");
-    }
-}
-
-#[test]
-fn on_a_terminal_orphans_are_signaled_and_job_control_does_not_suspend_the_holder() {
-    let cluster = started(1);
-    let script =
-        "(while kill -0 $$ 2>&-; do sleep 0.05; done; echo $RAFTWERK_LOCK_KEY; exec sleep 600) &";
-    // `timeout` creates its own process group.
-    for (wrapper, is_lost) in [("env", false), ("env", true), ("timeout 600", false)] {
-        let mut lock = command(&cluster, &[1], &["lock", "job", "--"]);
-        lock.args(wrapper.split(' ')).args(["sh", "-c", script]);
-        // The kernel discards job control signals for an orphaned process group.
-        lock.process_group(0);
-        let job = Running::with_input(lock, File::open("/dev/ptmx").unwrap().into());
-        let key = job.line();
-        for signal in [Signal::TTIN, Signal::TTOU, Signal::TSTP] {
-            job.signal(signal);
-        }
-        match is_lost {
-            true => drop(said(&cluster, &["del", &key])),
-            false => job.signal(Signal::TERM),
-        }
-        assert_eq!(job.end(), Some(if is_lost { 2 } else { 0 }));
     }
 }
 

@@ -29,8 +29,12 @@ impl Running {
         self.lines.recv_timeout(TIMEOUT).expect("another line")
     }
 
+    pub fn id(&self) -> Pid {
+        Pid::from_child(&self.child)
+    }
+
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
+        kill_process(self.id(), signal).unwrap();
     }
 
     /// Waits until it and all its children have ended without another line; returns its status.

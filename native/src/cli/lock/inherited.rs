@@ -1,0 +1,96 @@
+//! The signal dispositions, signal mask and standard streams with which this process was started.
+//!
+//! A job must get the same ones. Rust's runtime ignores SIGPIPE and reopens closed streams before `main`,
+//! so they are recorded even earlier, by a constructor.
+
+#![allow(unsafe_code)]
+
+use libc::c_int;
+use std::mem::zeroed;
+use std::ops::RangeInclusive;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::ptr::{null, null_mut};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// The signal numbers of Linux. Other systems reject those that they lack.
+pub const SIGNALS: RangeInclusive<c_int> = 1..=64;
+const STREAMS: RangeInclusive<c_int> = 0..=2;
+
+static IGNORED: NumberSet = NumberSet::new();
+static BLOCKED: NumberSet = NumberSet::new();
+static CLOSED: NumberSet = NumberSet::new();
+
+/// Up to 64 consecutive numbers.
+struct NumberSet(AtomicU64);
+
+impl NumberSet {
+    const fn new() -> NumberSet {
+        NumberSet(AtomicU64::new(0))
+    }
+
+    fn insert(&self, number: c_int) {
+        self.0.fetch_or(1 << (number % 64), Relaxed);
+    }
+
+    fn contains(&self, number: c_int) -> bool {
+        self.0.load(Relaxed) & (1 << (number % 64)) != 0
+    }
+}
+
+#[used]
+#[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
+#[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array"))]
+static RECORD: extern "C" fn() = record;
+
+extern "C" fn record() {
+    // SAFETY: These calls only read the process's state into local structs, for which zeros are valid.
+    unsafe {
+        let mut mask = zeroed();
+        libc::sigprocmask(libc::SIG_BLOCK, null(), &raw mut mask);
+        for signal in SIGNALS {
+            let mut action: libc::sigaction = zeroed();
+            if libc::sigaction(signal, null(), &raw mut action) != 0 {
+                continue;
+            }
+            if action.sa_sigaction == libc::SIG_IGN {
+                IGNORED.insert(signal);
+            }
+            if libc::sigismember(&raw const mask, signal) == 1 {
+                BLOCKED.insert(signal);
+            }
+        }
+        for stream in STREAMS.filter(|stream| libc::fcntl(*stream, libc::F_GETFD) < 0) {
+            CLOSED.insert(stream);
+        }
+    }
+}
+
+/// Whether the parent process has ignored or blocked a signal for this one, as `nohup` does.
+pub fn is_suppressed(signal: c_int) -> bool {
+    IGNORED.contains(signal) || BLOCKED.contains(signal)
+}
+
+/// Makes a command start in the recorded state.
+pub fn pass_to(command: &mut Command) {
+    // SAFETY: Between fork and exec, the closure makes only async-signal-safe calls and does not allocate.
+    unsafe {
+        command.pre_exec(|| {
+            let mut mask = zeroed();
+            libc::sigemptyset(&raw mut mask);
+            for signal in SIGNALS {
+                if IGNORED.contains(signal) {
+                    libc::signal(signal, libc::SIG_IGN);
+                }
+                if BLOCKED.contains(signal) {
+                    libc::sigaddset(&raw mut mask, signal);
+                }
+            }
+            libc::sigprocmask(libc::SIG_SETMASK, &raw const mask, null_mut());
+            for stream in STREAMS.filter(|stream| CLOSED.contains(*stream)) {
+                libc::close(stream);
+            }
+            Ok(())
+        });
+    }
+}

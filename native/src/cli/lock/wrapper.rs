@@ -1,0 +1,105 @@
+//! Splits `lock`, `elect` and `register` into two processes, so that either can stop the job if the other
+//! is killed.
+//!
+//! ```text
+//! shell
+//! └─ wrapper      forwards signals, and exits with the holder's status
+//!    └─ holder    renews the lease; leaves the wrapper's process group when the job starts
+//!       └─ job
+//! ```
+//!
+//! The shell sees only the wrapper, which it can suspend or kill together with its process group. The holder
+//! is unaffected: it keeps the lease of a suspended job, and kills the job before it releases the lease.
+//! Without a job, one process has both roles.
+
+#![allow(unsafe_code)]
+
+use super::descendants;
+use super::signals::{self, Signals};
+use crate::cli::endpoints::Endpoints;
+use crate::cli::output::{self, Failure, Kind};
+use crate::cli::{ClientFlags, block_on};
+use rustix::io::retry_on_intr;
+use rustix::process::{self, Pid, Signal, WaitOptions};
+use std::io;
+use std::pin::pin;
+use std::process::ExitCode;
+use std::time::Duration;
+
+const KILL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Runs `hold`, in a separate process if it `has_job`. No thread may have been started yet.
+pub fn run(
+    reach: &ClientFlags,
+    has_job: bool,
+    hold: impl AsyncFnOnce(&Endpoints, &mut Signals) -> Result<u8, Failure>,
+) -> ExitCode {
+    let status = reach.connect().and_then(|to| {
+        let (receiver, sender) = signals::catch().map_err(setup_failed)?;
+        // A shell may have started these for a redirection such as `> >(tee log)`.
+        let unrelated = Vec::from_iter(descendants::find(&[]).iter().map(|process| process.id));
+        if !has_job {
+            std::mem::forget(sender);
+        } else if let Some(holder) = fork().map_err(setup_failed)? {
+            std::mem::forget(sender);
+            return await_holder(holder, &unrelated);
+        } else {
+            drop(sender);
+        }
+        let mut status = None;
+        block_on(pin!(async {
+            status = Some(match Signals::new(receiver) {
+                Ok(mut signals) => hold(&to, &mut signals).await,
+                Err(error) => Err(setup_failed(error)),
+            });
+        }))?;
+        status.expect("the future has completed")
+    });
+    output::finish(status, reach.json, Kind::Change)
+}
+
+fn setup_failed(error: io::Error) -> Failure {
+    Failure::new(
+        "runtime",
+        format!("cannot start the holder process: {error}"),
+    )
+}
+
+/// Returns the child's ID in the parent, and `None` in the child.
+fn fork() -> io::Result<Option<Pid>> {
+    descendants::adopt_orphans();
+    // SAFETY: The process has a single thread, so the child inherits no lock that another thread holds.
+    match unsafe { libc::fork() } {
+        ..0 => Err(io::Error::last_os_error()),
+        id => Ok(Pid::from_raw(id)),
+    }
+}
+
+fn await_holder(holder: Pid, unrelated: &[Pid]) -> Result<u8, Failure> {
+    while let Ok(Some((id, status))) = retry_on_intr(|| process::wait(WaitOptions::UNTRACED)) {
+        if id != holder {
+            continue;
+        }
+        if let Some(code) = status.exit_status() {
+            if code == 128 + Signal::INT.as_raw() {
+                signals::repeat_interrupt();
+            }
+            return Ok(code as u8);
+        }
+        match status.stopping_signal() {
+            // A stopped holder would let the lease expire while the job runs.
+            Some(libc::SIGSTOP) => drop(process::kill_process(holder, Signal::CONT)),
+            Some(_) => {}
+            None => break,
+        }
+    }
+    while descendants::kill_all(unrelated) {
+        std::thread::sleep(KILL_INTERVAL);
+    }
+    let detail = "the process that renews the lease was killed, so the command was stopped. The \
+                  lease expires after its TTL";
+    Err(Failure {
+        unknown: true,
+        ..Failure::new("lock_lost", detail)
+    })
+}

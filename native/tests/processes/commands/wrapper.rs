@@ -1,0 +1,216 @@
+//! `lock`, `elect` and `register` as Unix wrappers: their death, terminals and inherited state.
+
+use super::lock::started;
+use super::running::Running;
+use super::{command, said};
+use crate::common::{Cluster, wait_blocking};
+use crate::launcher::PROGRAM;
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{self, Pid, Signal};
+use rustix::pty::{self, OpenptFlags};
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+
+const WRAPPERS: [&str; 3] = ["lock job", "elect job me", "register web --port 80"];
+
+fn wrapped(cluster: &Cluster, words: &str, script: &str) -> Command {
+    let mut command = command(cluster, &[1], &Vec::from_iter(words.split(' ')));
+    command.args(["--", "sh", "-c", script]);
+    command
+}
+
+/// A shell that runs a script, in which `$0` is the binary.
+fn shell(cluster: &Cluster, script: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script, PROGRAM]);
+    shell.env("RAFTWERK_ENDPOINT", cluster.url(1));
+    shell
+}
+
+fn pid(line: &str) -> Pid {
+    Pid::from_raw(line.parse().unwrap()).unwrap()
+}
+
+/// Starts a command in a new session with default signal dispositions, and without a standard input.
+#[allow(unsafe_code)]
+fn in_session(mut command: Command, terminal: Option<File>) -> Running {
+    // SAFETY: The closure makes only async-signal-safe calls.
+    unsafe {
+        command.pre_exec(move || {
+            for signal in 1..32 {
+                libc::signal(signal, libc::SIG_DFL);
+            }
+            process::setsid()?;
+            Ok(terminal.iter().try_for_each(process::ioctl_tiocsctty)?)
+        });
+    }
+    Running::with_input(command, Stdio::null())
+}
+
+/// Starts a command with a controlling terminal, and returns that terminal's keyboard.
+fn on_terminal(mut command: Command) -> (Running, File) {
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
+    let keyboard = pty::openpt(flags).unwrap();
+    rustix::io::fcntl_setfd(&keyboard, rustix::io::FdFlags::CLOEXEC).unwrap();
+    pty::grantpt(&keyboard).unwrap();
+    pty::unlockpt(&keyboard).unwrap();
+    let name = pty::ptsname(&keyboard, Vec::new()).unwrap();
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let terminal = File::from(rustix::fs::open(name, flags, Mode::empty()).unwrap());
+    command.stderr(terminal.try_clone().unwrap());
+    (in_session(command, Some(terminal)), keyboard.into())
+}
+
+fn await_release(cluster: &Cluster) {
+    wait_blocking("the lease is released", || {
+        said(cluster, &["lease", "list"]).is_empty().then_some(())
+    });
+}
+
+#[test]
+fn killing_the_wrapper_or_its_group_kills_the_whole_job_and_releases_the_lease() {
+    let cluster = started(1);
+    let script = "trap '' HUP TERM; sleep 600 & timeout 600 sleep 600 & \
+                  (setsid sh -c 'echo started; exec sleep 600' &); wait";
+    for words in WRAPPERS {
+        for (has_terminal, kills_group) in [(false, false), (false, true), (true, false)] {
+            let wrapper = wrapped(&cluster, &format!("{words} --ttl 600"), script);
+            let (job, _keyboard) = if has_terminal {
+                let (job, keyboard) = on_terminal(wrapper);
+                (job, Some(keyboard))
+            } else {
+                (in_session(wrapper, None), None)
+            };
+            assert_eq!(job.line(), "started");
+            if kills_group {
+                process::kill_process_group(job.id(), Signal::KILL).unwrap();
+            } else {
+                job.signal(Signal::KILL);
+            }
+            assert_eq!(job.end(), None);
+            await_release(&cluster);
+        }
+    }
+}
+
+#[test]
+fn killing_the_holder_kills_the_job() {
+    let cluster = started(1);
+    let script = "trap '' USR1; sleep 600 & trap 'echo ready' USR1; echo $PPID; wait; wait";
+    for (name, spares_wrapper) in [("one", true), ("both", false)] {
+        let job = in_session(wrapped(&cluster, &format!("lock {name}"), script), None);
+        let holder = pid(&job.line());
+        job.signal(Signal::USR1);
+        assert_eq!(job.line(), "ready");
+        if !spares_wrapper {
+            job.signal(Signal::STOP);
+        }
+        process::kill_process(holder, Signal::KILL).unwrap();
+        if !spares_wrapper {
+            job.signal(Signal::KILL);
+        }
+        assert_eq!(job.end(), spares_wrapper.then_some(2));
+    }
+}
+
+#[test]
+fn a_job_with_redirected_input_can_prompt_on_the_terminal() {
+    let cluster = started(1);
+    for words in WRAPPERS {
+        let script = "read answer </dev/tty; echo $answer";
+        let (job, mut keyboard) = on_terminal(wrapped(&cluster, words, script));
+        // No shell could resume this session, so Ctrl-Z must have no effect.
+        keyboard.write_all(b"\x1asecret\n").unwrap();
+        assert_eq!(job.line(), "secret");
+        assert_eq!(job.end(), Some(0));
+    }
+}
+
+#[test]
+fn interrupts_reach_a_job_on_a_terminal_once() {
+    let cluster = started(1);
+    let script = "trap 'echo interrupted' INT; trap 'exit 7' TERM; echo started; \
+                  while true; do read line </dev/tty; done";
+    let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", script));
+    assert_eq!(job.line(), "started");
+    keyboard.write_all(b"\x03").unwrap();
+    assert_eq!(job.line(), "interrupted");
+    job.signal(Signal::INT);
+    assert_eq!(job.line(), "interrupted");
+    job.signal(Signal::TERM);
+    assert_eq!(job.end(), Some(7));
+
+    let (job, mut keyboard) = on_terminal(wrapped(&cluster, "lock job", "echo; exec sleep 600"));
+    job.line();
+    keyboard.write_all(b"\x03").unwrap();
+    assert_eq!(job.end(), None, "the wrapper dies of SIGINT like its job");
+    assert_eq!(said(&cluster, &["lease", "list"]), "");
+}
+
+#[test]
+fn a_suspended_job_keeps_its_lock() {
+    let cluster = started(1);
+    let script = "set -m; \"$0\" lock job --ttl 5 -- sh -c 'echo started; read end </dev/tty'; \
+                  echo suspended; read line </dev/tty; fg >/dev/null";
+    let (job, mut keyboard) = on_terminal(shell(&cluster, script));
+    assert_eq!(job.line(), "started");
+    keyboard.write_all(b"\x1a").unwrap();
+    assert_eq!(job.line(), "suspended");
+    let contender = in_session(wrapped(&cluster, "lock job --wait 6", "echo ran"), None);
+    assert_eq!(contender.end(), Some(3));
+    keyboard.write_all(b"resume\nend\n").unwrap();
+    assert_eq!(job.end(), Some(0));
+}
+
+#[test]
+fn processes_in_other_groups_belong_to_the_job() {
+    let cluster = started(1);
+    let script = "timeout 600 sh -c 'while kill -0 $0 2>&-; do sleep 0.05; done; \
+                  echo $RAFTWERK_LOCK_KEY; exec sleep 600' $$ &";
+    for is_lost in [false, true] {
+        let job = in_session(wrapped(&cluster, "lock job", script), None);
+        let key = job.line();
+        assert_eq!(said(&cluster, &["list", "--keys"]).trim(), key);
+        match is_lost {
+            true => drop(said(&cluster, &["del", &key])),
+            false => job.signal(Signal::TERM),
+        }
+        assert_eq!(job.end(), Some(if is_lost { 2 } else { 0 }));
+    }
+}
+
+#[test]
+fn a_job_inherits_ignored_signals_and_descriptors() {
+    let cluster = started(1);
+    let probes = [
+        "grep -E 'SigIgn|SigBlk' /proc/self/status",
+        "ls /proc/self/fd",
+    ];
+    for setup in ["", "trap '' HUP INT PIPE TSTP USR1; exec <&- 7>/dev/null;"] {
+        for probe in probes {
+            let output = |wrapper: &str| {
+                let output = shell(&cluster, &format!("{setup} {wrapper} {probe}")).output();
+                String::from_utf8(output.unwrap().stdout).unwrap()
+            };
+            assert_eq!(output("\"$0\" lock job --"), output(""), "{setup}");
+        }
+    }
+}
+
+#[test]
+fn an_ignored_signal_does_not_interrupt_the_wait() {
+    let cluster = started(1);
+    let owner = Running::start(command(&cluster, &[1], &["lock", "job"]));
+    owner.line();
+    let script = "trap '' HUP; exec \"$0\" lock job -- echo ran";
+    let contender = in_session(shell(&cluster, script), None);
+    wait_blocking("the contender waits", || {
+        (said(&cluster, &["list"]).lines().count() == 2).then_some(())
+    });
+    contender.signal(Signal::HUP);
+    owner.signal(Signal::TERM);
+    assert_eq!(contender.line(), "ran");
+    assert_eq!(contender.end(), Some(0));
+}
