@@ -66,6 +66,8 @@ const SUM_BYTES: usize = 4;
 const COMPACT: u8 = 7;
 /// The tag of [`Command::RevokeLeases`].
 const REVOKE_LEASES: u8 = 9;
+/// The tag of [`Command::SetSettings`].
+const SET_SETTINGS: u8 = 10;
 /// The tag of [`Command::HandOver`].
 const HAND_OVER: u8 = 12;
 /// The tag of [`Command::SharedLeases`].
@@ -231,6 +233,12 @@ impl Request {
         command_tag(entry) == Some(HAND_OVER)
     }
 
+    /// Whether an entry may replace the settings. Only the header is read.
+    #[must_use]
+    pub fn sets_settings(entry: &[u8]) -> bool {
+        command_tag(entry) == Some(SET_SETTINGS)
+    }
+
     /// Whether an entry is a compaction. Only the header is read.
     #[must_use]
     pub fn is_compaction(entry: &[u8]) -> bool {
@@ -317,7 +325,7 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             leases.iter().for_each(|lease| out.signed(*lease));
         }
         Command::SetSettings { expect, value } => {
-            out.byte(10);
+            out.byte(SET_SETTINGS);
             out.number(*expect);
             out.string(value);
         }
@@ -415,7 +423,7 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             }
             Command::RevokeLeases { leases }
         }
-        10 if version >= SETTINGS_VERSION => Command::SetSettings {
+        SET_SETTINGS if version >= SETTINGS_VERSION => Command::SetSettings {
             expect: from.number()?,
             value: read_value(from)?,
         },

@@ -1,11 +1,15 @@
 //! Users and roles, as in etcd: a user has roles, a role may read or write intervals of keys, and the
 //! role `root` may do everything. One set serves all APIs. Nothing here knows a protocol.
 //!
-//! This file has the data and its changes, and `rights` decides what a caller may do. Finding out who
-//! calls needs cryptography and a clock, so that is left to the API.
+//! This file has the data and its changes. `permissions` decides what a caller may do, and `freshness`
+//! keeps those decisions current. Finding out who calls needs cryptography and a clock, so that is left
+//! to the API.
 
+mod freshness;
 mod permissions;
 
+pub(crate) use freshness::PendingChanges;
+pub use freshness::{LEASE_GUARD_LEVEL, LeaseGuard, leases_of, settings_read};
 pub use permissions::{Caller, Permission, Permissions};
 
 use raftwerk_wire::access::{AccessError, NAME_BYTES};
@@ -40,8 +44,12 @@ pub struct User {
     pub roles: BTreeSet<String>,
     /// Without one, only a certificate identifies the user.
     pub password: Option<Password>,
-    /// The revision at which it got this password. Logins from before are void.
+    /// The revision at which it got this password. Tokens from before are invalid.
     pub since: u64,
+    /// The first value of `since`, once the password has changed. Callers from that revision on are this
+    /// user, and not a deleted one of the same name. If an older node drops the field, their streams end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_since: Option<u64>,
 }
 
 /// Bytes that no log line shows.
@@ -140,6 +148,7 @@ impl Access {
             }
             Change::SetPassword(name, password) => {
                 let user = self.user(&name)?;
+                user.first_since.get_or_insert(user.since);
                 (user.password, user.since) = (Some(password), next);
             }
             Change::DeleteUser(name) => {

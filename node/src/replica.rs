@@ -3,6 +3,7 @@
 mod admin;
 mod applying;
 mod compaction;
+mod guard;
 mod leases;
 mod memory;
 mod range;
@@ -10,6 +11,7 @@ mod reads;
 mod snapshots;
 mod writes;
 
+use crate::access::PendingChanges;
 use crate::batching::Batcher;
 use crate::host::{Accepted, Host, Options};
 use crate::leases::Deadlines;
@@ -92,6 +94,8 @@ pub struct Replica<C> {
     /// Renewals that wait for a commit: of the end of their lease, or of a note.
     late_renewals: Vec<(C, i64, ReadPermit)>,
     replies: VecDeque<(C, Reply)>,
+    /// At the leader: the unapplied entries that a lease guard has to consider.
+    pending_changes: PendingChanges,
     /// When leases end.
     pub(crate) leases: Deadlines,
     /// The time of an expiry check that waits for the store, and the commit index at that time.
@@ -138,6 +142,7 @@ impl<C> Replica<C> {
             due: Vec::new(),
             late_renewals: Vec::new(),
             replies: VecDeque::new(),
+            pending_changes: PendingChanges::default(),
             leases,
             expiry_check: None,
             pending_transfer: None,
@@ -199,13 +204,13 @@ impl<C> Replica<C> {
 
     /// Takes a request. Its reply may be ready at once.
     pub(crate) fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
-        match request {
+        match request.unguarded() {
             Request::Write(_) if self.options.batch_writes => self.batcher.add((request, caller)),
             // A transfer of leadership must not overtake writes: they would be refused.
             Request::Admin(_) if self.options.batch_writes => {
                 self.batcher.add_urgent((request, caller));
             }
-            request => self.begin(now, request, caller, host),
+            _ => self.begin(now, request, caller, host),
         }
     }
 
@@ -234,6 +239,10 @@ impl<C> Replica<C> {
                 None => self.read_stale(now, subject, caller),
             },
             Request::Admin(what) => self.administer(now, what, caller, host),
+            Request::Guarded(guard, request) => match self.rejection(&guard, &request) {
+                Some(reply) => self.reply(caller, reply),
+                None => self.begin(now, *request, caller, host),
+            },
         }
     }
 

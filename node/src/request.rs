@@ -1,9 +1,11 @@
 //! What callers ask a replica for, and what they get back. All of it is plain data.
 
+use crate::access::LeaseGuard;
 use crate::members::Objection;
 use raftwerk_core::{Index, Members, Outcome, Payload, ReadPath, Refusal, Span, Time};
 use raftwerk_kv::Answer;
 use raftwerk_wire::client::MemberChange;
+use std::sync::Arc;
 
 /// A request. It gets exactly one [`Reply`] of the same kind, unless the replica stops first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,19 @@ pub enum Request {
     },
     /// Change the group itself.
     Admin(AdminRequest),
+    /// A write or renewal that the leader begins only if the guard holds.
+    Guarded(Arc<LeaseGuard>, Box<Request>),
+}
+
+impl Request {
+    /// The request without its guard.
+    #[must_use]
+    pub fn unguarded(&self) -> &Request {
+        match self {
+            Request::Guarded(_, request) => request.unguarded(),
+            request => request,
+        }
+    }
 }
 
 /// What a read is about, as far as the replica has to know.
@@ -73,6 +88,8 @@ pub enum WriteOutcome {
     Lost,
     /// Leadership was lost while it was in the log: it may or may not be committed.
     Unknown,
+    /// Nothing was done: its [`LeaseGuard`] may not hold.
+    Unauthorized,
 }
 
 /// A write that the leader has applied.
@@ -108,6 +125,8 @@ pub enum ReadError {
     Refused(Refusal),
     /// The store has not caught up yet with what it held before the last restart.
     Starting,
+    /// The [`LeaseGuard`] of a renewal may not hold.
+    Unauthorized,
 }
 
 /// How an admin request ended.

@@ -135,6 +135,18 @@ impl Settings {
         }
     }
 
+    /// An entry for the log of a range, which tells its replicas that authentication is enabled even if
+    /// they lag in `main`. It changes no store, because the settings of a range stay at revision 0.
+    #[must_use]
+    pub fn authentication_notice(&self) -> Option<Command> {
+        let mut notice = Settings {
+            revision: self.revision.saturating_sub(1),
+            ..Settings::default()
+        };
+        notice.access.enabled = true;
+        (self.access.enabled && notice.revision > 0).then(|| notice.to_command())
+    }
+
     /// Reserves an ID for a node without `--id`. It may be used once these settings are committed.
     pub fn reserve_id(&mut self, used: UsedIds, known: impl Iterator<Item = u64>) -> u64 {
         self.last_id = used.next_free(known, self.last_id);

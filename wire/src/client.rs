@@ -20,6 +20,8 @@ pub const HEADER_TERM: &str = "raftwerk-term";
 pub const HEADER_AGE: &str = "raftwerk-age-ms";
 /// For watches and leases: the id of the cluster. Only that cluster serves a request that has it.
 pub const HEADER_CLUSTER: &str = "raftwerk-cluster";
+/// For granted and renewed leases: a token that is valid only for that lease, and survives a password change.
+pub const HEADER_LEASE_TOKEN: &str = "raftwerk-lease-token";
 /// For backups: how many entries in the log of the node are not in it, although they may be committed.
 pub const HEADER_OMITTED: &str = "raftwerk-omitted-entries";
 /// The id of the restore that is not finished.

@@ -169,6 +169,8 @@ kinds! {
     Transferring = 503 "transferring": "Leadership is being transferred.",
     OldMap = 503 "old_map":
         "The request was routed with an outdated range map, for example during a split or merge.",
+    StaleSettings = 503 "stale_settings":
+        "Permissions or a lease's keys changed during the request. Nodes normally retry this.",
     NoMajority = 503 "no_majority": "A quorum did not confirm the read in time.",
     NotReady = 503 "not_ready": "The leader was just elected, or the node has not caught up.",
     NoTarget = 503 "no_target": "No other voter is available for a leadership transfer.",

@@ -44,11 +44,29 @@ impl AccessHistory {
         epoch > 0 && !is_granted(epoch) && epoch == self.epoch_of(store)
     }
 
-    fn epoch(&self) -> usize {
+    pub(super) fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// The command that begins the next epoch. It fails if the settings are outdated when it is applied.
+    pub(super) fn next_change(&self, rng: &mut Stream, also: Option<Change>) -> Command {
+        let mut settings = self.settings.clone();
+        let changes = match is_granted(self.epoch()) {
+            true => vec![revocations()[rng.below(4) as usize].clone()],
+            false => grants().to_vec(),
+        };
+        for change in changes.into_iter().chain(also) {
+            // Repeating a grant that is still in effect may be rejected.
+            let _ = settings.access.change(change);
+        }
+        settings.to_command()
+    }
+
+    pub(super) fn epoch(&self) -> usize {
         self.changes.len()
     }
 
-    fn epoch_of(&self, store: &Store) -> usize {
+    pub(super) fn epoch_of(&self, store: &Store) -> usize {
         self.changes
             .partition_point(|it| it.0 <= Settings::revision_in(store))
     }
@@ -80,7 +98,8 @@ impl Plugin for Users {
             return Ok(());
         };
         if self.rng.below(16) == 0 {
-            self.change_permissions(cx, node);
+            let change = self.history.next_change(&mut self.rng, None);
+            cx.send((0, node), write(change));
         } else if self.history.epoch() > 0 && self.rng.below(2) == 0 {
             let number = self.writes.len();
             self.writes.push(self.history.epoch());
@@ -101,22 +120,6 @@ impl Users {
             reads: Vec::new(),
             rng: streams.claim(Source::Users),
         }
-    }
-
-    /// The change fails if the settings are outdated by the time it is applied.
-    fn change_permissions(&mut self, cx: &mut Context, node: u64) {
-        let mut settings = self.history.settings.clone();
-        let changes = match is_granted(self.history.epoch()) {
-            true => vec![revocations()[self.rng.below(4) as usize].clone()],
-            false => grants().to_vec(),
-        };
-        for change in changes {
-            // Repeating a grant that is still in effect may be rejected.
-            let _ = settings.access.change(change);
-        }
-        let json = serde_json::to_vec(&settings).expect("all keys are strings or numbers");
-        let (expect, value) = (settings.revision, json.into());
-        cx.send((0, node), write(Command::SetSettings { expect, value }));
     }
 
     /// Sends a write to any leader, if a node's possibly stale settings allow it.
@@ -179,12 +182,12 @@ impl Users {
 fn authorize(cx: &mut Context, node: u64, number: usize) -> Option<(Command, u64)> {
     let put = Command::put(KEY, number.to_string());
     cx.cluster.in_world(0, |world| {
-        let (store, revision) = (world.store(node)?, world.settings_of(node)?.revision);
-        is_allowed(world, node, |it| it.command(&put, store)).then_some((put, revision))
+        let revision = world.store(node).and(world.settings_of(node))?.revision;
+        is_allowed(world, node, |it| it.command(&put)).then_some((put, revision))
     })
 }
 
-fn is_granted(epoch: usize) -> bool {
+pub(super) fn is_granted(epoch: usize) -> bool {
     epoch % 2 == 1
 }
 
@@ -221,7 +224,13 @@ pub fn is_allowed(
     node: u64,
     check: impl Fn(Permissions) -> Result<(), AccessError>,
 ) -> bool {
-    let access: &Access = &world.settings_of(node).expect("it runs").access;
+    is_allowed_by(&world.settings_of(node).expect("it runs").access, check)
+}
+
+pub(super) fn is_allowed_by(
+    access: &Access,
+    check: impl Fn(Permissions) -> Result<(), AccessError>,
+) -> bool {
     let since = access.users.get(USER).map_or(0, |user| user.since);
     let permissions = access.permissions(&Caller::User(USER.into(), since));
     permissions.and_then(check).is_ok()

@@ -155,7 +155,7 @@ pub async fn page(
 ) -> Result<Served<BrowsePage>, ApiError> {
     if !group.has_store() {
         return group
-            .ask_elsewhere(origin, &forwarding::Operation::Browse(asked))
+            .ask_elsewhere(origin, asked.path, &forwarding::Operation::Browse(asked))
             .await;
     }
     let Browse {
@@ -233,8 +233,9 @@ pub async fn versions_of(
     asked: Versions,
 ) -> Result<Served<VersionPage>, ApiError> {
     if !group.has_store() {
-        let operation = forwarding::Operation::Versions(asked);
-        return group.ask_elsewhere(origin, &operation).await;
+        return group
+            .ask_elsewhere(origin, asked.path, &forwarding::Operation::Versions(asked))
+            .await;
     }
     let Versions {
         path,

@@ -1,17 +1,18 @@
 //! Authenticates HTTP requests, and decides who may use each route. Routes not listed in [`need`] require root.
 //!
 //! Settings must be current. Single-key requests and transactions confirm that as they execute
-//! (`service`), and other requests first make a quorum read. Requests that must work without a leader,
-//! such as stale reads, use the local settings unless newer ones are known to exist. A node that has not
-//! yet learned that authentication is enabled admits everybody, so reads are checked afterwards and the
-//! leader rejects anonymous writes.
+//! (`service`), and other requests first read `main` ([`settings_path`]). Only stale reads and diagnostics
+//! use the local settings, unless newer ones are known to exist. A node that has not yet learned that
+//! authentication is enabled admits everybody, so reads are checked afterwards and the leader rejects
+//! anonymous writes.
 
-use super::group::Group;
+use super::group::{Group, Origin};
 use super::local_node::LocalNode;
 use crate::login::{Credentials, Logins, supervisor};
 use axum::body::Body;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Request, header};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, header};
+use raftwerk_core::ReadPath;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Caller, ROOT};
@@ -59,19 +60,35 @@ fn confirms_settings(request: &Parts) -> bool {
     // An escaped parameter could be `read=stale` or `node`.
     (path.starts_with("/v1/kv/") || path == "/v1/txn")
         && !request.headers.contains_key(HEADER_SESSION)
-        && !works_without_leader(request)
+        && settings_path(request) == Some(ReadPath::Follower)
         && !query.contains("node=")
         && !query.contains('%')
 }
 
-fn works_without_leader(request: &Parts) -> bool {
-    let mut parameters = request.uri.query().unwrap_or_default().split('&');
+/// How a request confirms the settings before it is admitted. `None`: it must work on an isolated node.
+fn settings_path(request: &Parts) -> Option<ReadPath> {
+    let query = request.uri.query().unwrap_or_default();
+    let has = |parameter| query.split('&').any(|one| one == parameter);
     match request.uri.path() {
-        "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => true,
-        _ if !request.method.is_safe() => false,
-        "/v1/cluster/members" | "/v1/figures" | "/v1/ranges" => true,
-        _ => parameters.any(|one| matches!(one, "read=stale" | "read=quorum")),
+        "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => None,
+        _ if !request.method.is_safe() => Some(ReadPath::Follower),
+        "/v1/cluster/members" | "/v1/figures" | "/v1/ranges" => None,
+        _ if has("read=stale") => None,
+        _ if has("read=quorum") => Some(ReadPath::Quorum),
+        _ => Some(ReadPath::Follower),
     }
+}
+
+/// Whether the node executes a request with its own authority. No later check would reject an anonymous
+/// client, so it is admitted by current settings even if authentication seems to be disabled.
+pub(super) fn acts_as_node(request: &Request<Body>) -> bool {
+    const PATHS: [&str; 4] = [
+        "/v1/ranges",
+        "/v1/ranges/plan",
+        "/v1/restore",
+        "/v1/cluster/ids",
+    ];
+    request.method() == Method::POST && PATHS.contains(&request.uri().path())
 }
 
 /// The headers with which another node accepts the user of an admitted request.
@@ -124,9 +141,10 @@ impl Users {
             request.extensions.insert(caller);
             request.extensions.insert(Unconfirmed(revision));
         } else if need != Need::Anybody {
-            self.main
-                .refresh_settings(!works_without_leader(&request))
-                .await?;
+            match settings_path(&request) {
+                Some(path) => self.main.read_settings(Origin::NODE, path).await?,
+                None => self.main.refresh_settings(false).await?,
+            }
             let caller = self
                 .identify(
                     credentials(request.uri.path(), &request.headers, remote),
@@ -185,5 +203,14 @@ pub(super) fn credentials(path: &str, headers: &HeaderMap, remote: Option<&Remot
         }
     });
     let from = remote.map(|remote| remote.address.ip());
-    Credentials::new(header.map(HeaderValue::as_bytes), name, from)
+    let lease = path
+        .strip_prefix("/v1/leases/")
+        .and_then(|id| id.parse().ok());
+    match (
+        Credentials::new(header.map(HeaderValue::as_bytes), name, from),
+        lease,
+    ) {
+        (Credentials::Token(token), Some(lease)) => Credentials::TokenForLease(token, lease),
+        (shown, _) => shown,
+    }
 }

@@ -46,6 +46,7 @@ use crate::limits::{LEADERLESS, LOCK_CALLS};
 use crate::login::Credentials;
 use errors::RequestError;
 use proto::etcdserverpb as pb;
+use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Store, Transaction,
     Watch, keys_of,
@@ -116,6 +117,12 @@ impl Etcd {
     pub(crate) async fn finish_lock_cleanups(&self) {
         let _ = timeout(LEADERLESS, self.lock_calls.acquire_many(LOCK_CALLS)).await;
     }
+}
+
+/// The gRPC paths of all methods, for the test of their permissions.
+#[doc(hidden)]
+pub fn method_paths() -> impl Iterator<Item = &'static str> {
+    methods::METHODS.iter().map(|method| method.path)
 }
 
 /// The responses to a call over gRPC.
@@ -314,6 +321,7 @@ impl Call {
         let found = self
             .submit(&Subscribe {
                 path,
+                checks: Some(ReadPath::Follower),
                 watch,
                 from_now,
                 fence,

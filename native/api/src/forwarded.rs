@@ -60,6 +60,9 @@ async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
             return Reply { id, ..reply };
         }
         Ok(_) => too_large(),
+        Err(error) if error.kind() == ErrorKind::StaleSettings => {
+            ApiError::new(forwarding::STALE_SETTINGS, &error.problem().detail)
+        }
         Err(error) => error,
     };
     Reply {
@@ -79,6 +82,7 @@ async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, Ap
     let origin = Origin {
         forwarded: true,
         unconfirmed: request.settings,
+        skips_confirmation: true,
         ..Origin::NODE
     };
     if !request.head.is_empty() {
@@ -94,6 +98,7 @@ async fn execute(groups: &Groups, request: ForwardedRequest) -> Result<Reply, Ap
         return Ok(reply);
     }
     if request.anonymous {
+        groups.main.refresh_settings(false).await?;
         group.node.authorize(&Caller::Anonymous, |_| Ok(()))?;
     }
     if request.command.is_empty() {
@@ -262,8 +267,9 @@ async fn write(
     paged: bool,
 ) -> Result<Reply, ApiError> {
     let command = decode(request)?.command;
-    group.check_command(origin.caller, &command).await?;
-    let mut applied = group.write(origin, request.into(), Lane::Small).await?;
+    group.check_command(origin.caller, &command)?;
+    let write = group.write_command(origin, &command, request.into(), Lane::Small);
+    let mut applied = write.await?;
     if paged {
         let most = crate::txn::page_bytes(cut(&mut applied.answer, LIST_BYTES)).await;
         cut(&mut applied.answer, most);

@@ -29,12 +29,16 @@ use raftwerk_node::node::{Attempt, MAIN};
 use raftwerk_node::{AppliedWrite, Request};
 use raftwerk_peers::Peers;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use tokio::sync::{mpsc, oneshot};
 
 /// The feature level from which a leader honors [`ForwardedRequest::settings`].
 const SETTINGS_CHECK_LEVEL: u8 = LEASE_LOG_VERSION;
+
+/// How nodes report [`ErrorKind::StaleSettings`] to each other, as they did before it existed.
+pub(crate) const STALE_SETTINGS: ErrorKind = ErrorKind::PreconditionFailed;
 
 /// The connections to all peers, opened on demand.
 pub struct Forwarder {

@@ -6,12 +6,14 @@
 //! | `writes`, `reads`, `settings`, `status`     | the kinds of requests                         |
 //! | `origin`, `results`                         | who is asking, and typed results              |
 //! | `permissions`, `keys`, `siblings`, `alarms` | checks                                        |
+//! | `freshness`                                 | keeps permission checks current               |
 //! | `errors`, `recovery`                        | API errors, and advice for unavailable ranges |
 //! | `proxy`                                     | streams of a group without a local replica    |
 
 mod alarms;
 mod call;
 mod errors;
+mod freshness;
 mod keys;
 mod origin;
 mod permissions;
@@ -45,7 +47,7 @@ use raftwerk_peers::groups::LocalReplica;
 use raftwerk_wire::ranges::KeyRange;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 /// A handle for one Raft group.
 pub(super) struct Group {
@@ -68,6 +70,10 @@ pub struct RangeScope {
     keys: Keys,
     number: u32,
     was_recovered: bool,
+    /// The settings were confirmed after the range had reached this revision.
+    confirmed_revision: AtomicU64,
+    /// Held during such a confirmation, so that watches share it.
+    confirming: Mutex<()>,
     main: Arc<Group>,
 }
 
@@ -104,6 +110,8 @@ impl Group {
                 keys: range.keys(),
                 number: range.group,
                 was_recovered: range.recoveries > 0,
+                confirmed_revision: AtomicU64::new(0),
+                confirming: Mutex::new(()),
                 main: Arc::clone(main),
             }),
             leader: main.node.peers.groups.get(range.group).leader.subscribe(),

@@ -8,7 +8,7 @@ use crate::ApiCall;
 use crate::checks::Users;
 use crate::service::Context;
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_kv::{Keys, Operation, Transaction};
+use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
@@ -265,17 +265,4 @@ pub fn wrong_range(range: &str) -> ApiError {
         range: Some(range.to_string()),
         ..Problem::new(ErrorKind::WrongRange, why)
     })
-}
-
-/// The leases under which a transaction may put keys.
-pub fn leases_of(transaction: &Transaction) -> Vec<i64> {
-    let mut leases = Vec::new();
-    for operation in transaction.success.iter().chain(&transaction.failure) {
-        match operation {
-            Operation::Put(put) => leases.extend(put.lease.filter(|lease| *lease != 0)),
-            Operation::Transaction(inner) => leases.extend(leases_of(inner)),
-            Operation::Range(_) | Operation::Delete { .. } => {}
-        }
-    }
-    leases
 }

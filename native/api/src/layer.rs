@@ -5,7 +5,7 @@ use super::checks::Users;
 use super::group::Group;
 use super::local_node::LocalNode;
 use super::{ApiOptions, HttpResult, NodeInfo, PageFn};
-use super::{accepted, chosen, cors, figures};
+use super::{accepted, checks, chosen, cors, figures};
 use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_OF_CONNECTION};
 use crate::login::supervisor;
 use crate::sign_in::{self, Visit};
@@ -218,6 +218,7 @@ impl Front {
     fn has_to_admit(&self, request: &Request<Body>) -> bool {
         self.node.local_settings.may_need_users()
             || supervisor::is_from_supervisor(request.headers())
+            || checks::acts_as_node(request)
     }
 
     /// Busy clients must not keep peers, probes and operators waiting.

@@ -8,14 +8,14 @@
 //! Each function fails with `old_map` while a migration is in its way, and may then be called again.
 
 use super::group::{Group, Origin};
-use super::groups::{Groups, leases_of, old_map};
+use super::groups::{Groups, old_map};
 use raftwerk_channels::call::Lane;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Command, Lease, LeaseStep, Request, SharedLease};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
-use raftwerk_node::access::Caller;
+use raftwerk_node::access::{Caller, leases_of};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{CopySearch, RangeMap};
 use std::sync::Arc;
@@ -24,8 +24,8 @@ use tokio::time::timeout;
 
 /// A renewal has to finish well within the shortest TTL.
 const FOR_RENEWAL: Reach = Reach::Within(Duration::from_millis(500));
-const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-const FOR_WRITE: Reach = Reach::Within(WRITE_TIMEOUT);
+const FOR_ROOT: Reach = Reach::Within(Duration::from_secs(2));
+const STALE_CHECK_TIMEOUT: Duration = Duration::from_millis(100);
 
 const KEYS_REMAIN: &str =
     "the lease has ended, but its keys may remain until their range is available";
@@ -36,8 +36,6 @@ enum Reach {
     All,
     /// The copies that respond within this timeout.
     Within(Duration),
-    /// The same, but a surviving replica of each leaderless range has to confirm the permissions.
-    AnyReplica(Duration),
 }
 
 /// A successful revocation.
@@ -54,19 +52,14 @@ impl Groups {
         caller: &Caller,
         command: &Command,
     ) -> Result<(), ApiError> {
-        let Command::Transaction(transaction) = command else {
-            return Ok(());
-        };
-        if self.is_root(caller) || self.was_never_sharded() {
+        let leases = leases_of(command);
+        if leases.is_empty() || self.node.is_root(caller) || self.was_never_sharded() {
             return Ok(());
         }
-        let mut leases = leases_of(transaction);
-        leases.sort_unstable();
-        leases.dedup();
         for lease in leases {
             if Box::pin(self.has_copies(group, lease)).await? {
                 let query = Query::LeaseToChange(lease);
-                Box::pin(self.search(group, caller, query, FOR_WRITE)).await?;
+                Box::pin(self.search(group, caller, query, Reach::All)).await?;
             }
         }
         Ok(())
@@ -166,7 +159,9 @@ impl Groups {
         if self.has_copies(group, id).await? {
             return Box::pin(self.revoke_copies(group, origin.caller, id)).await;
         }
-        let (existed, revoked) = outcome(&group.write(origin, revocation(id), Lane::Small).await?)?;
+        let command = Command::RevokeLeases { leases: vec![id] };
+        let write = group.write_command(origin, &command, revocation(id), Lane::Small);
+        let (existed, revoked) = outcome(&write.await?)?;
         Ok(existed.then_some(revoked))
     }
 
@@ -187,10 +182,10 @@ impl Groups {
             Ok((search, map))
         };
         // An unavailable copy may have keys that the caller must not delete.
-        let reach = if self.is_root(caller) {
-            FOR_WRITE
+        let reach = if self.node.is_root(caller) {
+            FOR_ROOT
         } else {
-            Reach::AnyReplica(WRITE_TIMEOUT)
+            Reach::All
         };
         let (mut search, mut map) = find(reach).await?;
         let lease = search.lease().ok_or_else(old_map)?;
@@ -258,53 +253,38 @@ impl Groups {
         let map = self.node.settings().ranges.clone();
         let origin = Origin {
             caller,
+            skips_confirmation: true,
             ..Origin::NODE
         };
         let mut search = CopySearch::new(first.number());
-        // The groups that should have a copy, and those whose surviving replica has none.
-        let (mut anchored, mut lacking) = (Vec::<u32>::new(), Vec::<u32>::new());
-        let mut note =
-            |lease: &Lease| anchored.extend(lease.anchors().iter().map(|key| map.group_of(key)));
         while let Some(number) = search.due() {
             if map.is_retired(number) {
                 return Err(old_map());
             }
             let group = self.numbered(&map, number);
-            let read = Box::pin(group.read_checked(origin, Some(ReadPath::Leader), query.clone()));
+            let read = |path| Box::pin(group.read_checked(origin, path, query.clone()));
             let found = match reach {
-                Reach::Within(_) | Reach::AnyReplica(_) if self.is_leaderless(&group) => None,
-                Reach::Within(limit) | Reach::AnyReplica(limit) if number != first.number() => {
-                    let found = timeout(limit, read).await.ok();
+                Reach::Within(_) if self.is_leaderless(&group) => None,
+                Reach::Within(limit) if number != first.number() => {
+                    let found = timeout(limit, read(Some(ReadPath::Leader))).await.ok();
                     found.filter(|found| {
                         !found.as_ref().is_err_and(|why| why.kind().status() >= 500)
                     })
                 }
-                _ => Some(read.await),
+                _ => Some(read(Some(ReadPath::Leader)).await),
             };
-            if found.is_none() && matches!(reach, Reach::AnyReplica(_)) {
-                if !self.is_leaderless(&group) {
-                    return Err(ApiError::no_leader());
-                }
-                let stale = Box::pin(group.read_checked(origin, None, query.clone())).await?;
-                match stale.typed::<Option<Lease>>().result {
-                    Some(lease) if lease.shared() == search.lease() => note(&lease),
-                    _ => lacking.push(number),
-                }
+            if let Some(found) = found {
+                search.hear(&map, found?.typed::<Option<Lease>>().result.as_ref());
+                continue;
             }
-            match found
-                .transpose()?
-                .map(|found| found.typed::<Option<Lease>>().result)
+            // An outage must not end a lease, so its renewal is checked against the keys that are known.
+            if !self.node.is_root(caller)
+                && let Ok(Err(error)) = timeout(STALE_CHECK_TIMEOUT, read(None)).await
+                && error.kind() == ErrorKind::Denied
             {
-                Some(lease) => {
-                    lease.iter().for_each(&mut note);
-                    search.hear(&map, lease.as_ref());
-                }
-                None => search.skip(&map),
+                return Err(error);
             }
-        }
-        // A replica that missed the migration knows nothing about the lease's keys.
-        if lacking.iter().any(|group| anchored.contains(group)) {
-            return Err(ApiError::no_leader());
+            search.skip(&map);
         }
         Ok((search, map))
     }
@@ -312,12 +292,6 @@ impl Groups {
     /// Whether a group is a range whose leader has not reported recently.
     pub fn is_leaderless(&self, group: &Group) -> bool {
         group.range.is_some() && self.node.machine.view().report(group.number()).is_none()
-    }
-
-    pub fn is_root(&self, caller: &Caller) -> bool {
-        self.node
-            .authorize(caller, |permissions| permissions.root())
-            .is_ok()
     }
 
     fn was_never_sharded(&self) -> bool {

@@ -9,9 +9,10 @@ use super::{ApiCall, HttpResult, json, no_content, stamped};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, StatusCode};
+use axum::http::{HeaderValue, Request, Response, StatusCode};
 use raftwerk_kv::{Answer as Stored, Command, Detail};
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::HEADER_LEASE_TOKEN;
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
@@ -37,7 +38,8 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     let (group, applied) = groups.request(&call, &write).await?;
     match applied.answer {
         Stored::LeaseGranted { lease, revision } => {
-            let response = json(StatusCode::CREATED, &LeaseTime { lease, seconds });
+            let time = LeaseTime { lease, seconds };
+            let response = with_token(&groups, &call, StatusCode::CREATED, time);
             group.with_range(Ok(stamped(
                 response,
                 applied.leader,
@@ -56,7 +58,7 @@ pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let lease = id(&call)?;
     let (group, found) = groups.request(&call, &RenewLease(lease)).await?;
     let seconds = found.result.ok_or_else(unknown)?.seconds;
-    let response = json(StatusCode::OK, &LeaseTime { lease, seconds });
+    let response = with_token(&groups, &call, StatusCode::OK, LeaseTime { lease, seconds });
     group.with_range(Ok(stamped(
         response,
         found.node,
@@ -112,6 +114,26 @@ pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     let revoke = RevokeLease(id(&call)?);
     let (group, revoked) = groups.request(&call, &revoke).await?;
     group.with_range(Ok(no_content(revoked.ok_or_else(unknown)?.leader)))
+}
+
+/// The response for a lease's holder, with a token that outlasts a change of its password.
+fn with_token(
+    groups: &Groups,
+    call: &ApiCall,
+    status: StatusCode,
+    lease: LeaseTime,
+) -> Response<Body> {
+    let mut response = json(status, &lease);
+    let access = &groups.node.settings().access;
+    if let Some(token) = groups
+        .users
+        .logins
+        .lease_token(access, &call.caller, &lease)
+    {
+        let token = HeaderValue::try_from(token).expect("a token is plain text");
+        response.headers_mut().insert(HEADER_LEASE_TOKEN, token);
+    }
+    response
 }
 
 fn id(call: &ApiCall) -> Result<i64, ApiError> {

@@ -198,7 +198,7 @@ parts! {
 
 type HttpResult = Result<Response<Body>, ApiError>;
 
-/// All routes. A new one also belongs in `openapi`; a test compares them.
+/// The documented routes. Tests require a new one in `openapi` and in `native/tests/cluster/users/routes.rs`.
 fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
     let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
@@ -242,11 +242,34 @@ fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
     ]
 }
 
-/// The paths of all routes, for the test that compares them with what is documented.
+/// The paths of the documented routes, for the test that compares them with `openapi`.
 #[doc(hidden)]
 #[must_use]
 pub fn paths() -> Vec<&'static str> {
     table().into_iter().map(|(path, _)| path).collect()
+}
+
+/// The routes between nodes and those of etcd, which `openapi` does not describe.
+fn undocumented() -> Vec<(&'static str, MethodRouter<Parts>)> {
+    vec![
+        ("/v1/cluster/ids", post(members::ids::reserve)),
+        (figures::BETWEEN_NODES, get(figures::part)),
+        ("/v3/{*method}", any(etcd::gateway::serve)),
+        ("/v3beta/{*method}", any(etcd::gateway::serve)),
+        ("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve)),
+        ("/ranges/{range}/version", get(etcd::probes::version)),
+        ("/version", get(etcd::probes::version)),
+        ("/health", get(etcd::probes::health)),
+        ("/livez", get(status::healthz)),
+    ]
+}
+
+/// The paths of all routes except static pages, for the test of their permissions.
+#[doc(hidden)]
+#[must_use]
+pub fn all_paths() -> Vec<&'static str> {
+    let all = table().into_iter().chain(undocumented());
+    all.map(|(path, _)| path).collect()
 }
 
 impl Api {
@@ -315,19 +338,10 @@ impl Api {
 
     fn routes(server: Arc<Api>) -> Router {
         let mut routes = poll::routes();
-        for (path, route) in table() {
+        for (path, route) in table().into_iter().chain(undocumented()) {
             routes = routes.route(path, route);
         }
         routes
-            .route("/v1/cluster/ids", post(members::ids::reserve))
-            .route(figures::BETWEEN_NODES, get(figures::part))
-            .route("/v3/{*method}", any(etcd::gateway::serve))
-            .route("/v3beta/{*method}", any(etcd::gateway::serve))
-            .route("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve))
-            .route("/ranges/{range}/version", get(etcd::probes::version))
-            .route("/version", get(etcd::probes::version))
-            .route("/health", get(etcd::probes::health))
-            .route("/livez", get(status::healthz))
             .fallback(elsewhere)
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(

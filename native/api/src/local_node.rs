@@ -210,14 +210,16 @@ impl LocalNode {
         check(self.settings().access.permissions(caller)?)
     }
 
+    /// Whether a caller has all permissions, as everybody does while authentication is disabled.
+    pub fn is_root(&self, caller: &Caller) -> bool {
+        self.authorize(caller, |permissions| permissions.root())
+            .is_ok()
+    }
+
     /// Returns when a caller has lost the role `root`.
     pub async fn no_longer_root(&self, caller: &Caller) {
         let mut changes = self.local_settings.changes();
-        while self
-            .authorize(caller, |permissions| permissions.root())
-            .is_ok()
-            && changes.changed().await.is_ok()
-        {}
+        while self.is_root(caller) && changes.changed().await.is_ok() {}
     }
 }
 

@@ -4,6 +4,10 @@
 //! browser that sends its password with each request costs one hash, and use renews a token at that
 //! node, which etcd's clients rely on. It also remembers wrong passwords, so that services which keep
 //! trying an old one cost one hash.
+//!
+//! A password change invalidates the old password and its logins, but not a [`Caller`] that was already
+//! authenticated. Streams therefore continue, and so do the tokens that stand for running work: those
+//! with which nodes proxy a request, and those that renew one lease.
 
 mod queue;
 pub(crate) mod secrets;
@@ -15,6 +19,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use queue::{HASHING, Permit};
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_wire::access::AccessError;
+use raftwerk_wire::lease::LeaseTime;
+use secrets::Purpose;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -37,6 +43,8 @@ pub(crate) enum Credentials {
     None,
     /// A token.
     Token(String),
+    /// A token in a request for this lease, which may be the lease's own token.
+    TokenForLease(String, i64),
     /// A name, a password, and the address from which they come.
     Password(String, String, Option<IpAddr>),
     /// The name in a verified certificate.
@@ -122,23 +130,38 @@ impl Logins {
                 let user = access.users.get(&name).ok_or_else(unknown)?;
                 Ok(Caller::User(name, user.since))
             }
-            Credentials::Token(token) => {
-                // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
-                let key = BASE64_STANDARD.encode(access.secret.0) + &token;
-                if let Some(caller) = self.recall(access, &key) {
-                    return Ok(caller);
-                }
-                let (caller, end) =
-                    secrets::read_token(access, &token).ok_or(AccessError::BadToken)?;
-                if now() >= end {
-                    return Err(AccessError::BadToken);
-                }
-                access.permissions(&caller)?;
-                Ok(self.remember(key, caller))
+            Credentials::Token(token) => self.check_token(access, &token, None),
+            Credentials::TokenForLease(token, lease) => {
+                self.check_token(access, &token, Some(lease))
             }
             Credentials::Password(name, text, _) => self
                 .recall(access, &password_key(access, &name, &text))
                 .ok_or(AccessError::BadPassword),
+        }
+    }
+
+    fn check_token(
+        &self,
+        access: &Access,
+        token: &str,
+        lease: Option<i64>,
+    ) -> Result<Caller, AccessError> {
+        // Unlike a password, a token reveals nothing beyond the secret, so it needs no HMAC.
+        let key = BASE64_STANDARD.encode(access.secret.0) + token;
+        if let Some(caller) = self.recall(access, &key) {
+            return Ok(caller);
+        }
+        let genuine = secrets::read_token(access, token).filter(|(_, end, _)| now() < *end);
+        let (caller, _, purpose) = genuine.ok_or(AccessError::BadToken)?;
+        access.permissions(&caller)?;
+        match purpose {
+            Purpose::Login if access.has_current_password(&caller) => {
+                Ok(self.remember(key, caller))
+            }
+            Purpose::Proxy => Ok(self.remember(key, caller)),
+            // It is not remembered, because that would make it valid for any request.
+            Purpose::Lease(own) if lease == Some(own) => Ok(caller),
+            Purpose::Login | Purpose::Lease(_) => Err(AccessError::BadToken),
         }
     }
 
@@ -147,7 +170,18 @@ impl Logins {
     /// # Errors
     /// Authentication is disabled, so the caller is not a user.
     pub fn token(&self, access: &Access, caller: &Caller) -> Result<String, AccessError> {
-        token(access, caller, self.end())
+        token(access, caller, self.end(), Purpose::Login)
+    }
+
+    /// A token for the holder of a lease with this TTL. `None` if authentication is disabled.
+    pub fn lease_token(
+        &self,
+        access: &Access,
+        caller: &Caller,
+        lease: &LeaseTime,
+    ) -> Option<String> {
+        let end = self.end() + u128::from(lease.seconds) * 1_000;
+        token(access, caller, end, Purpose::Lease(lease.lease)).ok()
     }
 
     /// A token with which this node asks another in the name of a user. It stays the same for a
@@ -157,7 +191,8 @@ impl Logins {
     /// As for [`Logins::token`].
     pub(crate) fn proxy_token(access: &Access, caller: &Caller) -> Result<String, AccessError> {
         let period = u128::from(TOKEN_SECONDS) * 1_000;
-        token(access, caller, now().next_multiple_of(period) + period)
+        let end = now().next_multiple_of(period) + period;
+        token(access, &access.refreshed(caller), end, Purpose::Proxy)
     }
 
     async fn check_password(
@@ -202,7 +237,7 @@ impl Logins {
     fn recall(&self, access: &Access, key: &str) -> Option<Caller> {
         let mut recent = self.lock();
         let (caller, end) = recent.get_mut(key).filter(|(_, end)| now() < *end)?;
-        access.permissions(caller).ok()?;
+        access.has_current_password(caller).then_some(())?;
         *end = self.end();
         Some(caller.clone())
     }
@@ -237,9 +272,14 @@ pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError>
     Ok(hash(permit, move || secrets::new_password(&text)).await?.0)
 }
 
-fn token(access: &Access, caller: &Caller, end: u128) -> Result<String, AccessError> {
+fn token(
+    access: &Access,
+    caller: &Caller,
+    end: u128,
+    purpose: Purpose,
+) -> Result<String, AccessError> {
     match caller {
-        Caller::User(name, since) => Ok(secrets::token(access, name, *since, end)),
+        Caller::User(name, since) => Ok(secrets::token(access, name, *since, end, purpose)),
         Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
     }
 }

@@ -111,6 +111,7 @@ impl Operation for Import<'_> {
             (None, ImportStep::Finish { .. }) => {
                 if let Some(users) = users_of(preamble).map_err(bad_piece)? {
                     adopt_users(group, origin.caller, users, &entry).await?;
+                    groups.announce_authentication().await;
                     // Now that it has put the users in force, this request would not be admitted any more.
                     origin = Origin::NODE;
                 }

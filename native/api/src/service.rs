@@ -6,9 +6,9 @@
 //! and how often a request is rerouted.
 //!
 //! Permissions must be current, but confirming them with a quorum read would double the cost of a
-//! request. So a request for `main` first runs with the local settings and carries their revision
-//! ([`Origin::unconfirmed`]), which its own read or commit confirms. Only if that fails, or access is
-//! denied, does the service update the settings, authenticate the caller again and repeat it.
+//! request. So a key-value request first runs with the local settings and carries their revision
+//! ([`Origin::unconfirmed`]), which it confirms as it runs ([`Confirmation`]). Only if that fails, or access
+//! is denied, does the service update the settings, authenticate the caller again and repeat it.
 
 mod cost;
 mod leases;
@@ -40,7 +40,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_node::node::Rerouting;
 use raftwerk_wire::problem::ErrorKind::{
-    Denied, NotLeader, OldMap, PreconditionFailed, Unauthenticated,
+    Denied, NotLeader, OldMap, StaleSettings, Unauthenticated,
 };
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -57,9 +57,6 @@ impl Groups {
         loop {
             let mut origin = client.origin();
             origin.caller = confirmed.as_ref().unwrap_or(origin.caller);
-            if confirmed.is_some() || confirmation == Confirmation::Never {
-                origin.unconfirmed = None;
-            }
             let group = match client.scope() {
                 _ if operation.is_cluster_wide() => Arc::clone(&self.main),
                 Scope::Group(group) => Arc::clone(group),
@@ -67,7 +64,12 @@ impl Groups {
                 Scope::ByKeys => self.owner(origin.forwarded, &|| operation.keys())?,
             };
             // Users are stored in `main`, so a range's log proves nothing about them.
-            let confirms = confirmation == Confirmation::Implicit && group.range.is_none();
+            let is_main = group.range.is_none();
+            if confirmed.is_some() || (confirmation == Confirmation::Never && is_main) {
+                origin.unconfirmed = None;
+            }
+            let confirms = confirmation == Confirmation::ByRead
+                || (confirmation == Confirmation::ByCommit && is_main);
             let result = match origin.unconfirmed {
                 Some(_) if !confirms => Err(stale_settings()),
                 _ => {
@@ -85,8 +87,13 @@ impl Groups {
                 Err(error) => error,
             };
             match error.kind() {
-                Denied | Unauthenticated | PreconditionFailed if origin.unconfirmed.is_some() => {
+                Denied | Unauthenticated | StaleSettings if origin.unconfirmed.is_some() => {
                     confirmed = Some(Box::pin(self.reauthenticate(client)).await?);
+                }
+                // The caller's permissions have changed during the request.
+                StaleSettings => {
+                    Box::pin(self.main.sync_settings(origin)).await?;
+                    self.node.authorize(origin.caller, |_| Ok(()))?;
                 }
                 // An earlier operation of the same request, such as the first page of a stream, may have
                 // updated the settings. A stale read must not wait for a leader, so the local ones decide.

@@ -139,6 +139,7 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     };
     let subscribe = Subscribe {
         path,
+        checks: path,
         watch,
         from_now: after.is_none(),
         fence,

@@ -1,7 +1,7 @@
 //! The settings of the cluster, as one node knows them.
 
 use raftwerk_core::{Entry, EntryBody, Time};
-use raftwerk_kv::{Command, Request, TRANSACTION_VERSION};
+use raftwerk_kv::{Command, Request};
 use raftwerk_node::settings::Settings;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -67,17 +67,24 @@ impl LocalSettings {
         self.guarded.fetch_max(revision, SeqCst);
     }
 
-    /// Notes entries in the log. After a start, it may be long before they are applied again.
+    /// Notes entries in the log of any group. After a start, it may be long before they are applied again.
     pub fn note_logged(&self, entries: &[Entry]) {
         for entry in entries {
-            if let EntryBody::Command(request) = &entry.body
-                && Request::version_of(request) > TRANSACTION_VERSION
-                && let Ok(request) = Request::decode(request)
-                && let Command::SetSettings { expect, value } = request.command
-                && Settings::read(0, &value).access.enabled
-            {
-                self.note_guarded(expect.saturating_add(1));
+            if let EntryBody::Command(request) = &entry.body {
+                self.note_command(request);
             }
+        }
+    }
+
+    /// Notes a command that may enable authentication, or report that to a range
+    /// ([`Settings::authentication_notice`]).
+    pub fn note_command(&self, request: &[u8]) {
+        if Request::sets_settings(request)
+            && let Ok(request) = Request::decode(request)
+            && let Command::SetSettings { expect, value } = request.command
+            && Settings::read(0, &value).access.enabled
+        {
+            self.note_guarded(expect.saturating_add(1));
         }
     }
 

@@ -122,6 +122,11 @@ impl PeerLevels {
         lock(&self.known).in_common_form(request, members, store_format)
     }
 
+    /// Notes an applied command of a range, which may report that authentication is enabled.
+    pub fn note_applied(&self, command: &[u8]) {
+        self.settings.note_command(command);
+    }
+
     /// Notes the level of a store that comes from a snapshot.
     pub fn note_store(&self, store: &Store) {
         lock(&self.known).note_store(store);

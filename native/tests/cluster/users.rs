@@ -1,5 +1,9 @@
 //! Users and roles over HTTP.
 
+mod lagging;
+mod rotation;
+mod routes;
+
 use crate::common::grpc::{pb, response};
 use crate::common::{Cluster, TIMEOUT, problem};
 use axum::http::{HeaderMap, header::AUTHORIZATION};

@@ -1,8 +1,8 @@
 //! Permission checks. A [`Caller`] holds no permissions itself: each check looks them up, so an open
 //! stream loses access as soon as its user does.
 
-use super::{Access, ROOT};
-use raftwerk_kv::{Command, Keys, Operation, Payload, Store, Transaction};
+use super::{Access, ROOT, User};
+use raftwerk_kv::{Command, KeyValue, Keys, Operation, Payload, Store, Transaction};
 use raftwerk_wire::access::{AccessError, Right};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
@@ -13,7 +13,8 @@ pub enum Caller {
     /// Anybody, which is enough while users are not enabled.
     #[default]
     Anonymous,
-    /// A user, with the revision of the password that it had then.
+    /// A user, with the revision of its password when it was authenticated. It stays valid when the
+    /// password changes, so that running work continues.
     User(String, u64),
     /// The node itself, or the `raftwerk play` that has started it.
     Supervisor,
@@ -39,6 +40,7 @@ pub struct Permission {
 }
 
 /// The permissions of one caller at one moment. Each check fails with [`AccessError::Denied`].
+#[derive(Debug, PartialEq, Eq)]
 pub enum Permissions<'a> {
     /// It has the role `root`, or users are not enabled.
     All,
@@ -49,6 +51,32 @@ pub enum Permissions<'a> {
 type Checked = Result<(), AccessError>;
 
 impl Access {
+    /// The user that a caller was authenticated as, unless it has been deleted.
+    fn user_of(&self, name: &str, since: u64) -> Option<(&String, &User)> {
+        let (name, user) = self.users.get_key_value(name)?;
+        let lifetime = user.first_since.unwrap_or(user.since)..=user.since;
+        lifetime.contains(&since).then_some((name, user))
+    }
+
+    /// The same caller with the revision of its current password, which older nodes require.
+    #[must_use]
+    pub fn refreshed(&self, caller: &Caller) -> Caller {
+        match caller {
+            Caller::User(name, since) => {
+                let user = self.user_of(name, *since);
+                Caller::User(name.clone(), user.map_or(*since, |(_, user)| user.since))
+            }
+            _ => caller.clone(),
+        }
+    }
+
+    /// Whether a caller was authenticated since its password last changed.
+    #[must_use]
+    pub fn has_current_password(&self, caller: &Caller) -> bool {
+        matches!(caller, Caller::User(name, since)
+            if self.users.get(name).is_some_and(|user| user.since == *since))
+    }
+
     /// The permissions of a caller.
     ///
     /// # Errors
@@ -58,10 +86,7 @@ impl Access {
             _ if !self.enabled => return Ok(Permissions::All),
             Caller::Supervisor => return Ok(Permissions::All),
             Caller::Anonymous => return Err(AccessError::Anonymous),
-            Caller::User(name, since) => self
-                .users
-                .get_key_value(name)
-                .filter(|(_, user)| user.since == *since),
+            Caller::User(name, since) => self.user_of(name, *since),
         };
         let (name, user) = user.ok_or(AccessError::BadToken)?;
         let roles = &user.roles;
@@ -170,6 +195,14 @@ impl Permissions<'_> {
         self.each_key(right, |from| store.key_of_lease(lease, from))
     }
 
+    /// Checks a right for keys that were read from a lease, in ascending order.
+    pub fn lease_items(&self, right: Right, items: &[KeyValue]) -> Checked {
+        self.each_key(right, |from| {
+            let first = items.partition_point(|item| item.key[..] < *from);
+            items.get(first).map(|item| &item.key)
+        })
+    }
+
     /// Checks the right to end a lease, or to give it another key. Keys that are being handed over count.
     pub fn change_lease(&self, lease: i64, store: &Store) -> Checked {
         self.lease(Right::Write, lease, store)?;
@@ -193,19 +226,17 @@ impl Permissions<'_> {
         Ok(())
     }
 
-    /// Checks everything that a command may do. Whoever passes on the previous value of a plain put
-    /// or delete has to check that, too.
-    pub fn command(&self, command: &Command, store: &Store) -> Checked {
+    /// Checks the keys that a command names. The keys of its leases need a [`LeaseGuard`](super::LeaseGuard).
+    /// Whoever passes on the previous value of a plain put or delete has to check that, too.
+    pub fn command(&self, command: &Command) -> Checked {
         match command {
             Command::Put { key, .. } | Command::Delete { key } => self.key(Right::Write, key),
             Command::CompareAndSet { key, .. } => self.key(Right::ReadWrite, key),
-            Command::Transaction(transaction) => self.transaction(transaction, store),
-            Command::RevokeLeases { leases } => leases
-                .iter()
-                .try_for_each(|id| self.change_lease(*id, store)),
-            Command::OpenSession | Command::CloseSession { .. } | Command::GrantLease { .. } => {
-                Ok(())
-            }
+            Command::Transaction(transaction) => self.transaction(transaction),
+            Command::OpenSession
+            | Command::CloseSession { .. }
+            | Command::GrantLease { .. }
+            | Command::RevokeLeases { .. } => Ok(()),
             Command::Compact { .. }
             | Command::SetSettings { .. }
             | Command::Import { .. }
@@ -215,7 +246,7 @@ impl Permissions<'_> {
     }
 
     /// Checks the comparisons and both branches of a transaction.
-    pub fn transaction(&self, transaction: &Transaction, store: &Store) -> Checked {
+    fn transaction(&self, transaction: &Transaction) -> Checked {
         let writing = |previous| {
             if previous {
                 Right::ReadWrite
@@ -229,12 +260,9 @@ impl Permissions<'_> {
         let mut operations = transaction.success.iter().chain(&transaction.failure);
         operations.try_for_each(|operation| match operation {
             Operation::Range(range) => self.keys(Right::Read, &range.keys),
-            Operation::Put(put) => {
-                self.key(writing(put.previous), &put.key)?;
-                self.change_lease(put.lease.unwrap_or(0), store)
-            }
+            Operation::Put(put) => self.key(writing(put.previous), &put.key),
             Operation::Delete { keys, previous } => self.keys(writing(*previous), keys),
-            Operation::Transaction(inner) => self.transaction(inner, store),
+            Operation::Transaction(inner) => self.transaction(inner),
         })
     }
 }
@@ -270,14 +298,37 @@ mod tests {
             store.apply(index, 0, &Request::from(command).encode());
         }
         assert_eq!(store.keys_of_lease(lease).count(), 0);
-        let leases = vec![lease];
-        let revoke = Command::RevokeLeases { leases };
-        assert!(
-            Permissions::Only("ada", Vec::new())
-                .command(&revoke, &store)
-                .is_err()
-        );
-        assert!(Permissions::All.command(&revoke, &store).is_ok());
+        let ada = Permissions::Only("ada", Vec::new());
+        assert!(ada.change_lease(lease, &store).is_err());
+        assert!(Permissions::All.change_lease(lease, &store).is_ok());
+    }
+
+    #[test]
+    fn a_caller_outlives_its_password_but_not_its_user() {
+        use crate::access::{Change, Password};
+        let mut access = Access {
+            enabled: true,
+            ..Access::default()
+        };
+        let add = Change::AddUser("ada".into(), None);
+        let rotate = Change::SetPassword("ada".into(), Password::Bcrypt(String::new()));
+        let mut callers = Vec::new();
+        for change in [&add, &rotate, &rotate] {
+            access.change(change.clone()).unwrap();
+            callers.push(Caller::User("ada".into(), access.revision));
+        }
+        for caller in &callers {
+            assert!(access.permissions(caller).is_ok());
+            assert_eq!(access.refreshed(caller), callers[2]);
+            assert_eq!(access.has_current_password(caller), *caller == callers[2]);
+        }
+        for change in [Change::DeleteUser("ada".into()), add, rotate] {
+            access.change(change).unwrap();
+            for caller in &callers {
+                let refreshed = access.refreshed(caller);
+                assert_eq!(access.permissions(&refreshed), Err(AccessError::BadToken));
+            }
+        }
     }
 
     fn may_write(key: u8, end: Option<u8>) -> Permission {

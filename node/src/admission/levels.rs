@@ -14,6 +14,7 @@
 //! |       | a summary of compacted deletions, so that idle watches can resume                   |
 //! | 8     | request format 8: key migrations keep the history of other keys;                    |
 //! |       | store digests, with which a leader compares its replicas                            |
+//! |       | the leader checks the keys of a lease in log order (`access::LeaseGuard`)           |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:

@@ -41,9 +41,10 @@ impl Outcome {
         Some(match outcome {
             WriteOutcome::Applied(_) => return None,
             WriteOutcome::Refused(why) => Outcome::of_rejection(*why),
-            WriteOutcome::Damaged | WriteOutcome::NoSpace | WriteOutcome::OldMap => {
-                Outcome::Rejected
-            }
+            WriteOutcome::Damaged
+            | WriteOutcome::NoSpace
+            | WriteOutcome::OldMap
+            | WriteOutcome::Unauthorized => Outcome::Rejected,
             WriteOutcome::TooOld(_) => Outcome::Unready,
             WriteOutcome::Lost => Outcome::NotExecuted,
             WriteOutcome::Unknown => Outcome::Unknown,
@@ -57,6 +58,7 @@ impl Outcome {
             ReadError::Refused(Refusal::TimedOut) if !needs_leader => Outcome::NotExecuted,
             ReadError::Refused(why) => Outcome::of_rejection(why),
             ReadError::Starting => Outcome::Unready,
+            ReadError::Unauthorized => Outcome::Rejected,
         }
     }
 

@@ -305,11 +305,19 @@ impl<C: Caller> Node<C> {
         if call.settings.is_some() && call.settings != self[super::MAIN].current_settings() {
             return self.fail(id, Outcome::Rejected, Failure::StaleSettings);
         }
+        let settings = self[super::MAIN].settings();
+        if call.is_anonymous && settings.is_some_and(|it| it.access.enabled) {
+            return self.fail(id, Outcome::Rejected, Failure::StaleSettings);
+        }
+        let request = match call.guard {
+            Some(guard) => Request::Guarded(guard, Box::new(call.request)),
+            None => call.request,
+        };
         if call.policy.executor != Executor::Direct
-            && let Request::Admin(AdminRequest::Change(change)) = call.request
+            && let Request::Admin(AdminRequest::Change(change)) = request
         {
             self.begin_change(now, ChangeRequest { change, force }, Asker::Attempt(id));
-        } else if !self.enqueue(group, call.request, Recipient::Attempt(id)) {
+        } else if !self.enqueue(group, request, Recipient::Attempt(id)) {
             self.not_begun(id);
         }
     }

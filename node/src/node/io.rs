@@ -1,5 +1,6 @@
 //! The options of a node, what callers ask it for, and what it asks of its driver.
 
+use crate::access::LeaseGuard;
 use crate::admission::{Admission, UsedIds};
 use crate::forward::{Effect, End, Executor, Leadership, Outcome, Policy, RetryWindow};
 use crate::placement::{self, ReplicaStep};
@@ -10,6 +11,7 @@ use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, LeaderReport};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// What a node is told at its start.
 #[derive(Clone, Debug, Default)]
@@ -68,6 +70,12 @@ pub struct Call {
     /// For a write to `main`: the settings revision that authorized it. Unless the leader can tell that
     /// this revision is current, the call fails with [`Failure::StaleSettings`].
     pub settings: Option<u64>,
+    /// For a write without a user: it fails with [`Failure::StaleSettings`] if authentication has been
+    /// enabled by the time that this node leads.
+    pub is_anonymous: bool,
+    /// For a write or renewal that changes leases. It applies to the local replica only, so the driver
+    /// has to forward its caller.
+    pub guard: Option<Arc<LeaseGuard>>,
     /// For a membership change: proceed even if it risks losing quorum.
     pub force: bool,
     /// For a write: it waits for [`Input::PauseWrites`](super::Input::PauseWrites) and for other large
@@ -94,7 +102,9 @@ impl Call {
     #[must_use]
     pub fn new(group: u32, request: Request, retry_window: RetryWindow) -> Call {
         let (executor, effect) = match request {
-            Request::Write(_) | Request::Admin(_) => (Executor::Leader, Effect::Once),
+            Request::Write(_) | Request::Admin(_) | Request::Guarded(..) => {
+                (Executor::Leader, Effect::Once)
+            }
             Request::Read {
                 path: Some(ReadPath::Leader | ReadPath::Lease),
                 ..
@@ -112,6 +122,8 @@ impl Call {
             replica: OwnReplica::Any,
             queue_for: Span(0),
             settings: None,
+            is_anonymous: false,
+            guard: None,
             force: false,
             is_throttled: false,
             falls_back: false,

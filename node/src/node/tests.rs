@@ -1,6 +1,7 @@
 //! Three nodes whose disks sync at once, and whose messages take a millisecond.
 
 mod calls;
+mod guard;
 mod locks;
 mod migration;
 mod rerouting;

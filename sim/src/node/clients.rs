@@ -296,7 +296,9 @@ impl NodeMut<'_> {
                 }
             }
             machine::Reply::Read(Err(ReadError::Refused(why))) => ReplyBody::Refused(why),
-            machine::Reply::Read(Err(ReadError::Starting)) => ReplyBody::Refused(Refusal::NotReady),
+            machine::Reply::Read(Err(ReadError::Starting | ReadError::Unauthorized)) => {
+                ReplyBody::Refused(Refusal::NotReady)
+            }
             machine::Reply::Admin(_) => return None,
         };
         Some(Reply {
@@ -350,7 +352,10 @@ fn written(outcome: WriteOutcome) -> ReplyBody {
         },
         WriteOutcome::Refused(why) => ReplyBody::Refused(why),
         WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
-        WriteOutcome::Lost | WriteOutcome::Damaged | WriteOutcome::TooOld(_) => ReplyBody::Lost,
+        WriteOutcome::Lost
+        | WriteOutcome::Damaged
+        | WriteOutcome::TooOld(_)
+        | WriteOutcome::Unauthorized => ReplyBody::Lost,
         WriteOutcome::OldMap => ReplyBody::OldMap,
         WriteOutcome::Unknown => ReplyBody::Unknown,
     }

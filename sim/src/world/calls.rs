@@ -165,6 +165,8 @@ impl World {
                 entry: action::entry::token(entry, self.store(node)?),
             },
             Request::Read { .. } => Action::Confirm(node),
+            // No action can express a guard. Only the workloads of `raftwerk-lab` use one.
+            Request::Guarded(..) => return None,
             Request::Admin(AdminRequest::Transfer(to)) => Action::Transfer { node, to: *to },
             Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
             Request::Admin(AdminRequest::Change(change)) => {

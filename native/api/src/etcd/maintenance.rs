@@ -80,8 +80,9 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
     };
     let entry = named.map(|alarm| (request.member_id, alarm));
     let act = |Settings { alarms, access, .. }: &mut Settings| {
+        let permissions = access.permissions(&call.caller)?;
         if action != AlarmAction::Get {
-            access.permissions(&call.caller)?.root()?;
+            permissions.root()?;
         }
         Ok::<_, Status>(match action {
             AlarmAction::Get => {
@@ -226,6 +227,8 @@ pub async fn move_leader(
     let (groups, ranges) = (&call.etcd.groups, Ranges::new(&call.etcd.groups));
     let transfer = Transfer(&ranges, Some(request.target_id));
     if call.names_range() {
+        // This node may not know yet that authentication is enabled.
+        call.store(true).await?;
         groups
             .request(&Internal(Scope::Named(&call.head.range)), &transfer)
             .await?;

@@ -164,12 +164,12 @@ fn dispatch(mut call: Call, requests: Messages) -> Responses {
         reject(BUSY)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         reject(NO_LEADER)
-    } else if call.names_range()
-        || (call.group.node.local_settings.may_need_users() && !auth::recognize(&mut call))
+    } else if (call.group.node.local_settings.may_need_users() && !auth::recognize(&mut call))
+        || call.names_range()
     {
         let admitted = async move {
             let has_users = call.group.node.local_settings.may_need_users();
-            let call = if has_users {
+            let call = if has_users && call.unconfirmed.is_none() {
                 auth::admit(call).await?
             } else {
                 call

@@ -30,8 +30,9 @@ impl Operation for Connect<'_> {
     type Reply = (channel::Requests, channel::Responses);
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
+        let metadata = metadata(self.call, cx.origin.caller);
         cx.group
-            .proxy_call(self.call.head.forwarded, self.path, &metadata(self.call))
+            .proxy_call(self.call.head.forwarded, self.path, &metadata)
             .await
     }
 }
@@ -68,12 +69,12 @@ pub(crate) fn call_as(
     methods::run(call, requests)
 }
 
-fn metadata(call: &Call) -> HeaderMap {
+fn metadata(call: &Call, caller: &Caller) -> HeaderMap {
     let (head, value) = (&call.head, |bytes: &[u8]| {
         HeaderValue::from_bytes(bytes).ok()
     });
     // A watch stream is admitted with an invalid token, which the replica has to report.
-    let token = call.group.proxy_token(&call.caller);
+    let token = call.group.proxy_token(caller);
     let timeout = head.deadline.map(deadline::header);
     [
         (HEADER_RANGE, value(&head.range)),

@@ -12,7 +12,7 @@ use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
 use super::{Call, requests, responses};
 use crate::limits::ETCD_WATCH_PROGRESS;
-use crate::service::{Subscription, WatchError};
+use crate::service::{Client, Subscription, WatchError};
 use futures_util::future::{BoxFuture, Fuse, FusedFuture};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
@@ -108,7 +108,7 @@ impl WatchStream {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
         let mut response = self.follows.take();
         if let Some(id) = self.unfinished.take_if(|_| response.is_none()) {
-            response = self.events(id).await;
+            response = self.events(id).await?;
         }
         loop {
             if let Some(response) = response {
@@ -135,7 +135,7 @@ impl WatchStream {
                     None
                 }
                 () = tokio::task::consume_budget(), if self.has_work() => match self.due.pop_front() {
-                    Some(id) => self.events(id).await,
+                    Some(id) => self.events(id).await?,
                     None => self.progress(),
                 }
             };
@@ -192,6 +192,12 @@ impl WatchStream {
             .filters()
             .any(|filter| filter == FilterType::Nodelete);
         watch.previous = request.prev_kv;
+        // The stream may have been admitted long ago.
+        let main = &self.call.etcd.groups.main;
+        if main.is_checked(&self.call.caller) {
+            let synced = main.sync_settings(self.call.origin()).await;
+            synced.map_err(|error| self.call.status(error))?;
+        }
         let mut opened = self.call.watch(watch.clone(), start == 0).await;
         let is_compacted = matches!(opened, Ok((_, Err(_))));
         if is_compacted && let Some(watch) = resume(&self.call, watch).await? {
@@ -268,8 +274,10 @@ impl WatchStream {
     }
 
     /// The next response of one watch, if it has one.
-    async fn events(&mut self, id: i64) -> Option<WatchResponse> {
-        let watch = self.watches.get_mut(&id)?;
+    async fn events(&mut self, id: i64) -> Result<Option<WatchResponse>, Status> {
+        let Some(watch) = self.watches.get_mut(&id) else {
+            return Ok(None);
+        };
         watch.is_due = false;
         let batch = match watch
             .subscription
@@ -277,36 +285,40 @@ impl WatchStream {
             .await
         {
             Ok(batch) => batch,
-            Err(error) => return Some(self.cancel(id, error)),
+            // A client resumes its watches after the stream fails, but never a cancelled one.
+            Err(WatchError::Rejected(error)) if error.kind().status() >= 500 => {
+                return Err(self.call.status(error));
+            }
+            Err(error) => return Ok(Some(self.cancel(id, error))),
         };
         let (events, fragment) = (batch.events, batch.fragment);
         self.newest = self.newest.max(batch.revision);
         if let Some(compacted) = batch.compacted {
             self.follows = Some(self.cancel(id, WatchError::Compacted(compacted)));
-            return Some(self.with_events(id, events));
+            return Ok(Some(self.with_events(id, events)));
         }
         if !std::mem::replace(&mut watch.is_sleeping, true) {
             self.sleeping
                 .push(watch.subscription.woken().map(move |()| id).boxed());
         }
         if events.is_empty() && (watch.silence < 2 || watch.after > self.call.revision()) {
-            return None;
+            return Ok(None);
         }
         watch.silence = 0;
         if events.is_empty() {
             let progress = watch.subscription.progress();
             self.newest = self.newest.max(progress);
-            return Some(self.response_at(id, progress));
+            return Ok(Some(self.response_at(id, progress)));
         }
         if fragment {
             self.unfinished = Some(id);
         } else if batch.is_full {
             self.make_due(id);
         }
-        Some(WatchResponse {
+        Ok(Some(WatchResponse {
             fragment,
             ..self.with_events(id, events)
-        })
+        }))
     }
 
     fn cancel(&mut self, id: i64, error: WatchError) -> WatchResponse {

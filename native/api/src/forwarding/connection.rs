@@ -1,7 +1,7 @@
 //! One outgoing forwarding connection. It reports each request as completed, not sent, or unknown.
 
-use super::{ForwardedRequest, Reply, encode, messages, write};
-use crate::group::Kind;
+use super::{ForwardedRequest, Reply, STALE_SETTINGS, encode, messages, write};
+use crate::group::{Kind, stale_settings};
 use crate::limits::{CONNECT, FORWARD, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
 use futures_util::StreamExt;
 use hyper_util::rt::TokioIo;
@@ -64,6 +64,9 @@ impl Waiter {
             .map(serde_json::from_str::<Problem>)
         {
             None => self.finish(Ok(Box::new(reply))),
+            Some(Ok(problem)) if problem.error_kind() == STALE_SETTINGS => {
+                self.fail(Outcome::Rejected, &stale_settings());
+            }
             Some(Ok(problem)) => self.finish(Err(Box::new((
                 Outcome::of_reported(problem.error_kind()),
                 problem,

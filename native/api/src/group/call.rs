@@ -10,7 +10,7 @@ use raftwerk_net::budget::Reservation;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{Effect, End, Executor};
 use raftwerk_node::node::{Call, Failure, OwnReplica};
-use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Request};
+use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, Request, Subject};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -27,9 +27,19 @@ impl Group {
         };
         if let Request::Write(_) = call.request {
             (call.settings, call.is_throttled) = (origin.unconfirmed, true);
+            call.is_anonymous = origin.caller.is_anonymous();
             if origin.has_session {
                 call.policy.effect = Effect::Idempotent;
             }
+        }
+        if !origin.leases.is_empty()
+            && let Request::Write(_)
+            | Request::Read {
+                subject: Subject::Renewal(_),
+                ..
+            } = call.request
+        {
+            call.guard = Some(Arc::new(self.lease_guard(origin)));
         }
         call.replica = self
             .replica
@@ -82,9 +92,13 @@ impl Group {
     pub fn envelope(&self, origin: Origin, operation: Operation) -> Envelope {
         let lane = operation.lane();
         let settings = &self.node.local_settings;
+        let current = settings.may_need_users().then(|| settings.get());
+        let refreshed = current
+            .as_ref()
+            .map(|it| it.access.refreshed(origin.caller));
         let head = Head {
-            caller: origin.caller.clone(),
-            settings: settings.may_need_users().then(|| settings.get().revision),
+            caller: refreshed.unwrap_or_else(|| origin.caller.clone()),
+            settings: current.map(|it| it.revision),
             names_range: origin.names_range,
             operation,
         };

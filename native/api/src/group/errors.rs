@@ -25,6 +25,7 @@ impl Kind {
             Request::Write(_) => Kind::Write,
             Request::Admin(_) => Kind::Change,
             Request::Read { .. } => Kind::Read,
+            Request::Guarded(_, request) => Kind::of(request),
         }
     }
 
@@ -106,6 +107,7 @@ impl Group {
             ),
             WriteOutcome::TooOld(member) => too_old(member),
             WriteOutcome::OldMap => old_map(),
+            WriteOutcome::Unauthorized => stale_settings(),
             WriteOutcome::Lost => ApiError::new(
                 ErrorKind::Lost,
                 "the leader changed before the write was committed. The write did not happen; try \
@@ -127,11 +129,11 @@ pub fn too_old(member: u64) -> ApiError {
     ApiError::new(ErrorKind::TooOld, why)
 }
 
-/// The settings that authorized a request may be outdated. The service retries, so no client sees this.
+/// The state that authorized a request may be outdated. The service repeats the request.
 pub fn stale_settings() -> ApiError {
     ApiError::new(
-        ErrorKind::PreconditionFailed,
-        "permissions may have changed. Nothing was done",
+        ErrorKind::StaleSettings,
+        "permissions may have changed. Nothing was done; try again",
     )
 }
 
@@ -146,6 +148,7 @@ fn read_error(why: ReadError) -> ApiError {
         }
         ReadError::Refused(why) => error(why),
         ReadError::Starting => ApiError::starting(),
+        ReadError::Unauthorized => stale_settings(),
     }
 }
 

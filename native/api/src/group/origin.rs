@@ -30,6 +30,10 @@ pub struct Origin<'a> {
     pub has_session: bool,
     /// The settings revision that identified the caller, if nothing has yet shown it to be current.
     pub unconfirmed: Option<u64>,
+    /// Another step of the request confirms the settings, so a read of a range does not.
+    pub skips_confirmation: bool,
+    /// The leases that the request changes. The leader checks that the caller may write their keys.
+    pub leases: &'a [i64],
     /// When the client stops waiting, if it has said so.
     pub deadline: Option<Instant>,
     pub retry_window: RetryWindow,
@@ -43,6 +47,8 @@ impl Origin<'static> {
         names_range: true,
         has_session: false,
         unconfirmed: None,
+        skips_confirmation: false,
+        leases: &[],
         deadline: None,
         retry_window: RetryWindow::Short,
     };
@@ -79,8 +85,7 @@ impl Client for ApiCall {
             // number.
             has_session: self.headers.contains_key(HEADER_SESSION),
             unconfirmed: self.unconfirmed,
-            deadline: None,
-            retry_window: RetryWindow::Short,
+            ..Origin::NODE
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The permission checks for reads and writes, shared by both APIs and by forwarded requests.
 
 use super::{Group, Origin, Served, stale_settings};
-use crate::groups::leases_of;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::reply::QueryResult;
 use raftwerk_core::ReadPath;
@@ -15,20 +14,12 @@ use std::sync::LazyLock;
 /// Stands in for the store when a check involves no lease.
 static NO_LEASES: LazyLock<Store> = LazyLock::new(Store::new);
 
-type Check<'a> = &'a (dyn Fn(Permissions, &Store) -> Result<(), AccessError> + Sync);
-
 impl Group {
-    /// Checks the permissions for a write.
-    pub async fn check_command(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
-        let has_leases = match command {
-            Command::RevokeLeases { .. } => true,
-            Command::Transaction(transaction) => !leases_of(transaction).is_empty(),
-            _ => false,
-        };
-        self.check(caller, has_leases, &|permissions, store| {
-            permissions.command(command, store)
-        })
-        .await
+    /// Checks the keys that a write names. [`Group::write_command`] checks those of its leases.
+    pub fn check_command(&self, caller: &Caller, command: &Command) -> Result<(), ApiError> {
+        Ok(self
+            .node
+            .authorize(caller, |permissions| permissions.command(command))?)
     }
 
     /// Runs a query and then checks it, when permissions and range map are at least as new as the result.
@@ -38,13 +29,6 @@ impl Group {
         path: Option<ReadPath>,
         query: Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        // A renewal takes effect as it is read.
-        if let Query::KeepAlive(id) = query {
-            self.check(origin.caller, true, &|permissions, store| {
-                permissions.lease(Right::Write, id, store)
-            })
-            .await?;
-        }
         // A denied list should cost the event loop nothing.
         if let Query::Range(range) = &query
             && !matches!(range.keys, Keys::One(_))
@@ -53,15 +37,17 @@ impl Group {
                 permissions.keys(Right::Read, &range.keys)
             })?;
         }
-        let found = self.read(origin, path, &query).await?;
+        let found = match query {
+            Query::KeepAlive(id) if self.is_checked(origin.caller) => {
+                Box::pin(self.renew_checked(origin, path, id)).await?
+            }
+            _ => self.read(origin, path, &query).await?,
+        };
         // Another node has made these checks itself.
         if found.node == self.node.id {
             self.check_settings(origin)?;
-            let has_lease = matches!(query, Query::Lease(_) | Query::LeaseToChange(_));
-            self.check(origin.caller, has_lease, &|permissions, store| {
-                allows(&permissions, &query, store)
-            })
-            .await?;
+            self.check_result(origin.caller, &query, &found.result)
+                .await?;
             self.check_map(origin, || query.keys())?;
         }
         match (query, found.split()) {
@@ -71,6 +57,27 @@ impl Group {
             }
             (_, (result, served)) => Ok(served.with(result)),
         }
+    }
+
+    /// A renewal takes effect as it is read, so it is checked beforehand, like a write.
+    async fn renew_checked(
+        &self,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+        lease: i64,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        // A keep-alive stream may have been admitted long ago.
+        if self.range.is_some() && !origin.skips_confirmation {
+            self.main().sync_settings(origin).await?;
+        }
+        let origin = Origin {
+            skips_confirmation: true,
+            leases: &[lease],
+            ..origin
+        };
+        let query = Query::KeepAlive(lease);
+        self.guarded(origin, || self.read(origin, path, &query))
+            .await
     }
 
     /// After a linearizable read of `main`: checks that the caller was identified by current settings.
@@ -83,29 +90,29 @@ impl Group {
         }
     }
 
-    /// A lease has no owner, so a check that involves one needs the store to find its keys. Without a
-    /// local replica the request is forwarded, and checked again there.
-    async fn check(
+    /// Checks a read that the local replica has just served, so its store has all keys of a lease.
+    async fn check_result(
         &self,
         caller: &Caller,
-        has_leases: bool,
-        check: Check<'_>,
+        query: &Query,
+        result: &QueryResult,
     ) -> Result<(), ApiError> {
-        if has_leases
-            && self.has_store()
-            && self
-                .node
-                .authorize(caller, |permissions| permissions.root())
-                .is_err()
-        {
-            let store = Box::pin(self.store(false)).await?;
-            return Ok(self
-                .node
-                .authorize(caller, |permissions| check(permissions, &store))?);
+        let has_lease = matches!(query, Query::Lease(_) | Query::LeaseToChange(_));
+        let mut store = None;
+        if has_lease && !self.node.is_root(caller) {
+            store = Some(Box::pin(self.store(false)).await?);
         }
-        Ok(self
-            .node
-            .authorize(caller, |permissions| check(permissions, &NO_LEASES))?)
+        let store = store.as_ref().unwrap_or(&NO_LEASES);
+        Ok(self.node.authorize(caller, |permissions| {
+            allows(&permissions, query, store)?;
+            // A key may have left the lease since it was read.
+            match result {
+                QueryResult::Lease(Some(lease)) => {
+                    permissions.lease_items(Right::Read, &lease.items)
+                }
+                _ => Ok(()),
+            }
+        })?)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads of one group, without permission checks.
+//! Reads of one group. They check no permissions, but leave the settings current enough for a check.
 //!
 //! The leader serves `read=leader` and `read=lease`. All other reads use the local replica, and are
 //! forwarded only if there is none.
@@ -33,6 +33,19 @@ pub enum Located<T> {
 impl Group {
     /// Runs a query. Without a `path`, the result may be stale. Another node returns at most a page of keys.
     pub async fn read(
+        &self,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+        query: &Query,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        let before = self.settings_before_read();
+        let found = self.read_unconfirmed(origin, path, query).await?;
+        self.confirm_read(origin, path, found.node, before).await?;
+        Ok(found)
+    }
+
+    /// [`Group::read`] without the read of `main` that confirms the settings.
+    pub(super) async fn read_unconfirmed(
         &self,
         origin: Origin<'_>,
         path: Option<ReadPath>,
@@ -142,30 +155,32 @@ impl Group {
                 subject: Subject::Store,
             },
         );
+        let before = self.settings_before_read();
         let envelope = Some(self.envelope(origin, operation.clone()));
-        Ok(
-            match self
-                .call(origin, call, Query::All, envelope, Reservation::default())
-                .await?
-            {
-                Completion::Read(found) => {
-                    Located::Local(self.served(origin, None, found)?.typed())
-                }
-                Completion::Forwarded(node, reply) => {
-                    Located::Remote(Served::from_json(Kind::Read, node, &reply)?)
-                }
-                _ => unreachable!("a reply matches its request"),
-            },
-        )
+        let result = self.call(origin, call, Query::All, envelope, Reservation::default());
+        let (server, found) = match result.await? {
+            Completion::Read(found) => {
+                let found = self.served(origin, None, found)?.typed();
+                (self.node.id, Located::Local(found))
+            }
+            Completion::Forwarded(node, reply) => {
+                let found = Served::from_json(Kind::Read, node, &reply)?;
+                (node, Located::Remote(found))
+            }
+            _ => unreachable!("a reply matches its request"),
+        };
+        self.confirm_read(origin, path, server, before).await?;
+        Ok(found)
     }
 
-    /// Runs an operation at another node, for a group without a local replica.
+    /// Runs an operation at another node, for a group without a local replica. That node reads by `path`.
     pub async fn ask_elsewhere<T: DeserializeOwned>(
         &self,
         origin: Origin<'_>,
+        path: Option<ReadPath>,
         operation: &Operation,
     ) -> Result<Served<T>, ApiError> {
-        match self.locate(origin, None, operation).await? {
+        match self.locate(origin, path, operation).await? {
             Located::Remote(found) => Ok(found),
             Located::Local(_) => unreachable!("there is no local replica"),
         }

@@ -2,6 +2,8 @@
 
 use super::{Group, Origin};
 use crate::limits::REQUEST;
+use raftwerk_channels::inbox::Query;
+use raftwerk_core::ReadPath;
 use raftwerk_kv::Answer;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
@@ -18,13 +20,13 @@ impl Group {
     }
 
     pub async fn sync_settings(&self, origin: Origin<'_>) -> Result<(), ApiError> {
-        // After a 504, a client would not know that its write was never begun.
-        self.barrier(origin)
-            .await
-            .map_err(|error| match error.kind() {
-                ErrorKind::Timeout => ApiError::no_leader(),
-                _ => error,
-            })
+        self.read_settings(origin, ReadPath::Follower).await
+    }
+
+    /// Waits until the local settings include every change that ended before this call.
+    pub async fn read_settings(&self, origin: Origin<'_>, path: ReadPath) -> Result<(), ApiError> {
+        let read = self.read_unconfirmed(origin, Some(path), &Query::Barrier);
+        Box::pin(read).await.map(drop).map_err(before_write)
     }
 
     /// [`Group::update_settings`] for the node's own tasks. Returns the result of `change`.
@@ -65,6 +67,15 @@ impl Group {
         let why = "conflict with concurrent settings changes. Nothing was changed; try again \
                    shortly";
         Err(ApiError::new(ErrorKind::Overloaded, why))
+    }
+}
+
+/// The error of a read that may precede a write. After a 504, a client would not know that its write was
+/// never begun.
+pub(super) fn before_write(error: ApiError) -> ApiError {
+    match error.kind() {
+        ErrorKind::Timeout => ApiError::no_leader(),
+        _ => error,
     }
 }
 

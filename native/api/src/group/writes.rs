@@ -1,4 +1,4 @@
-//! Proposes encoded entries to a group. The service has already authorized them.
+//! Proposes encoded entries to a group. The service has already checked the keys that they name.
 
 use super::{Group, Origin, error};
 use crate::forwarding::{Operation, applied_write};
@@ -10,6 +10,7 @@ use raftwerk_net::budget::Reservation;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
+use raftwerk_node::access::leases_of;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::timeout;
 
@@ -24,6 +25,22 @@ impl Group {
     ) -> Result<AppliedWrite, ApiError> {
         self.check_alarms(&entry).await?;
         unless_moved(origin, self.propose(origin, entry, lane).await?)
+    }
+
+    /// Writes the entry of a client's command, if the caller may write the keys of its leases.
+    pub async fn write_command(
+        &self,
+        origin: Origin<'_>,
+        command: &Command,
+        entry: Payload,
+        lane: Lane,
+    ) -> Result<AppliedWrite, ApiError> {
+        let leases = &leases_of(command);
+        if leases.is_empty() || self.node.is_root(origin.caller) {
+            return self.write(origin, entry, lane).await;
+        }
+        let origin = Origin { leases, ..origin };
+        Box::pin(self.guarded(origin, || self.write(origin, entry.clone(), lane))).await
     }
 
     /// Writes an entry regardless of alarms.
@@ -100,13 +117,10 @@ impl Group {
         envelope
     }
 
-    /// Without the store, this node can check neither the quota nor the permissions for a lease's keys.
+    /// Only the leader can check the keys of a lease, and only a node with the store can check the quota.
     fn has_checked(&self, origin: Origin) -> bool {
-        let is_root = || {
-            self.node
-                .authorize(origin.caller, |permissions| permissions.root())
-        };
-        self.has_store() || (self.node.quota_bytes.is_none() && is_root().is_ok())
+        let needs_no_store = || self.node.quota_bytes.is_none() && self.node.is_root(origin.caller);
+        origin.leases.is_empty() && (self.has_store() || needs_no_store())
     }
 }
 

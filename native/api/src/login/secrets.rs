@@ -76,21 +76,52 @@ pub(crate) fn matches(password: &Password, text: &str) -> bool {
     }
 }
 
+/// What a token is valid for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Any request, until the user's password changes.
+    Login,
+    /// A request that a node makes for a client that it has authenticated. No client gets such a token.
+    Proxy,
+    /// Only the requests for this lease.
+    Lease(i64),
+}
+
 /// A token that all nodes accept until `end`, in milliseconds since 1970.
-pub(super) fn token(access: &Access, name: &str, since: u64, end: u128) -> String {
-    let claim = format!("token.{}.{since}.{end}", BASE64.encode(name));
+pub(super) fn token(
+    access: &Access,
+    name: &str,
+    since: u64,
+    end: u128,
+    purpose: Purpose,
+) -> String {
+    let fields = format!("{}.{since}.{end}", BASE64.encode(name));
+    // Older nodes ignore further fields. So they accept a proxy token, and a lease token needs its own prefix.
+    let claim = match purpose {
+        Purpose::Login => format!("token.{fields}"),
+        Purpose::Proxy => format!("token.{fields}.proxy"),
+        Purpose::Lease(lease) => format!("lease.{fields}.{lease}"),
+    };
     format!("{claim}.{}", sign(&access.secret, &claim))
 }
 
-/// The user and the end of a genuine token.
-pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128)> {
+/// The user, end and purpose of a genuine token.
+pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128, Purpose)> {
     let (claim, signature) = token.rsplit_once('.')?;
     let signature = BASE64.decode(signature).ok()?;
     hmac::verify(&key(&access.secret), claim.as_bytes(), &signature).ok()?;
-    let mut parts = claim.strip_prefix("token.")?.split('.');
+    let mut parts = claim.split('.');
+    let prefix = parts.next()?;
     let name = String::from_utf8(BASE64.decode(parts.next()?).ok()?).ok()?;
     let caller = Caller::User(name, parts.next()?.parse().ok()?);
-    Some((caller, parts.next()?.parse().ok()?))
+    let end = parts.next()?.parse().ok()?;
+    let purpose = match (prefix, parts.next()) {
+        ("token", None) => Purpose::Login,
+        ("token", Some("proxy")) => Purpose::Proxy,
+        ("lease", Some(lease)) => Purpose::Lease(lease.parse().ok()?),
+        _ => return None,
+    };
+    Some((caller, end, purpose))
 }
 
 /// The number by which a caller knows a session of the store.

@@ -24,12 +24,12 @@ async fn a_token_ends_with_its_time_its_password_or_its_secret() {
             .identify(access, Credentials::Token(token.into()))
             .await
     };
-    let token = secrets::token(&access, ROOT, 1, u128::MAX);
+    let token = secrets::token(&access, ROOT, 1, u128::MAX, Purpose::Login);
     assert_eq!(
         shown(&access, &token).await,
         Ok(Caller::User(ROOT.into(), 1))
     );
-    let expired = secrets::token(&access, ROOT, 1, 7);
+    let expired = secrets::token(&access, ROOT, 1, 7, Purpose::Login);
     let prolonged = expired.replace(".7.", ".99999999999999.");
     for bad in [&expired, &prolonged, "", "...."] {
         assert_eq!(shown(&access, bad).await, Err(AccessError::BadToken));
@@ -39,6 +39,34 @@ async fn a_token_ends_with_its_time_its_password_or_its_secret() {
         .change(Change::SetPassword(ROOT.into(), secrets::decoy()))
         .unwrap();
     assert_eq!(shown(&access, &token).await, Err(AccessError::BadToken));
+}
+
+#[test]
+fn proxy_and_lease_tokens_survive_a_password_change_but_not_their_user() {
+    let (mut access, logins) = (enabled(), Logins::new(None));
+    access.change(Change::AddUser("ada".into(), None)).unwrap();
+    let ada = Caller::User("ada".into(), access.revision);
+    let proxy = Logins::proxy_token(&access, &ada).unwrap();
+    let lease = LeaseTime {
+        lease: 7,
+        seconds: 5,
+    };
+    let lease = logins.lease_token(&access, &ada, &lease).unwrap();
+    let shown = [
+        Credentials::Token(proxy),
+        Credentials::TokenForLease(lease.clone(), 7),
+        Credentials::TokenForLease(lease.clone(), 8),
+        Credentials::Token(lease),
+    ];
+    let accepted = |access: &Access| shown.clone().map(|it| logins.recognize(access, it).is_ok());
+    assert_eq!(accepted(&access), [true, true, false, false]);
+    access
+        .change(Change::SetPassword("ada".into(), secrets::decoy()))
+        .unwrap();
+    assert_eq!(accepted(&access), [true, true, false, false]);
+    access.change(Change::DeleteUser("ada".into())).unwrap();
+    access.change(Change::AddUser("ada".into(), None)).unwrap();
+    assert_eq!(accepted(&access), [false; 4]);
 }
 
 #[tokio::test]

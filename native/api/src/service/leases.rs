@@ -5,7 +5,7 @@ use crate::group::Served;
 use crate::lease_copies::Revoked;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Lease, Store};
+use raftwerk_kv::{Lease, Store};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::access::Right;
@@ -56,10 +56,7 @@ impl Operation for RevokeLease {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         let group = cx.groups.serving_lease(cx.group, self.0).await;
-        let command = Command::RevokeLeases {
-            leases: vec![self.0],
-        };
-        group.check_command(cx.origin.caller, &command).await?;
+        group.node.authorize(cx.origin.caller, |_| Ok(()))?;
         cx.groups.revoke_lease(&group, cx.origin, self.0).await
     }
 }

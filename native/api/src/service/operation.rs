@@ -41,8 +41,10 @@ impl Client for Internal<'_> {
 pub(crate) enum Confirmation {
     /// By a quorum read before it runs.
     Before,
-    /// By its own read or commit.
-    Implicit,
+    /// By its own read of `main`, or the one that follows its read of a range.
+    ByRead,
+    /// By its own commit in `main`. In a range, as [`Confirmation::Before`].
+    ByCommit,
     /// It must work without a leader, so the local settings decide.
     Never,
 }
@@ -73,7 +75,7 @@ pub(crate) trait Operation: Sync + Sized {
     }
 
     /// Authorizes and executes it. It is repeated after a permission error, `old_map`, `not_leader` or
-    /// `precondition_failed` (stale settings), so a failed user condition belongs in the reply instead.
+    /// `stale_settings`.
     fn execute(
         &self,
         cx: &Context<'_>,

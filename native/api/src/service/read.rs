@@ -30,7 +30,7 @@ impl Operation for Get {
 
     fn confirmation(&self) -> Confirmation {
         self.path
-            .map_or(Confirmation::Never, |_| Confirmation::Implicit)
+            .map_or(Confirmation::Never, |_| Confirmation::ByRead)
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
@@ -66,7 +66,7 @@ impl Operation for Scan {
 
     fn confirmation(&self) -> Confirmation {
         self.path
-            .map_or(Confirmation::Never, |_| Confirmation::Implicit)
+            .map_or(Confirmation::Never, |_| Confirmation::ByRead)
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {

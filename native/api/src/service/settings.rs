@@ -1,12 +1,18 @@
 //! Reads and changes the cluster settings, which `main` holds.
 
 use super::{Context, Operation};
-use crate::limits::LIST_BYTES;
+use crate::group::Origin;
+use crate::groups::Groups;
+use crate::limits::{LEADERLESS, LIST_BYTES};
+use futures_util::future::join_all;
+use raftwerk_core::Payload;
+use raftwerk_kv::Request;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Change;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::access::AccessError;
 use std::sync::Arc;
+use tokio::time::timeout;
 
 /// Applies a function to the current settings. They stay unchanged if it fails.
 pub struct ChangeSettings<'a, T, E>(pub &'a (dyn Fn(&mut Settings) -> Result<T, E> + Sync));
@@ -41,7 +47,31 @@ impl Operation for ChangeAccess {
             settings.access.permissions(cx.origin.caller)?.root()?;
             settings.access.change(self.0.clone())
         };
-        ChangeSettings(&change).execute(cx).await
+        let result = ChangeSettings(&change).execute(cx).await?;
+        if result.is_ok() && matches!(self.0, Change::Enable(_)) {
+            cx.groups.announce_authentication().await;
+        }
+        Ok(result)
+    }
+}
+
+impl Groups {
+    /// Writes to the log of every range that authentication has been enabled.
+    ///
+    /// Until a node knows that, it serves ranges without consulting `main`. A range that is unavailable
+    /// is skipped, because the change has already taken effect.
+    pub async fn announce_authentication(&self) {
+        let settings = self.node.settings();
+        let Some(notice) = settings.authentication_notice() else {
+            return;
+        };
+        let entry = &Payload::from(Request::from(notice).encode());
+        let writes = settings.ranges.ranges.iter().map(|range| async move {
+            let group = self.of_range(range, false);
+            let write = group.write_despite_alarms(Origin::NODE, entry.clone());
+            let _ = timeout(2 * LEADERLESS, Box::pin(write)).await;
+        });
+        join_all(writes).await;
     }
 }
 

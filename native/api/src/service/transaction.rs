@@ -26,7 +26,7 @@ impl Operation for ReadTransaction {
     fn confirmation(&self) -> Confirmation {
         self.scan
             .path
-            .map_or(Confirmation::Before, |_| Confirmation::Implicit)
+            .map_or(Confirmation::Before, |_| Confirmation::ByRead)
     }
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
@@ -106,7 +106,7 @@ impl Operation for LargeWrite<'_> {
 
     async fn execute(&self, cx: &Context<'_>) -> Result<Self::Reply, ApiError> {
         // Measuring can be expensive, and its errors reveal how many keys there are.
-        self.write.authorize(cx).await?;
+        self.write.authorize(cx)?;
         match self.measure(cx).await? {
             Ok(bytes) => self.write.propose(cx, bytes).await.map(Ok),
             Err(why) => Ok(Err(why)),

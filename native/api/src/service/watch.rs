@@ -1,5 +1,5 @@
 //! Watches, for every protocol. Events leave a [`Subscription`] only after it has rechecked the caller's
-//! permissions and that its group still owns the keys.
+//! permissions, by settings that are at least as new as the events, and that its group still owns the keys.
 
 use super::{Context, KEY_BYTES, Operation, Scan};
 use crate::group::{Fence, Group, Served};
@@ -21,6 +21,8 @@ use tokio::task::coop::consume_budget;
 pub struct Subscribe {
     pub path: Option<ReadPath>,
     pub watch: Watch,
+    /// The consistency of the permission checks for its events. `None` allows stale permissions.
+    pub checks: Option<ReadPath>,
     /// Skip all events up to the current revision.
     pub from_now: bool,
     pub fence: Fence,
@@ -56,6 +58,8 @@ impl Operation for Subscribe {
                 caller: cx.origin.caller.clone(),
                 watcher,
                 fence,
+                checks: self.checks,
+                unchecked: None,
             }),
             Err(OpenWatchError::Compacted(compacted)) => Err(compacted),
             Err(OpenWatchError::TooMany(limit)) => {
@@ -79,7 +83,7 @@ fn check(group: &Group, caller: &Caller, fence: Fence, keys: &Keys) -> Result<()
 /// Why a watch has ended.
 pub enum WatchError {
     Compacted(Compacted),
-    /// The caller has lost its permission, or the group has lost the keys.
+    /// The caller has lost its permission, that cannot be confirmed, or the group has lost the keys.
     Rejected(ApiError),
 }
 
@@ -89,6 +93,9 @@ pub struct Subscription {
     caller: Caller,
     watcher: Watcher,
     fence: Fence,
+    checks: Option<ReadPath>,
+    /// An update that was read, and waits for its permission check.
+    unchecked: Option<Update>,
 }
 
 /// The events for one response.
@@ -106,15 +113,24 @@ pub struct Batch<T> {
 
 impl Subscription {
     /// The next update, or `None` if the watch has caught up.
-    pub fn try_next(&mut self) -> Result<Option<Update>, WatchError> {
-        let update = self.watcher.try_next().map_err(WatchError::Compacted)?;
-        self.checked(update)
+    pub async fn try_next(&mut self) -> Result<Option<Update>, WatchError> {
+        if self.unchecked.is_none() {
+            self.unchecked = self.watcher.try_next().map_err(WatchError::Compacted)?;
+        }
+        self.check(self.unchecked.as_ref().map_or(0, |it| it.revision))
+            .await?;
+        Ok(self.unchecked.take())
     }
 
     /// Waits for the next update. This is cancel safe.
     pub async fn next(&mut self) -> Result<Update, WatchError> {
-        let update = self.watcher.next().await.map_err(WatchError::Compacted)?;
-        self.checked(update)
+        let update = match self.unchecked.take() {
+            Some(update) => update,
+            None => self.watcher.next().await.map_err(WatchError::Compacted)?,
+        };
+        let revision = self.unchecked.insert(update).revision;
+        self.check(revision).await?;
+        Ok(self.unchecked.take().expect("it was just stored"))
     }
 
     /// Reads the events that are ready, up to the batch limits. A large revision first waits for memory,
@@ -166,7 +182,8 @@ impl Subscription {
                     || response::is_reserved()
             };
         }
-        self.checked(batch)
+        self.check(batch.revision).await?;
+        Ok(batch)
     }
 
     /// Completes when there may be new events. For a task with many watches.
@@ -186,10 +203,12 @@ impl Subscription {
             .is_err()
     }
 
-    /// Runs after a read, when the settings are at least as new as its events.
-    fn checked<T>(&self, events: T) -> Result<T, WatchError> {
-        check(&self.group, &self.caller, self.fence, self.watcher.keys())
-            .map_err(WatchError::Rejected)?;
-        Ok(events)
+    /// Checks that the events up to a revision may be returned.
+    async fn check(&self, revision: u64) -> Result<(), WatchError> {
+        let (group, caller) = (&self.group, &self.caller);
+        let confirmed = group.confirm_events(caller, self.checks, revision).await;
+        confirmed
+            .and_then(|()| check(group, caller, self.fence, self.watcher.keys()))
+            .map_err(WatchError::Rejected)
     }
 }

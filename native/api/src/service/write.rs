@@ -1,8 +1,8 @@
 //! Writes: the checks for range, permissions and leases, and the reservation for the response.
 
 use super::{Confirmation, Context, Operation};
-use crate::group::{Group, Origin, stale_settings};
-use crate::groups::{leases_of, wrong_range};
+use crate::group::{Group, Origin};
+use crate::groups::wrong_range;
 use raftwerk_channels::call::Lane;
 use raftwerk_kv::{
     Answer, Command, Detail, IMPORT_VERSION, Keys, Request, SessionTag, Store, StoreError, keys_of,
@@ -11,6 +11,7 @@ use raftwerk_net::budget::response;
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
+use raftwerk_node::access::leases_of;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::problem::ErrorKind;
 
@@ -50,11 +51,11 @@ impl Write {
         }
         // This wait can be long, so permissions are checked both before and after it.
         if response_bytes > BUDGET_SMALL {
-            self.authorize(cx).await?;
+            self.authorize(cx)?;
             response::reserve(response_bytes).await?;
         }
         response::mark_write();
-        self.authorize(cx).await?;
+        self.authorize(cx)?;
         if let Err(error) = group.check_sibling_write(command).await {
             if error.kind() == ErrorKind::WrongRange {
                 Box::pin(self.void_sequence(group)).await?;
@@ -70,22 +71,12 @@ impl Write {
             _ => Lane::LargeWrites,
         };
         let entry = self.request.encode_with(self.detail).into();
-        group.write(cx.origin, entry, lane).await
+        group.write_command(cx.origin, command, entry, lane).await
     }
 
-    fn uses_leases(&self) -> bool {
-        matches!(&self.request.command, Command::Transaction(all) if !leases_of(all).is_empty())
-    }
-
-    pub(super) async fn authorize(&self, cx: &Context<'_>) -> Result<(), ApiError> {
+    pub(super) fn authorize(&self, cx: &Context<'_>) -> Result<(), ApiError> {
         let (group, origin) = (cx.group, &cx.origin);
-        // Permission to use a lease depends on its keys, which the settings revision does not cover.
-        if origin.unconfirmed.is_some() && self.uses_leases() && !cx.groups.is_root(origin.caller) {
-            return Err(stale_settings());
-        }
-        group
-            .check_command(origin.caller, &self.request.command)
-            .await?;
+        group.check_command(origin.caller, &self.request.command)?;
         if let Command::Put { key, .. } | Command::Delete { key } = &self.request.command
             && self.detail != Detail::Revisions
         {
@@ -99,7 +90,7 @@ impl Write {
     /// Each group numbers its own sessions and leases, so a client that uses one must select the range.
     fn check_scope(&self, group: &Group, origin: Origin) -> Result<(), ApiError> {
         let Request { session, command } = &self.request;
-        let has_ids = || session.is_some() || self.uses_leases();
+        let has_ids = || session.is_some() || !leases_of(command).is_empty();
         match &group.range {
             None if origin.names_range => group.check_claims(|| keys_of(command)),
             Some(range) if !origin.names_range && has_ids() => Err(wrong_range(&range.name)),
@@ -143,7 +134,7 @@ impl Operation for Write {
     }
 
     fn confirmation(&self) -> Confirmation {
-        Confirmation::Implicit
+        Confirmation::ByCommit
     }
 
     fn execute(

@@ -72,7 +72,7 @@ impl Feed {
 
     async fn item(&mut self) -> Result<Item, ApiError> {
         let update = if let Until::Revision(last) = self.until {
-            let update = self.subscription.try_next()?;
+            let update = self.subscription.try_next().await?;
             let Some(update) = update.filter(|update| update.revision <= last) else {
                 self.ended = true;
                 return Ok(Item::Progress(last));
@@ -82,7 +82,7 @@ impl Feed {
             Some(update?)
         } else {
             self.check_node().await?;
-            self.subscription.try_next()?
+            self.subscription.try_next().await?
         };
         Ok(update.map_or(Item::Progress(self.subscription.progress()), Item::Changes))
     }

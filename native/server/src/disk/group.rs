@@ -132,8 +132,8 @@ impl GroupDisk {
         let (folder, levels) = (self.snapshots.folder.clone(), Arc::clone(&peers.levels));
         let settings = Arc::clone(settings);
         let complete = move |write: &Write| {
+            settings.note_logged(&write.append);
             if group == MAIN {
-                settings.note_logged(&write.append);
                 levels.note_entries(&write.append)?;
             }
             let installed = write.install.as_ref();

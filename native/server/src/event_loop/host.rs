@@ -164,7 +164,11 @@ impl Host for ServerHost {
         tokio::task::spawn_blocking(move || drop(stores));
     }
 
-    fn applied(&mut self, store: &Store, _: &[u8], answer: &Answer) {
+    fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
+        // A follower may apply an entry before its own log has it on disk.
+        if self.group != 0 {
+            self.peers.levels.note_applied(command);
+        }
         if store.revision() > self.revision {
             self.revision = store.revision();
             self.metrics.count_changes(answer);

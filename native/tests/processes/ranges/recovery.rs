@@ -449,7 +449,7 @@ async fn a_lease_that_the_survivor_lacks_is_not_renewed_but_keeps_its_other_keys
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_user_revokes_a_lease_unless_a_lost_range_has_a_key_that_it_must_not_write() {
+async fn only_root_revokes_a_lease_that_a_lost_range_shares() {
     let mut cluster = Cluster::start(5, &["--autopilot-stable-ms=500"]);
     cluster.leader().await;
     // The user may not write digits.
@@ -469,9 +469,18 @@ async fn a_user_revokes_a_lease_unless_a_lost_range_has_a_key_that_it_must_not_w
     for (id, node) in [(7, holders[0]), (8, super::outsider(&view, "low"))] {
         let run = |line: &str| cluster.run(node, &format!("{line} --user app:a"));
         run(&format!("get n{id}")).unwrap();
-        let denied = run("lease revoke 9").unwrap_err();
-        assert!(denied.contains("permission denied"), "{denied}");
-        run(&format!("lease revoke {id}")).unwrap();
+        // The surviving replica may lack a key, so it can deny a request but not allow a revocation.
+        let app = cluster
+            .client(node)
+            .with_headers(&[("authorization", "Basic YXBwOmE=")]);
+        let [own, other] = [id, 9].map(|id| format!("/v1/leases/{id}"));
+        crate::common::wait_until(|| app.post(&own, ""), |it| it.status == 200).await;
+        crate::common::wait_until(|| app.post(&other, ""), |it| it.status == 403).await;
+        assert_eq!(app.delete(&own).await.status, 503);
+        run(&format!("get n{id}")).unwrap();
+        cluster
+            .run(node, &format!("lease revoke {id} --user root:r"))
+            .unwrap();
         assert!(run(&format!("get n{id}")).is_err() && run("get n9").is_ok());
     }
 }

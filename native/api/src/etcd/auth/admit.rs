@@ -31,10 +31,14 @@ fn need(call: &Call) -> Need {
 /// Sets the caller from the local settings, if the method can confirm them as it executes. Returns false
 /// if the call needs [`admit`].
 pub fn recognize(call: &mut Call) -> bool {
-    if matches!(
-        names(call).1,
-        "Range" | "RangeStream" | "Put" | "Txn" | "DeleteRange"
-    ) && call.caller.is_anonymous()
+    let confirms = match names(call).1 {
+        "Range" | "Put" | "Txn" | "DeleteRange" => true,
+        // In a range, each further page would authenticate the caller again.
+        "RangeStream" => !call.names_range(),
+        _ => false,
+    };
+    if confirms
+        && call.caller.is_anonymous()
         && let Some((caller, revision)) = call.etcd.users.recognize(call.credentials())
     {
         (call.caller, call.unconfirmed) = (caller, Some(revision));

@@ -176,6 +176,7 @@ fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
             roles: stored.roles.into_iter().collect(),
             password: password(&stored.password).filter(|_| !no_password),
             since: access.revision,
+            first_since: None,
         };
         access.users.insert(stored.name, user);
         Ok(())

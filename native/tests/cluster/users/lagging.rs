@@ -1,0 +1,411 @@
+//! No request is authorized by outdated state, at a node that lags in `main` or in a range.
+
+use super::routes::{Needs, OF_A_STORE, ROUTES, methods};
+use super::{ROOT, ask, done};
+use crate::common::grpc::{pb, response, watch_request};
+use crate::common::{Client, Cluster, TIMEOUT, wait_for, wait_until};
+use futures_util::future::join_all;
+use prost::Message;
+use raftwerk_net::client::channel::CallError;
+use raftwerk_net::grpc::Code;
+use serde_json::json;
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use tokio::time::timeout;
+
+/// The node that misses messages. It never stops believing in its leaders.
+pub const BEHIND: u64 = 3;
+/// Has the key `secret` in each group.
+const LEASE: i64 = 7;
+
+/// A group, with the node that leads it.
+pub struct Group {
+    pub name: &'static str,
+    leader: u64,
+    /// Bob may use the keys with this prefix.
+    pub own: &'static str,
+    secret: &'static str,
+}
+
+pub const GROUPS: [Group; 2] = [
+    Group {
+        name: "main",
+        leader: 1,
+        own: "m/own",
+        secret: "m/secret",
+    },
+    Group {
+        name: "r",
+        leader: 2,
+        own: "r/own",
+        secret: "r/secret",
+    },
+];
+
+impl Group {
+    pub fn client(&self, cluster: &Cluster, node: u64, user: &str) -> Client {
+        let headers = [("authorization", user), ("raftwerk-range", self.name)];
+        cluster.client(node).with_headers(&headers)
+    }
+
+    /// Sends a request as root to the leader.
+    pub async fn run(&self, cluster: &Cluster, method: &str, path: &str, body: &str) {
+        let client = self.client(cluster, self.leader, ROOT);
+        let response = client.send(method.parse().unwrap(), path, body).await;
+        assert!(response.status.is_success(), "{path}: {response:?}");
+    }
+
+    pub async fn grant(&self, cluster: &Cluster, id: i64) {
+        let lease = json!({"seconds": 3_600, "id": id}).to_string();
+        self.run(cluster, "POST", "/v1/leases", &lease).await;
+    }
+
+    async fn attach_secret(&self, cluster: &Cluster, lease: i64) {
+        let path = format!("/v1/kv/{}?lease={lease}", self.secret);
+        self.run(cluster, "PUT", &path, "").await;
+    }
+
+    /// Stops the leader's messages to [`BEHIND`], once that has caught up in both groups.
+    async fn cut(&self, cluster: &Cluster) {
+        for group in &GROUPS {
+            let client = group.client(cluster, BEHIND, ROOT);
+            let path = format!("/v1/kv?prefix={}&read=follower", group.own);
+            wait_until(|| client.get(&path), |it| it.status == 200).await;
+        }
+        let cut = json!({"fault": "cut", "from": self.leader, "to": BEHIND});
+        done(cluster, self.leader, ROOT, &format!("POST /v1/chaos {cut}")).await;
+    }
+
+    /// Ends the cut once `count` requests have finished or wait in [`BEHIND`]'s replicas.
+    async fn heal(&self, cluster: &Cluster, count: u64, finished: &Cell<u64>) {
+        wait_for("every request has met the outdated state", async || {
+            let in_range = cluster.range_metric(BEHIND, "r", "open_requests").await;
+            finished.get() + cluster.metric(BEHIND, "open_requests").await + in_range.unwrap_or(0)
+                >= count
+        })
+        .await;
+        done(
+            cluster,
+            self.leader,
+            ROOT,
+            r#"POST /v1/chaos {"fault":"heal"}"#,
+        )
+        .await;
+    }
+}
+
+pub async fn change(cluster: &Cluster, change: serde_json::Value) {
+    done(cluster, 1, ROOT, &format!("POST /v1/access {change}")).await;
+}
+
+/// Three nodes with the [`GROUPS`], and users for whom authentication is not enabled yet. Ada is root.
+pub async fn sharded() -> Cluster {
+    let mut cluster = Cluster::new(3);
+    for (id, ms) in [(1, 1_500), (2, 1_500), (BEHIND, 30_000)] {
+        let mut options = cluster.options(id);
+        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        options.api.lease_reads = true;
+        cluster.start_with(options);
+    }
+    cluster.leader().await;
+    done(
+        &cluster,
+        1,
+        "",
+        r#"POST /v1/ranges {"do":"add","name":"r","from":"r","to":"s"}"#,
+    )
+    .await;
+    for group in &GROUPS {
+        let (client, to) = (
+            group.client(&cluster, 1, ""),
+            json!({"to": group.leader}).to_string(),
+        );
+        wait_until(
+            || client.post("/v1/cluster/transfer", &to),
+            |it| it.status == 200,
+        )
+        .await;
+        group.grant(&cluster, LEASE).await;
+        group.attach_secret(&cluster, LEASE).await;
+    }
+    change(&cluster, json!({"do": "add_role", "role": "own"})).await;
+    for group in &GROUPS {
+        let permit = json!({"do": "permit", "role": "own", "right": "readwrite", "key": group.own, "prefix": true});
+        change(&cluster, permit).await;
+    }
+    for (user, role) in [("root", "root"), ("ada", "root"), ("bob", "own")] {
+        change(
+            &cluster,
+            json!({"do": "add_user", "user": user, "password": "pw"}),
+        )
+        .await;
+        change(&cluster, json!({"do": "grant", "user": user, "role": role})).await;
+    }
+    cluster
+}
+
+/// A token from [`BEHIND`].
+pub async fn log_in(cluster: &Cluster, user: &str) -> String {
+    let request = format!(
+        "POST /v1/tokens {}",
+        json!({"user": user, "password": "pw"})
+    );
+    let token = done(cluster, BEHIND, "", &request).await;
+    format!("Bearer {}", token["token"].as_str().unwrap())
+}
+
+#[derive(Debug)]
+enum Request {
+    /// The method, target and body.
+    Http(&'static str, String, String),
+    /// The path and the message.
+    Grpc(&'static str, Vec<u8>),
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Outcome {
+    Rejected,
+    Unavailable,
+    Other(String),
+}
+
+impl Outcome {
+    /// The etcd API varies its codes, so only the text identifies an error.
+    fn of_text(text: String) -> Outcome {
+        let rejections = [
+            "permission denied",
+            "invalid auth token",
+            "user name is empty",
+        ];
+        match rejections.iter().any(|words| text.contains(words)) {
+            true => Outcome::Rejected,
+            false if text.contains("timed out") || text.contains("no leader") => {
+                Outcome::Unavailable
+            }
+            false => Outcome::Other(text),
+        }
+    }
+}
+
+impl Request {
+    async fn send(&self, client: &Client) -> Outcome {
+        match self {
+            Request::Http(method, target, body) => {
+                let response = client.send(method.parse().unwrap(), target, body).await;
+                match response.status.as_u16() {
+                    401 | 403 => Outcome::Rejected,
+                    503 | 504 => Outcome::Unavailable,
+                    _ => Outcome::of_text(format!("{} {:?}", response.status, response.body)),
+                }
+            }
+            Request::Grpc(path, message) => {
+                let (requests, mut responses) = client.try_grpc(&path[1..]).await.unwrap();
+                requests.finish(Some(message));
+                match timeout(TIMEOUT, responses.next()).await.unwrap() {
+                    Err(CallError::Refused(status)) if status.code == Code::Unavailable => {
+                        Outcome::Unavailable
+                    }
+                    // A watch is rejected in a response.
+                    result => Outcome::of_text(format!("{result:?}")),
+                }
+            }
+        }
+    }
+}
+
+/// Every request with one of these requirements, in every group and read mode.
+fn requests(
+    cluster: &Cluster,
+    user: &str,
+    lease: i64,
+    selected: &[Needs],
+) -> Vec<(Client, Request)> {
+    let mut all = Vec::new();
+    for group in &GROUPS {
+        let client = group.client(cluster, BEHIND, user);
+        for (route, request, modes, _) in ROUTES.iter().filter(|it| selected.contains(&it.3)) {
+            let request = request
+                .replace("KEY", group.own)
+                .replace("LEASE", &lease.to_string());
+            let (target, body) = request.split_once(' ').unwrap_or((&request, ""));
+            let mut client = client.clone();
+            if !OF_A_STORE.iter().any(|prefix| target.starts_with(prefix)) {
+                client.headers.remove("raftwerk-range");
+            }
+            let method = route.split(' ').next().unwrap();
+            for mode in if modes.is_empty() { &[""][..] } else { modes } {
+                all.push((
+                    client.clone(),
+                    Request::Http(method, format!("{target}{mode}"), body.into()),
+                ));
+            }
+        }
+        for (method, message, needs) in methods(group.own, lease) {
+            if selected.contains(&needs) {
+                all.push((client.clone(), Request::Grpc(path_of(method), message)));
+            }
+        }
+    }
+    all
+}
+
+fn path_of(method: &str) -> &'static str {
+    let mut paths = raftwerk_api::etcd::method_paths();
+    paths
+        .find(|path| path.ends_with(&format!(".{method}")))
+        .expect(method)
+}
+
+/// Sends the requests while `lagging` is cut, heals it, and expects all of them to be rejected.
+async fn assert_rejected(
+    cluster: &Cluster,
+    lagging: &Group,
+    requests: &[(Client, Request)],
+    when: &str,
+) {
+    let finished = Cell::new(0);
+    let outcomes = join_all(requests.iter().map(async |(client, request)| {
+        let mut outcome = request.send(client).await;
+        finished.set(finished.get() + 1);
+        // A node that cannot confirm the state in time may say so instead.
+        if outcome == Outcome::Unavailable {
+            outcome = wait_until(|| request.send(client), |it| *it != Outcome::Unavailable).await;
+        }
+        let group = client.headers.get("raftwerk-range");
+        (outcome != Outcome::Rejected).then(|| format!("{request:?} in {group:?}: {outcome:?}"))
+    }));
+    let healed = lagging.heal(cluster, requests.len() as u64, &finished);
+    let wrong = Vec::from_iter(tokio::join!(outcomes, healed).0.into_iter().flatten());
+    assert!(wrong.is_empty(), "{when}:\n{}", wrong.join("\n"));
+}
+
+async fn assert_all_are_listed(cluster: &Cluster) {
+    let listed = BTreeSet::from_iter(ROUTES.iter().map(|it| it.0.to_string()));
+    let mut served = BTreeSet::new();
+    for path in raftwerk_api::all_paths() {
+        let target = path
+            .replace("{*method}", "kv/range")
+            .replace(['{', '*', '}'], "");
+        let response = ask(cluster, 1, "", &format!("PATCH {target}")).await;
+        let allowed = response
+            .headers
+            .get("allow")
+            .map_or("ANY", |it| it.to_str().unwrap());
+        let allowed = allowed.split(',').filter(|method| *method != "HEAD");
+        served.extend(allowed.map(|method| format!("{method} {path}")));
+    }
+    assert_eq!(
+        Vec::from_iter(served.symmetric_difference(&listed)),
+        [""; 0],
+        "update ROUTES"
+    );
+    let listed = BTreeSet::from_iter(methods("k", 1).iter().map(|it| path_of(it.0)));
+    let missing = raftwerk_api::etcd::method_paths().filter(|path| !listed.contains(path));
+    assert_eq!(Vec::from_iter(missing), [""; 0], "update `methods`");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_route_or_method_is_authorized_by_outdated_state() {
+    use Needs::{LeaseKeys, Permission, PermissionIfKnown, User};
+    let (cluster, main) = (&sharded().await, &GROUPS[0]);
+    assert_all_are_listed(cluster).await;
+
+    main.cut(cluster).await;
+    change(cluster, json!({"do": "enable"})).await;
+    let anonymous = requests(cluster, "", LEASE, &[User, Permission, LeaseKeys]);
+    assert_rejected(cluster, main, &anonymous, "authentication was enabled").await;
+
+    let ada = log_in(cluster, "ada").await;
+    main.cut(cluster).await;
+    change(
+        cluster,
+        json!({"do": "revoke", "user": "ada", "role": "root"}),
+    )
+    .await;
+    let restricted = requests(
+        cluster,
+        &ada,
+        LEASE,
+        &[Permission, PermissionIfKnown, LeaseKeys],
+    );
+    assert_rejected(cluster, main, &restricted, "the role was revoked").await;
+
+    change(
+        cluster,
+        json!({"do": "grant", "user": "ada", "role": "root"}),
+    )
+    .await;
+    main.cut(cluster).await;
+    change(cluster, json!({"do": "delete_user", "user": "ada"})).await;
+    let all = requests(
+        cluster,
+        &ada,
+        LEASE,
+        &[User, Permission, PermissionIfKnown, LeaseKeys],
+    );
+    assert_rejected(cluster, main, &all, "the user was deleted").await;
+
+    let bob = log_in(cluster, "bob").await;
+    for (lagging, lease) in GROUPS.iter().zip(LEASE + 1..) {
+        lagging.grant(cluster, lease).await;
+        lagging.cut(cluster).await;
+        lagging.attach_secret(cluster, lease).await;
+        let mut with_lease = requests(cluster, &bob, lease, &[LeaseKeys]);
+        with_lease.retain(|(client, _)| client.headers["raftwerk-range"] == lagging.name);
+        assert_rejected(cluster, lagging, &with_lease, "the lease got a key").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn open_streams_of_a_range_stop_at_a_revocation_that_their_node_has_missed() {
+    let (cluster, [main, range]) = (&sharded().await, &GROUPS);
+    change(cluster, json!({"do": "enable"})).await;
+    let bob = range.client(cluster, BEHIND, &log_in(cluster, "bob").await);
+    range.grant(cluster, 8).await;
+    range
+        .run(cluster, "PUT", "/v1/kv/r/own?lease=8", "old")
+        .await;
+    let mut http = bob.watch("key=r/own").await;
+    let mut etcd = bob
+        .grpc("etcdserverpb.Watch/Watch", watch_request("r/own", "", 0))
+        .await;
+    assert!(!response::<pb::WatchResponse>(&mut etcd).await.canceled);
+    let (mut renewals, mut renewed) = bob
+        .try_grpc("etcdserverpb.Lease/LeaseKeepAlive")
+        .await
+        .unwrap();
+    let renewal = pb::LeaseKeepAliveRequest { id: 8 }.encode_to_vec();
+    renewals.send(&renewal).await;
+    assert!(
+        response::<pb::LeaseKeepAliveResponse>(&mut renewed)
+            .await
+            .ttl
+            > 0
+    );
+
+    main.cut(cluster).await;
+    change(
+        cluster,
+        json!({"do": "revoke", "user": "bob", "role": "own"}),
+    )
+    .await;
+    range
+        .run(cluster, "PUT", "/v1/kv/r/own?lease=8", "hidden")
+        .await;
+    renewals.send(&renewal).await;
+    // The watches share one read of `main`, and the renewal makes another.
+    main.heal(cluster, 2, &Cell::new(0)).await;
+
+    while let Some(piece) = http.next().await.unwrap() {
+        assert!(!String::from_utf8_lossy(&piece).contains("hidden"));
+    }
+    let cancelled: pb::WatchResponse = response(&mut etcd).await;
+    assert!(
+        cancelled.canceled && cancelled.events.is_empty(),
+        "{cancelled:?}"
+    );
+    assert_eq!(
+        Outcome::of_text(format!("{:?}", renewed.next().await)),
+        Outcome::Rejected
+    );
+}

@@ -1,0 +1,148 @@
+//! Every HTTP route and etcd method, with what it requires of its caller.
+
+use crate::common::grpc::{pb, watch_request};
+use prost::Message;
+use raftwerk_api::etcd::proto::{v3electionpb as election, v3lockpb as lock};
+
+/// What a request requires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Needs {
+    /// Nothing, or only the certificate of a node.
+    Nothing,
+    /// It reports or changes the state of an isolated node, so the local permissions decide.
+    LocalPermission,
+    /// Any user.
+    User,
+    /// Permission for a key, or the `root` role.
+    Permission,
+    /// The same, but it reads only local state. A node serves it until it learns that authentication is enabled.
+    PermissionIfKnown,
+    /// Permission for the keys of a lease.
+    LeaseKeys,
+}
+
+use Needs::*;
+
+/// The read modes in which every replica serves a request, and all of them. `stale` may use stale permissions.
+const LOCAL_MODES: &[&str] = &["follower", "quorum"];
+const ALL_MODES: &[&str] = &["leader", "lease", "follower", "quorum"];
+
+/// The route with its method, a request for it, its read modes, and its requirement. `KEY` and `LEASE` are
+/// replaced. A request with a body has it after a space.
+#[rustfmt::skip]
+pub const ROUTES: &[(&str, &str, &[&str], Needs)] = &[
+    ("GET /v1/kv", "/v1/kv?prefix=KEY&read=", ALL_MODES, Permission),
+    ("GET /v1/kv/{*key}", "/v1/kv/KEY?read=", ALL_MODES, Permission),
+    ("GET /v1/kv/{*key}", "/v1/kv/KEY?node=2&read=", ALL_MODES, Permission),
+    ("PUT /v1/kv/{*key}", "/v1/kv/KEY", &[], Permission),
+    ("PUT /v1/kv/{*key}", "/v1/kv/KEY?lease=LEASE", &[], LeaseKeys),
+    ("DELETE /v1/kv/{*key}", "/v1/kv/KEY", &[], Permission),
+    ("ANY /v1/kv/", "", &[], Nothing),
+    // It omits the keys that the user must not read.
+    ("GET /v1/browse", "/v1/browse?prefix=KEY&read=", LOCAL_MODES, User),
+    ("GET /v1/versions", "/v1/versions?key=KEY&read=", LOCAL_MODES, Permission),
+    ("POST /v1/txn", r#"/v1/txn {"then":[{"do":"get","key":"KEY"}]}"#, &[], Permission),
+    ("POST /v1/txn", r#"/v1/txn {"then":[{"do":"put","key":"KEY","value":"","lease":LEASE}]}"#, &[], LeaseKeys),
+    ("GET /v1/leases", "/v1/leases", &[], Permission),
+    ("POST /v1/leases", r#"/v1/leases {"seconds":60}"#, &[], User),
+    ("GET /v1/leases/{id}", "/v1/leases/LEASE", &[], LeaseKeys),
+    ("POST /v1/leases/{id}", "/v1/leases/LEASE", &[], LeaseKeys),
+    ("DELETE /v1/leases/{id}", "/v1/leases/LEASE", &[], LeaseKeys),
+    ("GET /v1/watch", "/v1/watch?key=KEY&follow=false&read=", LOCAL_MODES, Permission),
+    ("GET /v1/backup", "/v1/backup?prefix=KEY&read=", LOCAL_MODES, Permission),
+    ("POST /v1/restore", "/v1/restore?do=find", &[], Permission),
+    ("POST /v1/compact", "/v1/compact", &[], Permission),
+    ("GET /v1/alarms", "/v1/alarms", &[], Permission),
+    ("DELETE /v1/alarms", "/v1/alarms", &[], Permission),
+    ("POST /v1/sessions", "/v1/sessions", &[], User),
+    ("DELETE /v1/sessions/{id}", "/v1/sessions/1", &[], User),
+    ("POST /v1/tokens", "", &[], Nothing),
+    ("GET /v1/access", "/v1/access", &[], Permission),
+    ("POST /v1/access", r#"/v1/access {"do":"add_role","role":"new"}"#, &[], Permission),
+    ("GET /v1/cluster", "", &[], LocalPermission),
+    ("GET /v1/cluster/members", "", &[], LocalPermission),
+    ("POST /v1/cluster/members", r#"/v1/cluster/members {"do":"demote","id":2}"#, &[], Permission),
+    ("DELETE /v1/cluster/members/{id}", "/v1/cluster/members/2?force=true", &[], Permission),
+    ("POST /v1/cluster/transfer", "/v1/cluster/transfer", &[], Permission),
+    ("POST /v1/cluster/ids", "", &[], Nothing),
+    ("GET /v1/cluster/figures", "", &[], LocalPermission),
+    ("GET /v1/ranges", "", &[], LocalPermission),
+    ("POST /v1/ranges", r#"/v1/ranges {"do":"add","name":"z","from":"z","to":""}"#, &[], Permission),
+    ("POST /v1/ranges/plan", r#"/v1/ranges/plan {"do":"remove","name":"r"}"#, &[], Permission),
+    ("GET /v1/observe", "", &[], LocalPermission),
+    ("GET /v1/past", "", &[], LocalPermission),
+    ("GET /v1/figures", "", &[], LocalPermission),
+    ("POST /v1/chaos", "", &[], LocalPermission),
+    ("GET /v1/peer", "", &[], Nothing),
+    ("GET /v1/openapi.json", "", &[], Nothing),
+    ("GET /metrics", "", &[], Nothing),
+    ("GET /healthz", "", &[], Nothing),
+    ("GET /readyz", "", &[], Nothing),
+    ("GET /livez", "", &[], Nothing),
+    ("GET /health", "", &[], Nothing),
+    ("GET /version", "", &[], Nothing),
+    ("GET /ranges/{range}/version", "", &[], Nothing),
+    // The gateway runs the etcd methods below.
+    ("POST /v3/{*method}", r#"/v3/lease/revoke {"ID":LEASE}"#, &[], LeaseKeys),
+    ("POST /v3beta/{*method}", r#"/v3beta/lease/revoke {"ID":LEASE}"#, &[], LeaseKeys),
+    ("POST /ranges/{range}/v3/{*method}", r#"/ranges/r/v3/kv/range {"key":"cg=="}"#, &[], Permission),
+];
+
+/// The routes for one store, which a request can select.
+#[rustfmt::skip]
+pub const OF_A_STORE: [&str; 13] = [
+    "/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore",
+    "/v1/compact", "/v1/sessions", "/v1/cluster/transfer", "/v3/", "/v3beta/",
+];
+
+/// Each etcd method, with a request for `key` or `lease`, and its requirement.
+#[rustfmt::skip]
+pub fn methods(key: &'static str, lease: i64) -> Vec<(&'static str, Vec<u8>, Needs)> {
+    use pb::request_op::Request::{RequestPut, RequestRange};
+    fn bytes(message: impl Message) -> Vec<u8> {
+        message.encode_to_vec()
+    }
+    let range = || pb::RangeRequest { key: key.into(), ..Default::default() };
+    let put = |lease| pb::PutRequest { key: key.into(), lease, ..Default::default() };
+    let txn = |request| bytes(pb::TxnRequest { success: vec![pb::RequestOp { request: Some(request) }], ..Default::default() });
+    let leader = || Some(election::LeaderKey { name: key.into(), key: key.into(), rev: 1, lease });
+    let name = || bytes(election::LeaderRequest { name: key.into() });
+    let permission = raftwerk_api::etcd::proto::authpb::Permission { key: key.into(), ..Default::default() };
+    let mut all = vec![
+        ("KV/Range", bytes(range()), Permission),
+        ("KV/Range", bytes(pb::RangeRequest { range_end: format!("{key}~").into(), ..range() }), Permission),
+        ("KV/RangeStream", bytes(range()), Permission),
+        ("KV/Put", bytes(put(0)), Permission),
+        ("KV/Put", bytes(put(lease)), LeaseKeys),
+        ("KV/Txn", txn(RequestRange(range())), Permission),
+        ("KV/Txn", txn(RequestPut(put(lease))), LeaseKeys),
+        ("KV/DeleteRange", bytes(pb::DeleteRangeRequest { key: key.into(), ..Default::default() }), Permission),
+        ("Watch/Watch", bytes(watch_request(key, "", 0)), PermissionIfKnown),
+        ("Lease/LeaseGrant", bytes(pb::LeaseGrantRequest { ttl: 60, id: 0 }), User),
+        ("Lease/LeaseRevoke", bytes(pb::LeaseRevokeRequest { id: lease }), LeaseKeys),
+        ("Lease/LeaseKeepAlive", bytes(pb::LeaseKeepAliveRequest { id: lease }), LeaseKeys),
+        ("Lease/LeaseTimeToLive", bytes(pb::LeaseTimeToLiveRequest { id: lease, keys: false }), User),
+        ("Lease/LeaseTimeToLive", bytes(pb::LeaseTimeToLiveRequest { id: lease, keys: true }), LeaseKeys),
+        ("Lock/Lock", bytes(lock::LockRequest { name: key.into(), lease }), LeaseKeys),
+        ("Lock/Unlock", bytes(lock::UnlockRequest { key: key.into() }), Permission),
+        ("Election/Campaign", bytes(election::CampaignRequest { name: key.into(), lease, ..Default::default() }), LeaseKeys),
+        ("Election/Proclaim", bytes(election::ProclaimRequest { leader: leader(), ..Default::default() }), LeaseKeys),
+        ("Election/Resign", bytes(election::ResignRequest { leader: leader() }), Permission),
+        ("Election/Leader", name(), Permission),
+        ("Election/Observe", name(), Permission),
+        ("Auth/RoleGrantPermission", bytes(pb::AuthRoleGrantPermissionRequest { name: "own".into(), perm: Some(permission) }), Permission),
+    ];
+    // These need no fields.
+    for (needs, methods) in [
+        (Nothing, "Health/Check Health/Watch Auth/Authenticate Auth/AuthStatus Cluster/MemberList Maintenance/Status"),
+        (User, "Maintenance/Alarm"),
+        (PermissionIfKnown, "Maintenance/Defragment Maintenance/Hash Maintenance/HashKV Maintenance/MoveLeader"),
+        (Permission, "KV/Compact Lease/LeaseLeases Maintenance/Snapshot Cluster/MemberAdd Cluster/MemberRemove \
+            Cluster/MemberUpdate Cluster/MemberPromote Auth/AuthEnable Auth/AuthDisable Auth/UserAdd Auth/UserGet \
+            Auth/UserList Auth/UserDelete Auth/UserChangePassword Auth/UserGrantRole Auth/UserRevokeRole Auth/RoleAdd \
+            Auth/RoleGet Auth/RoleList Auth/RoleDelete Auth/RoleRevokePermission"),
+    ] {
+        all.extend(methods.split_whitespace().map(|method| (method, Vec::new(), needs)));
+    }
+    all
+}

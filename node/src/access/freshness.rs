@@ -1,0 +1,195 @@
+//! Keeps outdated state from authorizing a request.
+//!
+//! A permission check has two inputs, and a node's copy of either may lag:
+//!
+//! | input               | stored in         | made current by                                        |
+//! |---------------------|-------------------|--------------------------------------------------------|
+//! | users and roles     | `main`            | a linearizable read of `main` ([`settings_read`])      |
+//! | the keys of a lease | the lease's group | the leader, which checks in log order ([`LeaseGuard`]) |
+//!
+//! A lease has no owner, so only a user who may write all of its keys can revoke it, renew it or attach
+//! a key. Suppose that Bob revokes lease 7 while the leader's log ends like this:
+//!
+//! ```text
+//!   index    40             41                       42
+//!   entry    grant lease 7  put "alice" with lease 7  (Bob's revocation)
+//!            ^ applied      ^ last
+//! ```
+//!
+//! The store shows no key yet. But entry 42 can commit only after entry 41, so the leader also checks
+//! the keys that its unapplied entries attach, and does not propose the revocation. This has the same
+//! result as a check when the entry is applied, without putting users into the log of a range.
+//!
+//! The `permissions` profile of the simulator checks both rules.
+
+use super::Caller;
+use crate::node::MAIN;
+use crate::settings::Settings;
+use raftwerk_core::{EntryBody, Index, Raft, ReadPath, Term};
+use raftwerk_kv::{
+    Command, HandOverStep, ImportStep, Operation, Payload, Request, Store, Transaction,
+};
+use raftwerk_wire::access::{AccessError, Right};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The feature level from which a leader enforces a [`LeaseGuard`].
+pub const LEASE_GUARD_LEVEL: u8 = 8;
+
+/// The read of `main` that has to follow a read of `group`, before the caller's permissions are checked.
+///
+/// It comes second, so that a user never gets a value that was written after losing the permission.
+/// A read of `main` confirms the settings by itself, and a stale read may use stale permissions.
+#[must_use]
+pub fn settings_read(group: u32, path: Option<ReadPath>) -> Option<ReadPath> {
+    let path = path.filter(|_| group != MAIN)?;
+    // A quorum read must work without a leader.
+    if path == ReadPath::Quorum {
+        return Some(ReadPath::Quorum);
+    }
+    Some(ReadPath::Follower)
+}
+
+/// The leases that a command may revoke or attach keys to, in ascending order.
+#[must_use]
+pub fn leases_of(command: &Command) -> Vec<i64> {
+    let mut leases = match command {
+        Command::RevokeLeases { leases } => leases.clone(),
+        Command::Transaction(transaction) => {
+            Vec::from_iter(leased_puts(transaction).iter().map(|(lease, _)| *lease))
+        }
+        _ => Vec::new(),
+    };
+    leases.sort_unstable();
+    leases.dedup();
+    leases
+}
+
+/// The lease and key of each put that names a lease, in both branches.
+fn leased_puts(transaction: &Transaction) -> Vec<(i64, &Payload)> {
+    let mut puts = Vec::new();
+    for operation in transaction.success.iter().chain(&transaction.failure) {
+        match operation {
+            Operation::Put(put) => {
+                let lease = put.lease.filter(|lease| *lease != 0);
+                puts.extend(lease.map(|lease| (lease, &put.key)));
+            }
+            Operation::Transaction(inner) => puts.extend(leased_puts(inner)),
+            Operation::Range(_) | Operation::Delete { .. } => {}
+        }
+    }
+    puts
+}
+
+/// A condition on a write or renewal: its caller may write every key of these leases.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaseGuard {
+    /// Who has sent the request.
+    pub caller: Caller,
+    /// The leases that it changes.
+    pub leases: Vec<i64>,
+    /// The permissions for a range. The replica of `main` uses its own.
+    pub settings: Arc<Settings>,
+}
+
+impl LeaseGuard {
+    /// Checks the condition against one store.
+    ///
+    /// # Errors
+    /// The caller is not a user, or may not write one of the keys.
+    pub fn check(&self, settings: &Settings, store: &Store) -> Result<(), AccessError> {
+        let permissions = settings.access.permissions(&self.caller)?;
+        let mut leases = self.leases.iter();
+        leases.try_for_each(|lease| permissions.change_lease(*lease, store))
+    }
+}
+
+/// How a leader's unapplied entries may affect a [`LeaseGuard`]. Each entry is decoded at most once, and
+/// only if a guarded request arrives before it is applied.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PendingChanges {
+    /// The term of the last scan. In another term, the log may have different entries.
+    term: Term,
+    scanned: Index,
+    /// The index, lease and key of each possible attachment, in log order.
+    attachments: VecDeque<(Index, i64, Payload)>,
+    /// The last entry that replaces the settings or all leases.
+    replacement: Index,
+}
+
+impl PendingChanges {
+    /// Whether a guard is certain to hold after every entry in the log of a leader, whose `store` has
+    /// reached `applied`.
+    ///
+    /// A rejection is not a denial: an entry may fail, and the leader may have been deposed.
+    pub fn allow(
+        &mut self,
+        guard: &LeaseGuard,
+        settings: &Settings,
+        raft: &Raft,
+        (store, applied): (&Store, Index),
+    ) -> bool {
+        // The log does not continue the store while a snapshot is being installed.
+        if applied < raft.view().base().index || guard.check(settings, store).is_err() {
+            return false;
+        }
+        self.scan(raft, applied);
+        let Ok(permissions) = settings.access.permissions(&guard.caller) else {
+            return false;
+        };
+        let mut attachments = self.attachments.iter();
+        self.replacement <= applied
+            && attachments.all(|(_, lease, key)| {
+                !guard.leases.contains(lease) || permissions.key(Right::Write, key).is_ok()
+            })
+    }
+
+    fn scan(&mut self, raft: &Raft, applied: Index) {
+        let (term, last) = (raft.view().term(), raft.view().last().index);
+        if term != self.term {
+            *self = PendingChanges {
+                term,
+                ..PendingChanges::default()
+            };
+        }
+        let obsolete = self.attachments.partition_point(|it| it.0 <= applied);
+        self.attachments.drain(..obsolete);
+        let first = self.scanned.max(applied).next();
+        self.scanned = last;
+        if first > last {
+            return;
+        }
+        for entry in raft.entries(first, last) {
+            if let EntryBody::Command(bytes) = &entry.body
+                && let Ok(request) = Request::decode(bytes)
+            {
+                self.record(entry.id.index, &request.command);
+            }
+        }
+    }
+
+    fn record(&mut self, index: Index, command: &Command) {
+        let attached = match command {
+            Command::Transaction(transaction) => leased_puts(transaction),
+            Command::HandOver {
+                step: HandOverStep::Add { items, .. },
+                ..
+            } => {
+                let leased = items.iter().filter(|item| item.lease != 0);
+                leased.map(|item| (item.lease, &item.key)).collect()
+            }
+            Command::SetSettings { .. }
+            | Command::Import {
+                step: ImportStep::Finish { .. },
+                ..
+            } => {
+                self.replacement = index;
+                return;
+            }
+            _ => return,
+        };
+        for (lease, key) in attached {
+            self.attachments.push_back((index, lease, key.clone()));
+        }
+    }
+}
