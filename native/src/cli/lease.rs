@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::MAX_LEASE_SECONDS;
+use raftwerk_net::client::Response;
 use raftwerk_server::options::units;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use serde_json::json;
@@ -66,7 +67,7 @@ pub struct LeaseFlags {
 pub fn run(what: What) -> ExitCode {
     match what {
         What::Grant { seconds, id, reach } => ask(&reach, Kind::Change, async |to| {
-            let lease = grant(to, &NewLease { seconds, id }).await?;
+            let lease: LeaseTime = read(&grant(to, &NewLease { seconds, id }).await?)?;
             Ok(Output::line(json!(lease), lease.lease.to_string()))
         }),
         What::Keep { once, flags } => follow(&flags.reach, Kind::Question, async |to| {
@@ -99,10 +100,9 @@ fn path(id: i64) -> String {
 }
 
 /// Grants a lease.
-async fn grant(to: &Endpoints, lease: &NewLease) -> Result<LeaseTime, Failure> {
+async fn grant(to: &Endpoints, lease: &NewLease) -> Result<Response, Failure> {
     let body = json!(lease).to_string();
-    let (_, answer) = to.ask(Method::POST, "/v1/leases", body.into()).await?;
-    read(&answer)
+    Ok(to.ask(Method::POST, "/v1/leases", body.into()).await?.1)
 }
 
 async fn show(to: &Endpoints, id: i64) -> Result<Output, Failure> {

@@ -8,11 +8,12 @@ use crate::cli::endpoints::{Endpoints, PAUSE, encode, read};
 use crate::cli::older_versions;
 use crate::cli::output::{Failure, complain};
 use hyper::body::Bytes;
-use hyper::http::{HeaderValue, Method};
+use hyper::http::{HeaderValue, Method, header};
 use raftwerk_channels::clock;
 use raftwerk_core::Time;
 use raftwerk_net::client::Response;
-use raftwerk_wire::lease::{LeaseTime, NewLease};
+use raftwerk_wire::client::HEADER_LEASE_TOKEN;
+use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::{Cell, RefCell};
@@ -26,6 +27,9 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 /// Longest sleep before the clock is read again: timers stand still while the machine sleeps.
 const LOOK: Duration = Duration::from_millis(250);
 
+/// The interval at which a lease is read if its keys cannot be watched.
+const POLL: Duration = Duration::from_millis(500);
+
 /// A lease that this process keeps alive.
 pub struct Keeper {
     to: Endpoints,
@@ -37,6 +41,9 @@ pub struct Keeper {
     key: Option<Vec<u8>>,
     /// When the last successful renewal was sent.
     renewed: Cell<Time>,
+    /// The lease's own credentials, for when the user's password has changed.
+    token: RefCell<Option<HeaderValue>>,
+    uses_token: Cell<bool>,
 }
 
 impl Keeper {
@@ -47,14 +54,25 @@ impl Keeper {
             range: RefCell::new(to.range().cloned()),
             key: None,
             renewed: Cell::new(renewed),
+            token: RefCell::new(None),
+            uses_token: Cell::new(false),
         }
     }
 
     /// Grants a lease. A retry may leave another, empty lease, which expires.
     pub async fn grant(to: &Endpoints, seconds: u64) -> Result<Keeper, Failure> {
         let sent = clock::now();
-        let lease = grant(&to.repeating(), &NewLease { seconds, id: None }).await?;
-        Ok(Keeper::new(to, lease, sent))
+        let response = grant(&to.repeating(), &NewLease { seconds, id: None }).await?;
+        let keeper = Keeper::new(to, read(&response)?, sent);
+        keeper.keep_token(&response);
+        Ok(keeper)
+    }
+
+    fn keep_token(&self, response: &Response) {
+        if let Some(token) = response.headers.get(HEADER_LEASE_TOKEN) {
+            let bearer = [b"Bearer ", token.as_bytes()].concat();
+            self.token.replace(HeaderValue::from_bytes(&bearer).ok());
+        }
     }
 
     /// Renews an existing lease once.
@@ -86,14 +104,28 @@ impl Keeper {
     /// Sends a lease request. The lease counts as gone only if its key has not moved.
     async fn ask(&self, method: Method) -> Result<Response, Failure> {
         let path = path(self.lease.lease);
+        let mut may_switch = self.token.borrow().is_some();
         loop {
-            let to = self.to.in_range(self.range.borrow().clone());
+            let mut to = self.to.in_range(self.range.borrow().clone());
+            let uses_token = self.uses_token.get();
+            if let Some(token) = self.token.borrow().clone().filter(|_| uses_token) {
+                to.credentials.insert(header::AUTHORIZATION, token);
+            }
             let failure = match to.ask(method.clone(), &path, Bytes::new()).await {
                 Ok((_, response)) => return Ok(response),
                 Err(failure) if is_gone(&failure) => failure,
+                Err(failure) if is_unauthenticated(&failure) && may_switch => {
+                    may_switch = false;
+                    self.uses_token.set(!uses_token);
+                    continue;
+                }
                 Err(failure) => return Err(failure),
             };
-            self.locate().await?;
+            match self.locate().await {
+                // The token does not allow that lookup.
+                Err(error) if is_unauthenticated(&error) => return Err(failure),
+                located => located?,
+            }
             if self.range.borrow().as_ref() == to.range() {
                 if !older_versions::lease_still_exists(&to, &path, &failure).await {
                     return Err(failure);
@@ -105,9 +137,22 @@ impl Keeper {
 
     async fn renew(&self) -> Result<LeaseTime, Failure> {
         let sent = clock::now();
-        let lease = read(&self.ask(Method::POST).await?)?;
+        let response = self.ask(Method::POST).await?;
+        let lease = read(&response)?;
+        self.keep_token(&response);
         self.renewed.set(sent);
         Ok(lease)
+    }
+
+    /// Returns when the lease has no keys. Unlike a watch, this works after a password change.
+    pub async fn emptied(&self) -> Result<(), Failure> {
+        loop {
+            let lease: LeaseDetails = read(&self.ask(Method::GET).await?)?;
+            if lease.items.is_empty() {
+                return Ok(());
+            }
+            sleep(POLL).await;
+        }
     }
 
     /// Renews the lease until it is gone. Other errors are retried, because a lease does not expire
@@ -162,6 +207,10 @@ impl Keeper {
     fn share(&self, percent: u32) -> Duration {
         Duration::from_secs(self.lease.seconds) / 100 * percent
     }
+}
+
+fn is_unauthenticated(failure: &Failure) -> bool {
+    failure.answer == Some(ErrorKind::Unauthenticated)
 }
 
 /// Whether the selected range no longer has the lease.

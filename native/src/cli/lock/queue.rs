@@ -221,11 +221,17 @@ impl Queue {
             item.key == contender.key && item.create_revision == contender.create_revision
         };
         loop {
-            if let Some(rest) = self
-                .watch(&query, |items| !items.iter().any(is_same))
-                .await?
-            {
-                return Ok(rest);
+            match self.watch(&query, |items| !items.iter().any(is_same)).await {
+                Ok(Some(rest)) => return Ok(rest),
+                Ok(None) => {}
+                // The password has changed, but a holder must still notice that its own key is deleted.
+                Err(failure)
+                    if failure.answer == Some(ErrorKind::Unauthenticated)
+                        && contender.lease == Some(keeper.lease.lease) =>
+                {
+                    return keeper.emptied().await.map(|()| Vec::new());
+                }
+                Err(failure) => return Err(failure),
             }
             // A migration may have ended the watch. If this lookup fails, a failed renewal repeats it.
             let _ = keeper.locate().await;

@@ -1,7 +1,8 @@
 //! `access` and `--user`.
 
+use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
-use crate::common::Cluster;
+use crate::common::{Cluster, wait_blocking};
 use axum::http::Method;
 
 fn as_root(cluster: &Cluster, line: &str) -> String {
@@ -45,6 +46,26 @@ fn a_user_may_do_what_its_role_permits() {
     assert_eq!(code(&run(&cluster, &["access", "disable"])), 1);
     as_root(&cluster, "access disable");
     said(&cluster, &["put", "t", ""]);
+}
+
+#[test]
+fn a_lock_is_held_through_a_password_change() {
+    let cluster = guarded();
+    for change in ["add-user ada old", "grant ada root"] {
+        as_root(&cluster, &format!("access {change}"));
+    }
+    let words = ["lock", "job", "--ttl", "5", "--user", "ada:old"];
+    let holder = Running::start(command(&cluster, &[1], &words));
+    let key = holder.line();
+    as_root(&cluster, "access set-password ada new");
+    let longer = as_root(&cluster, "lease grant 6");
+    wait_blocking("the TTL has passed", || {
+        let show = ["lease", "show", longer.trim(), "--user", "root:a:b"];
+        (code(&run(&cluster, &show)) != 0).then_some(())
+    });
+    as_root(&cluster, &format!("get {key}"));
+    as_root(&cluster, &format!("del {key}"));
+    assert_ne!(holder.end(), Some(0));
 }
 
 #[tokio::test]
