@@ -9,6 +9,7 @@
 //! | `transactions` | multi-key transactions and compaction                       |
 //! | `watches`      | watches that resume on other replicas                       |
 //! | `users`        | writes by a user whose permissions change                   |
+//! | `permissions`  | reads and lease revocations by users at lagging replicas    |
 //! | `lists`        | prefix reads at any replica                                 |
 //! | `readers`      | linearizable reads through any node                         |
 //! | `leases`       | leases whose keys span several ranges                       |
@@ -42,6 +43,7 @@ pub mod linearizability;
 pub mod lists;
 pub mod locks;
 pub mod operator;
+pub mod permissions;
 pub mod quorum_loss;
 pub mod readers;
 pub mod recoveries;

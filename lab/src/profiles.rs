@@ -18,6 +18,7 @@ use crate::plugins::ledger::LedgerChecker;
 use crate::plugins::linearizability::Linearizability;
 use crate::plugins::lists::Lists;
 use crate::plugins::locks::Locks;
+use crate::plugins::permissions::Permissions;
 use crate::plugins::quorum_loss::QuorumLoss;
 use crate::plugins::readers::Readers;
 use crate::plugins::recoveries::Recoveries;
@@ -174,6 +175,23 @@ pub static CLUSTER_PROFILES: &[Profile] = &[
                 Box::new(failovers::leader_faults(streams))
             }),
             plugin("corruption", |streams| Box::new(Corruption::new(streams))).in_percent(30),
+        ],
+    },
+    Profile {
+        name: "permissions",
+        about: "Users read keys and revoke leases at lagging replicas while their permissions change.",
+        setup: clusters::permissions,
+        driver: Driver::Ticks(clusters::FIRST_MIGRATION),
+        plugins: &[
+            LINEARIZABILITY,
+            TRACE,
+            LEDGER,
+            WATCHES,
+            plugin("permissions", |streams| Box::new(Permissions::new(streams))),
+            MIGRATIONS.in_percent(30),
+            TRANSFERS.in_percent(50),
+            GRAY_FAILURES,
+            OUTAGES,
         ],
     },
     Profile {

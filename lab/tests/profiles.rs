@@ -145,6 +145,14 @@ fn clients_meet_failovers_expiry_compaction_and_permission_changes() {
 }
 
 #[test]
+fn users_meet_revocations_and_lease_guards() {
+    let names =
+        "calls.unauthorized permissions.empty_leases_revoked permissions.range_reads_allowed
+        permissions.range_reads_denied";
+    assert_reaches("permissions", 20, names);
+}
+
+#[test]
 fn clients_meet_freezes_and_disk_stalls() {
     assert_reaches_all("service", 10, vec!["freeze", "disk hangs"]);
 }

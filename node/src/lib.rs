@@ -29,6 +29,7 @@
 //! | `comparison` | which replicas of a group have different stores                   |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
+#[cfg(not(feature = "sabotage"))]
 pub mod access;
 #[cfg(not(feature = "sabotage"))]
 pub mod admission;

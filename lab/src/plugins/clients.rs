@@ -255,6 +255,14 @@ impl Context {
             End::Failed(why) if matches!(**why, Failure::StaleSettings) => {
                 ("calls.stale_settings", Response::NotExecuted)
             }
+            End::Failed(why)
+                if matches!(
+                    **why,
+                    Failure::Replied(Reply::Write(WriteOutcome::Unauthorized))
+                ) =>
+            {
+                ("calls.unauthorized", Response::NotExecuted)
+            }
             _ => ("calls.rejected", Response::NotExecuted),
         };
         if self.clients.pending.remove(&id).is_some() {

@@ -83,6 +83,10 @@ pub fn service(seed: u64) -> Setup {
     with_migrations(setup)
 }
 
+pub fn permissions(seed: u64) -> Setup {
+    with_migrations(random(seed, &[3, 3, 4, 5], 100))
+}
+
 pub fn real_log(seed: u64) -> Setup {
     with_migrations(random(seed, &[3, 3, 4], 100))
 }

@@ -46,6 +46,7 @@ pub enum Source {
     ClockJumps,
     DiskFaults,
     Wal,
+    Permissions,
 }
 
 /// Hands out the streams of one run.
