@@ -144,6 +144,23 @@ impl Raft {
         Ok(raft)
     }
 
+    /// Sets the members that are in force before the first log entry, for a cluster whose logs start
+    /// empty, as in the paper's figures. Call it right after every `boot`, with the same members on
+    /// every node. It has no effect once there is a snapshot, which records its own members.
+    ///
+    /// Real deployments should use [`Durable::bootstrap`] instead. With initial members, a voter that
+    /// has lost its disk looks like a new one, and may vote twice in a term.
+    ///
+    /// # Panics
+    /// If `members` has no voters.
+    pub fn set_initial_members(&mut self, members: &Members) {
+        assert!(!members.voters.is_empty(), "a cluster needs a voter");
+        if self.snapshots.latest.is_none() {
+            self.log.set_initial_members(members.clone());
+            self.was_member |= members.contains(self.config.id);
+        }
+    }
+
     /// Continues from the newest entry that this node had applied before the restart, so that its
     /// state machine gets that far without a leader. Call it right after `boot`, if the host has
     /// stored the id of that entry. Returns whether the state machine gets that far.

@@ -263,7 +263,7 @@ impl Raft {
                     membership,
                     committed,
                 });
-                if committed {
+                if committed && id.index > Index(0) {
                     self.trace(|_| Kind::MembershipCommitted { id });
                 }
             }

@@ -8,7 +8,7 @@
 mod restore;
 mod runs;
 
-use crate::membership::Membership;
+use crate::membership::{Members, Membership};
 use crate::types::{Entries, Entry, EntryBody, Index, LogId, SnapshotMeta, Term};
 use runs::Runs;
 
@@ -33,6 +33,13 @@ impl Log {
             entries: Runs::default(),
             memberships: vec![snapshot.membership.clone()],
         }
+    }
+
+    /// Sets the membership that is in force at the origin.
+    pub fn set_initial_members(&mut self, members: Members) {
+        let id = LogId::ORIGIN;
+        self.memberships.retain(|membership| membership.id != id);
+        self.memberships.insert(0, Membership { id, members });
     }
 
     /// Id of the last entry, or of the place before the first.
@@ -236,7 +243,6 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::Members;
     use crate::types::NodeId;
 
     fn log(terms: &[u64]) -> Log {
@@ -271,6 +277,16 @@ mod tests {
         assert_eq!(log.term_at(Index(0)), Some(Term(0)));
         assert_eq!(log.term_at(Index(3)), Some(Term(2)));
         assert_eq!(log.term_at(Index(4)), None);
+    }
+
+    #[test]
+    fn initial_members_apply_until_an_entry_replaces_them() {
+        let mut log = Log::restore(None, vec![noop(1, 1), naming(1, 2, 4)]).unwrap();
+        log.set_initial_members(voters_up_to(3));
+        let voters = |log: &Log| log.membership().unwrap().members.voters.len();
+        assert_eq!(voters(&log), 4);
+        log.cut(Index(1));
+        assert_eq!(voters(&log), 3);
     }
 
     #[test]

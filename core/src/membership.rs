@@ -147,7 +147,7 @@ impl Members {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Membership {
-    /// Id of the entry that holds it; the origin when the node knows no membership yet.
+    /// Id of the entry that holds it. It is the origin if no entry does.
     pub id: LogId,
     /// The members.
     pub members: Members,
