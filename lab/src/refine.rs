@@ -149,6 +149,14 @@ impl Machine {
         }
     }
 
+    /// A cluster whose logs start empty, with the initial members in force before the first entry.
+    #[must_use]
+    pub fn with_empty_logs(first: &Members) -> Machine {
+        let mut machine = Machine::new(first);
+        machine.state.memberships = std::sync::Arc::new([(LogId::ORIGIN, first.clone())].into());
+        machine
+    }
+
     /// Sets the length of the quiet period for lease reads. With `None` it is not checked.
     #[must_use]
     pub fn with_quiet_period(mut self, quiet_period: Option<Span>) -> Machine {

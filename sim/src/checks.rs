@@ -121,6 +121,7 @@ impl Checks {
             #[cfg(feature = "sabotage")]
             only_safety: setup.only_safety,
             node_events: NodeEvents::new(setup.as_server),
+            ledger: Ledger::new(setup.paper_log.then(|| setup.initial_members())),
             ..Checks::default()
         }
     }

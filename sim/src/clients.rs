@@ -4,6 +4,9 @@
 //! carries the next sequence number, and every retry carries the same one, so that it is executed
 //! at most once. When the client gives up, the outcome is *unknown* if any attempt may have been
 //! executed, and *failed* only if certainly none was (pitfall C3).
+//!
+//! With [`Setup::paper_log`] there are no sessions. A retry could then execute a write twice, so the
+//! client stops as soon as an attempt may have been executed, and reports an unknown outcome.
 
 use crate::action::Op;
 use crate::checks::{Checks, ReadResponse, WriteResponse, is_rejected_as_sealed};
@@ -172,7 +175,7 @@ impl Client {
         command: Option<Command>,
     ) -> NextRequest {
         assert!(self.current.is_none(), "a client does one thing at a time");
-        let opening = command.is_some() && self.session.is_none();
+        let opening = command.is_some() && self.session.is_none() && !env.setup.paper_log;
         self.held_at = 0;
         self.current = Some(Operation {
             op,
@@ -203,6 +206,10 @@ impl Client {
             self.leader.take_if(|leader| *leader == current.node);
             (current.asked, self.held_at) = (false, 0);
             current.maybe |= !current.opening && current.payload.is_some();
+            if current.maybe && env.setup.paper_log {
+                self.finish(env, Ending::Unknown("op.no_response"));
+                return None;
+            }
             current.node = env.setup.node_after(current.node);
         }
         if env.now >= current.give_up {
@@ -232,6 +239,10 @@ impl Client {
             (_, None) => return None,
             (_, Some(_)) if current.opening => {
                 RequestBody::Write(Request::from(Command::OpenSession).encode().into())
+            }
+            (_, Some(command)) if env.setup.paper_log => {
+                let encode = || Request::from(command.clone()).encode().into();
+                RequestBody::Write(current.payload.get_or_insert_with(encode).clone())
             }
             (_, Some(command)) => {
                 let session = self.session?;
@@ -265,6 +276,7 @@ impl Client {
             return None;
         }
         let newest = reply.attempt == self.attempt && current.asked;
+        let is_sessionless = env.setup.paper_log && current.payload.is_some();
         match reply.result {
             ReplyBody::Done { id, answer } => {
                 let opening = Command::OpenSession;
@@ -308,6 +320,10 @@ impl Client {
                 None
             }
             ReplyBody::Refused(rejection) if newest => self.on_rejected(env, reply.node, rejection),
+            ReplyBody::Unknown if is_sessionless => {
+                self.finish(env, Ending::Unknown("op.leader_lost"));
+                None
+            }
             ReplyBody::Lost if newest => self.pause(env, env.setup.node_after(reply.node)),
             ReplyBody::Unknown if newest => {
                 current.maybe |= !current.opening;

@@ -40,8 +40,14 @@ fn heal_all(world: &mut World) {
     }
     let _ = world.act(&Action::StopFaults);
     let is_healthy = becomes_idle(world) && removed::know(world) && are_voters_again(world);
+    // Without a session, a client does not move on from a node that is gone.
+    let first = if world.setup().paper_log {
+        world.present().collect()
+    } else {
+        vec![1]
+    };
     let _ = is_healthy
-        && accepts_write(world, &[1])
+        && accepts_write(world, &first)
         && becomes_idle(world)
         && final_checks::every_node_serves(world)
         && becomes_idle(world)

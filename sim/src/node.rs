@@ -123,10 +123,9 @@ impl Node {
     /// A node with a new disk that is not running yet.
     pub fn new(setup: &Setup, id: u64) -> Node {
         let stream = |purpose| Stream::new(setup.seed, purpose, id);
-        let first = setup.initial_members();
-        let belongs = first.contains(raftwerk_core::NodeId(id));
+        let belongs = setup.initial_members().contains(raftwerk_core::NodeId(id));
         let (presence, durable) = if belongs {
-            (Presence::Here, Durable::bootstrap(&first))
+            (Presence::Here, setup.initial_disk())
         } else {
             (Presence::NotYet, Durable::default())
         };
@@ -311,6 +310,9 @@ impl NodeMut<'_> {
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
         raft.listen(listen);
+        if setup.paper_log {
+            raft.set_initial_members(&setup.initial_members());
+        }
         let mut options = self.options(setup, now);
         if let Some(applied) = self.disk.applied.take() {
             options.starting &= !raft.recall(applied);

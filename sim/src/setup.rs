@@ -14,7 +14,7 @@ mod validate;
 
 pub use plans::{Bursts, Churn, Clocks, Clogs, CorruptionPlan, FaultPlan, SPACE_RESERVE, Workload};
 use raftwerk_core::autopilot::Policy;
-use raftwerk_core::{ClusterId, Config, Limits, Members, NodeId, Span, Switches, Timing};
+use raftwerk_core::{ClusterId, Config, Durable, Limits, Members, NodeId, Span, Switches, Timing};
 use serde::{Deserialize, Serialize};
 pub use snapshots::SnapshotModel;
 
@@ -66,6 +66,10 @@ pub struct Setup {
     pub faults: FaultPlan,
     /// Random operations of the clients.
     pub workload: Workload,
+    /// The logs hold only what the paper's figures show. The initial members are not an entry, and
+    /// clients open no session, so they never retry a write whose outcome is unknown.
+    #[serde(default)]
+    pub paper_log: bool,
     /// The nodes run with the server's options, and report what they do
     /// ([`World::take_node_events`](crate::World::take_node_events)).
     #[serde(default)]
@@ -307,6 +311,7 @@ impl Setup {
             autopilot: None,
             faults: FaultPlan::default(),
             workload: Workload::default(),
+            paper_log: false,
             as_server: false,
             zones: None,
             group: 0,
@@ -321,6 +326,21 @@ impl Setup {
             #[cfg(feature = "sabotage")]
             only_safety: false,
         }
+    }
+
+    /// Plain Raft as the paper describes it: [`Setup::paper_log`], and no pre-vote, check-quorum,
+    /// stickiness or lease reads.
+    #[must_use]
+    pub fn with_paper_rules(mut self) -> Setup {
+        self.paper_log = true;
+        self.switches = Switches {
+            pre_vote: false,
+            check_quorum: false,
+            stickiness: false,
+            lease_reads: false,
+            ..self.switches
+        };
+        self
     }
 
     /// Enables an autopilot that maintains 3, 5 or 7 voters. The other nodes start as learners.
@@ -347,6 +367,15 @@ impl Setup {
         Members {
             learners: (voters + 1..=members).map(NodeId).collect(),
             ..Members::of_voters((1..=voters).map(NodeId))
+        }
+    }
+
+    /// The disk that an initial member starts with.
+    pub(crate) fn initial_disk(&self) -> Durable {
+        if self.paper_log {
+            Durable::default()
+        } else {
+            Durable::bootstrap(&self.initial_members())
         }
     }
 

@@ -53,7 +53,11 @@ impl Validator {
             return;
         }
         let setup = world.setup();
-        let new = || Machine::new(&setup.initial_members()).with_quiet_period(setup.quiet_period());
+        let start = match setup.paper_log {
+            true => Machine::with_empty_logs,
+            false => Machine::new,
+        };
+        let new = || start(&setup.initial_members()).with_quiet_period(setup.quiet_period());
         let machine = self.groups.entry(group).or_insert_with(new);
         let mut events = world.fresh_events().iter().filter(|it| it.id > seen);
         let result = events.try_for_each(|it| {

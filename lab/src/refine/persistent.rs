@@ -144,9 +144,10 @@ pub(super) fn booted(
     Ok(())
 }
 
-/// P figure 2: the log is initially empty. Here, an initial member starts with the membership entry.
+/// P figure 2: the log is initially empty. Here, an initial member usually starts with the membership entry.
 fn first_log(state: &State, id: NodeId, hard: HardState, end: LogId) -> Result<Log, RuleViolation> {
-    let log: Log = if state.first.contains(id) {
+    let starts_empty = state.memberships.contains_key(&LogId::ORIGIN);
+    let log: Log = if state.first.contains(id) && !starts_empty {
         vec![Term(0)]
     } else {
         Log::new()

@@ -58,6 +58,15 @@ pub(super) fn hash_of(entry: &Entry) -> u64 {
 }
 
 impl Ledger {
+    /// An empty ledger. `initial` are the members before the first entry, if no entry names them.
+    pub fn new(initial: Option<Members>) -> Ledger {
+        let members = initial.map(|members| ((0, 0), Arc::new(members)));
+        Ledger {
+            members: members.into_iter().collect(),
+            ..Ledger::default()
+        }
+    }
+
     fn position(&mut self, index: u64) -> &mut Position {
         let at = usize::try_from(index - 1).expect("a simulated log fits in memory");
         while self.positions.len() <= at {
@@ -114,7 +123,7 @@ impl Ledger {
         let (view, base) = (raft.view(), raft.view().base().index);
         ids.filter(move |(id, _)| {
             if id.index < base {
-                self.committed_term(id.index.0) == Some(id.term.0)
+                self.is_committed(*id)
             } else {
                 view.term_at(id.index) == Some(id.term)
             }
@@ -136,9 +145,13 @@ impl Ledger {
     /// The membership in effect at a committed index.
     pub fn members_at(&self, index: u64) -> Option<(LogId, &Members)> {
         let upto = self.members.range(..=(index, u64::MAX)).rev();
-        let mut ids = upto.map(|((index, term), members)| (*index, *term, &**members));
-        let found = ids.find(|(index, term, _)| self.committed_term(*index) == Some(*term));
-        found.map(|(index, term, members)| (LogId::new(term, index), members))
+        let mut ids = upto.map(|((index, term), members)| (LogId::new(*term, *index), &**members));
+        ids.find(|(id, _)| self.is_committed(*id))
+    }
+
+    /// Whether this entry is committed. The origin always is.
+    pub fn is_committed(&self, id: LogId) -> bool {
+        id == LogId::ORIGIN || self.committed_term(id.index.0) == Some(id.term.0)
     }
 
     /// Highest committed index.

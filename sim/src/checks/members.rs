@@ -32,8 +32,7 @@ impl Checks {
         let view = raft.view();
         let (own, named) = (view.id(), view.membership());
         let committed = named.is_some_and(|named| {
-            let (id, members) = (named.id, &named.members);
-            self.ledger.committed_term(id.index.0) == Some(id.term.0) && !members.contains(own)
+            self.ledger.is_committed(named.id) && !named.members.contains(own)
         });
         if !committed {
             let id = named.map(|named| named.id);

@@ -13,7 +13,7 @@ pub(crate) struct WriteResponse<'a> {
     /// The entry named in the response.
     pub id: LogId,
     pub answer: &'a Answer,
-    /// `None` while the session is being opened.
+    /// `None` without a session, and while one is being opened.
     pub tag: Option<SessionTag>,
     pub command: &'a Command,
     /// The highest completed index when the operation began.
@@ -101,7 +101,8 @@ impl Checks {
             );
         }
         match write.tag {
-            None => self.on_opened(&write),
+            None if *write.command == Command::OpenSession => self.on_opened(&write),
+            None => self.on_sessionless(&write),
             // `execute` has checked that the request was not executed earlier. A later duplicate may have been.
             Some(_) if is_rejected_as_sealed(write.command, write.answer) => {}
             Some(tag) => self.on_executed(&write, tag),
@@ -130,6 +131,25 @@ impl Checks {
             let detail = format!(
                 "a client opened a session as {}, after index {}, and got the response {:?}",
                 write.id, write.floor, write.answer
+            );
+            self.fail(Check::Linearizable, detail);
+        }
+    }
+
+    /// Without a session, a write takes effect at the entry that its response names.
+    fn on_sessionless(&mut self, write: &WriteResponse) {
+        let index = write.id.index.0;
+        let is_stored = match (write.command, write.answer) {
+            (Command::Put { key, value }, Answer::Put { revision, .. }) => self
+                .oracle
+                .item_at(key, index)
+                .is_some_and(|item| item.value == *value && item.mod_revision == *revision),
+            _ => true,
+        };
+        if !is_stored || index <= write.floor {
+            let detail = format!(
+                "{:?} began after index {}, and was acknowledged as {} with {:?}",
+                write.command, write.floor, write.id, write.answer
             );
             self.fail(Check::Linearizable, detail);
         }

@@ -110,7 +110,7 @@ impl Checks {
         let committed = self.ledger.committed_term(id.index.0);
         let wrong = match outcome {
             Outcome::Committed(other) if other != id => format!("committed as {other}"),
-            Outcome::Committed(_) if committed != Some(id.term.0) => {
+            Outcome::Committed(_) if !self.ledger.is_committed(id) => {
                 format!("committed; committed there: {committed:?}")
             }
             Outcome::Committed(_) if given < id.index.0 => {

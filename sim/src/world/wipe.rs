@@ -50,7 +50,7 @@ impl World {
         #[cfg(feature = "sabotage")]
         if self.nodes[at].host_mutant == Some(crate::setup::HostMutant::NewId) {
             // Bootstrap again under the same ID.
-            let first = Durable::bootstrap(&self.setup.initial_members());
+            let first = self.setup.initial_disk();
             self.nodes[at].wipe(first);
             return self.boot(at);
         }
