@@ -71,8 +71,8 @@ fn no_challenge_solves_itself() {
         while lesson.advance(&mut history, until) == Pace::Played {}
         let progress = lesson.view(&history, "en").challenge.unwrap();
         assert_eq!(
-            (progress.reached, progress.verdict),
-            (0, None),
+            (progress.reached, progress.near_miss, progress.verdict),
+            (0, None, None),
             "{}",
             file.id
         );
@@ -115,4 +115,60 @@ fn each_branch_has_its_own_verdict_and_the_setup_cannot_be_changed() {
     );
     let progress = lesson.progress(&history).unwrap();
     assert!(Lesson::resume(file_in("challenges", "stop-four"), &progress, &mut history).is_none());
+}
+
+/// Each attempt is a list of commands and pauses in milliseconds, and ends in the next near miss.
+#[test]
+fn every_near_miss_is_reported() {
+    let attempts = [
+        ("two-crowns", "isolate 5; 400"),
+        ("two-crowns", "crash 1; 1500"),
+        ("stop-four", "cut 1->2; ask 1 at 1: put x=2; 100"),
+        ("unseat-leader", "isolate 5; 400"),
+        ("two-of-five", "ask 1 at 1: put x=2; 100"),
+        ("two-of-five", "crash 1; 100"),
+        ("shorter-log-wins", "isolate 1; ask 1 at 1: put x=2; 300"),
+        (
+            "shorter-log-wins",
+            "isolate 1; ask 1 at 1: put x=2; 300; time-out 2; 200; heal; 300",
+        ),
+        ("lose-majority-entry", "restart 5; time-out 5; 100"),
+        (
+            "lose-majority-entry",
+            "restart 5; time-out 5; 100; time-out 5; 300",
+        ),
+        ("first-bug", "partition 1 2 | 3 4; 1500"),
+        ("second-bug", "isolate 1; ask 1 at 1: get x; 60"),
+        (
+            "second-bug",
+            "isolate 1; time-out 2; 120; ask 1 at 2: put x=2; 100",
+        ),
+    ];
+    for file in challenges() {
+        let mut reported = Vec::new();
+        for (id, script) in attempts.iter().filter(|(id, _)| *id == file.id) {
+            let (mut lesson, mut history) = begin(id);
+            let start = history.position();
+            for step in script.split("; ") {
+                if let Ok(millis) = step.parse::<u64>() {
+                    let until = history.now() + millis * 1_000;
+                    while lesson.advance(&mut history, until) == Pace::Played {}
+                } else {
+                    let action = Action::parse(step).unwrap();
+                    history.act(action, history.now()).unwrap();
+                }
+            }
+            assert_eq!(verdict(&mut lesson, &history), None, "{id}: {script}");
+            let near_miss = |history: &History| {
+                let progress = lesson.view(history, "en").challenge;
+                progress.unwrap().near_miss
+            };
+            reported.push(near_miss(&history));
+            history.seek(start);
+            assert_eq!(near_miss(&history), None, "{id}: after a rewind");
+        }
+        let all = file.challenge.as_ref().unwrap().near_misses.len();
+        let expected = Vec::from_iter((0..all).map(Some));
+        assert_eq!(reported, expected, "{}", file.id);
+    }
 }

@@ -544,3 +544,18 @@ fn a_branch_has_only_its_own_messages_and_landmarks() {
     assert_eq!(crash.map(|mark| mark.0).collect::<Vec<_>>(), [601]);
     assert!(found.iter().all(|mark| landmarks.contains(mark)));
 }
+
+/// An idle history stores four bytes per event, and a run ends after four million events. The
+/// snapshots, which have a budget of 32 MiB, would exceed it after about 110,000 events.
+#[test]
+fn an_idle_history_stays_within_its_memory_budget() {
+    let mut history = History::new(Setup::playground(5, 1).with_paper_rules());
+    history.run_until(u64::MAX, 1_000);
+    let world = history.world().memory_estimate();
+    for _ in 0..25 {
+        assert_eq!(history.run_until(u64::MAX, 10_000), 10_000);
+        assert!(history.world().memory_estimate() < 2 * world);
+        let allowed = (33 << 20) + 4 * history.position();
+        assert!(history.memory_estimate() < allowed, "{allowed}");
+    }
+}

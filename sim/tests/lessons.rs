@@ -401,3 +401,19 @@ fn lessons_run_the_same_in_german_and_never_lose_a_committed_write() {
         assert_eq!(history.hash(), headless(file(&id)), "{id}");
     }
 }
+
+/// Released links open in these editions, so each must still play to its end.
+#[test]
+fn earlier_editions_still_play() {
+    for name in ids_in("scenarios/earlier") {
+        let path = directory("scenarios/earlier").join(format!("{name}.json"));
+        let file = File::trusted(&fs::read_to_string(path).unwrap()).unwrap();
+        let has_mutant = file.broken.is_some() || file.id.ends_with("-bug");
+        if has_mutant && !cfg!(feature = "sabotage") {
+            continue;
+        }
+        let file = file.solution().unwrap_or(file);
+        let (mut lesson, mut history) = Lesson::begin(Arc::new(file)).expect(&name);
+        to_the_end(&mut lesson, &mut history);
+    }
+}

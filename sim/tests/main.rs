@@ -9,6 +9,7 @@ mod hosts;
 mod lessons;
 mod lying_disks;
 mod members;
+mod paper;
 mod random;
 mod ranges;
 mod rules;

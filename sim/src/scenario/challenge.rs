@@ -44,6 +44,9 @@ pub struct Challenge {
     pub goals: Vec<Condition>,
     /// A condition that ends the attempt.
     pub fail: Option<Condition>,
+    /// Conditions that come close to a goal. When one becomes true, its text says what is missing.
+    #[serde(default)]
+    pub near_misses: Vec<Condition>,
     /// Commands that the reader may not use, such as `crash`.
     #[serde(default)]
     pub forbid: Vec<String>,
@@ -106,6 +109,8 @@ pub enum Verdict {
 pub struct ChallengeView {
     /// The number of goals reached.
     pub reached: usize,
+    /// The latest near miss, as an index into [`Challenge::near_misses`].
+    pub near_miss: Option<usize>,
     /// `None` while the attempt is open.
     pub verdict: Option<Verdict>,
 }
@@ -120,6 +125,8 @@ pub(super) struct Attempt {
     trace: Trace,
     /// The position at which each goal was reached.
     reached: Vec<u64>,
+    /// The positions at which a near miss began, with its index.
+    near_misses: Vec<(u64, usize)>,
     /// Replay stops at the verdict, so it applies from the position of `world` onwards.
     verdict: Option<Verdict>,
 }
@@ -132,6 +139,7 @@ impl Attempt {
             world: World::traced(history.setup()),
             trace: Trace::default(),
             reached: Vec::new(),
+            near_misses: Vec::new(),
             verdict: None,
         }
     }
@@ -183,11 +191,19 @@ impl Attempt {
         if self.reached.len() == challenge.goals.len() {
             return Some(Verdict::Solved);
         }
+        // If several hold, the last one listed is the closest to the goal.
+        if let Some(miss) = challenge.near_misses.iter().rposition(holds)
+            && self.near_misses.last().is_none_or(|last| last.1 != miss)
+        {
+            self.near_misses.push((position, miss));
+        }
         (position - start >= MAX_EVENTS).then_some(Verdict::TooLong)
     }
 
     pub fn view(&self, position: u64) -> ChallengeView {
+        let near_miss = self.near_misses.iter().rfind(|(at, _)| *at <= position);
         ChallengeView {
+            near_miss: near_miss.map(|(_, miss)| *miss),
             reached: self.reached.partition_point(|at| *at <= position),
             verdict: self.verdict.filter(|_| self.world.events() <= position),
         }

@@ -86,6 +86,9 @@ pub struct File {
     /// Latencies and timeouts.
     #[serde(default)]
     pub times: Times,
+    /// Whether to start from the paper's rules; see [`Setup::with_paper_rules`].
+    #[serde(default)]
+    pub paper: bool,
     /// Optional rules that differ from the default: `pre_vote`, `check_quorum`, `stickiness`,
     /// `snapshots`.
     #[serde(default)]
@@ -290,7 +293,8 @@ impl File {
         let mut check = Check {
             name,
             words: english,
-            used: vec!["title"],
+            // `question` is optional, and appears on the card that links to the scenario.
+            used: vec!["title", "question"],
             wrong: &mut wrong,
         };
         check.steps("step", &file.steps);
@@ -356,6 +360,9 @@ impl File {
         }
         if let Some(bug) = self.challenge.as_ref().and_then(|it| it.bug.as_ref()) {
             wrong.extend(break_rule(&mut setup, bug).err());
+        }
+        if self.paper {
+            setup = setup.with_paper_rules();
         }
         for (switch, on) in &self.switches {
             let place = match switch.as_str() {
@@ -438,7 +445,8 @@ impl<'a> Check<'a, '_> {
             .hints
             .iter()
             .for_each(|hint| self.say(place, hint));
-        for condition in challenge.goals.iter().chain(&challenge.fail) {
+        let conditions = challenge.goals.iter().chain(&challenge.fail);
+        for condition in conditions.chain(&challenge.near_misses) {
             self.say(place, &condition.text);
             self.note(place, Expression::parse(&condition.when).map(drop));
         }

@@ -1,0 +1,140 @@
+//! With the paper's rules, the logs hold only no-ops and writes, and match the paper's figures.
+
+use crate::lessons::{file_in, to_a_stop};
+use raftwerk_sim::scenario::Lesson;
+use raftwerk_sim::{Action, History, Recording, Setup, World, heal};
+use raftwerk_wire::view::{EntryView, OperationView};
+
+fn run(world: &mut World, commands: &[&str], millis: u64) {
+    for command in commands {
+        let action = Action::parse(command).expect("it is a command");
+        world.act(&action).expect("it is possible");
+    }
+    let until = world.now() + millis * 1_000;
+    while world.next_time().is_some_and(|next| next <= until) {
+        world.step();
+    }
+    assert_eq!(world.violation(), None);
+}
+
+/// Three nodes, led by S1.
+fn cluster() -> World {
+    let mut world = World::new(&Setup::playground(3, 1).with_paper_rules());
+    run(&mut world, &["time-out 1"], 140);
+    world
+}
+
+fn logs(world: &World) -> Vec<Vec<EntryView>> {
+    let nodes = world.view(world.now()).nodes.into_iter();
+    let logs = nodes.map(|node| node.view.expect("it is shown").log.entries);
+    logs.collect()
+}
+
+fn texts(world: &World, node: usize) -> Vec<String> {
+    let log = logs(world).swap_remove(node - 1);
+    log.into_iter().map(|entry| entry.text).collect()
+}
+
+fn last_operation(world: &World) -> OperationView {
+    let mut client = world.view(world.now()).clients.swap_remove(0);
+    client.done.pop().expect("an operation has ended")
+}
+
+#[test]
+fn the_first_write_is_entry_2_and_takes_one_round_trip() {
+    let mut world = cluster();
+    run(&mut world, &["ask 1 at 1: put x=1"], 200);
+    assert_eq!(texts(&world, 3), ["no-op", "put x=1"]);
+    let write = last_operation(&world);
+    assert_eq!(write.outcome.as_deref(), Some("ok"));
+    // Four messages of at most 20 ms each, and one fsync.
+    assert!(write.ended.unwrap() - write.started <= 83_000, "{write:?}");
+}
+
+#[test]
+fn a_write_without_a_response_is_unknown_and_is_not_retried() {
+    let mut world = cluster();
+    run(&mut world, &["ask 1 at 1: put x=1"], 21);
+    run(&mut world, &["crash 1"], 6_000);
+    assert_eq!(last_operation(&world).outcome.as_deref(), Some("unknown"));
+    // It was applied nevertheless, and only once.
+    assert_eq!(texts(&world, 2), ["no-op", "put x=1", "no-op"]);
+}
+
+#[test]
+fn a_write_follows_a_redirect_but_is_not_resent_after_a_change_of_leader() {
+    let mut world = cluster();
+    run(&mut world, &["ask 1 at 2: put x=1"], 200);
+    assert_eq!(last_operation(&world).outcome.as_deref(), Some("ok"));
+    let commands = ["isolate 1", "ask 1 at 1: put x=2", "time-out 2"];
+    run(&mut world, &commands, 150);
+    run(&mut world, &["heal"], 6_000);
+    assert_eq!(last_operation(&world).outcome.as_deref(), Some("unknown"));
+    assert_eq!(texts(&world, 1), ["no-op", "put x=1", "no-op"]);
+}
+
+/// Covers snapshots, membership changes and lost disks with members that no entry names.
+#[test]
+fn random_runs_pass_every_check() {
+    for seed in 0..24 {
+        let mut setup = Setup::random(seed);
+        setup.paper_log = true;
+        let mut world = World::new(&setup);
+        while world.events() < 4_000 && world.violation().is_none() && world.step() {}
+        if world.violation().is_none() {
+            heal(&mut world);
+        }
+        world.check_everything();
+        assert_eq!(world.violation(), None, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_released_link_with_the_paper_rules_keeps_its_hash() {
+    let token = "2BaqeAUd7InN3aXRjaGVzIjp7ImNoZWNrX3F1b3J1bSI6ZmFsc2UsInByZV92b3RlIjpmYWxzZSwic3RpY2tp\
+        bmVzcyI6ZmFsc2V9fQEAAUaCzBoWAQUAAXgBMQCGAQABhgHQqiPLkrqhDwAAtv1eXw";
+    let history = History::of(&Recording::from_token(token).unwrap());
+    assert_eq!(history.position(), 134);
+    assert_eq!(history.hash(), 0x7261_ad3a_f42e_894b);
+}
+
+/// Plays up to a caption, and returns each log's terms.
+fn terms_at(lesson: &mut Lesson, history: &mut History, caption: &str) -> Vec<String> {
+    while lesson.said(history).is_none_or(|said| said.key != caption) {
+        assert!(to_a_stop(lesson, history), "no caption {caption}");
+    }
+    let terms = |log: Vec<EntryView>| log.iter().map(|entry| entry.term.to_string()).collect();
+    logs(history.world()).into_iter().map(terms).collect()
+}
+
+#[test]
+fn figure_7_matches_the_paper() {
+    let (mut lesson, mut history) = Lesson::begin(file_in("scenarios", "figure-7")).unwrap();
+    let paper = [
+        "1114455666",
+        "111445566",
+        "1114",
+        "11144556666",
+        "111445566677",
+        "1114444",
+        "11122233333",
+    ];
+    assert_eq!(terms_at(&mut lesson, &mut history, "seven"), paper);
+}
+
+#[test]
+fn figure_8_matches_the_paper() {
+    let (mut lesson, mut history) = Lesson::begin(file_in("scenarios", "figure-8")).unwrap();
+    for (caption, terms) in [
+        ("a", ["12", "12", "1", "1", "1"]),
+        ("b", ["12", "12", "1", "1", "13"]),
+        ("c", ["124", "12", "12", "1", "13"]),
+        // The paper's (d), followed by the no-op of term 5.
+        ("end", ["135"; 5]),
+    ] {
+        assert_eq!(terms_at(&mut lesson, &mut history, caption), terms);
+    }
+    lesson.take(&mut history, "way").unwrap();
+    let terms = terms_at(&mut lesson, &mut history, "own-term");
+    assert_eq!(terms, ["124", "124", "124", "1", "13"]);
+}
