@@ -105,6 +105,18 @@ pub fn preview(entry: &Entry, before: Option<&Rc<Entry>>) -> Html {
     html! { <span {class}>{ dots }{ text }</span> }
 }
 
+/// Replaces the middle of a long text with an ellipsis. The end stays, because similar keys often differ
+/// only there.
+fn shortened(text: &str) -> String {
+    const KEPT: usize = 40;
+    let count = text.chars().count();
+    if count <= 3 * KEPT {
+        return text.to_string();
+    }
+    let (start, end) = (text.chars().take(KEPT), text.chars().skip(count - KEPT));
+    start.chain(['\u{2026}']).chain(end).collect()
+}
+
 /// Says that a page may be out of date, if it may.
 pub fn staleness(page: &Page) -> Html {
     let Some(node) = &page.stale else {
@@ -163,7 +175,7 @@ impl Listed {
         }
     }
 
-    /// A whole key. What all keys of the list begin with recedes, and what was searched for is marked.
+    /// A key with its common prefix dimmed and the search term marked. Long parts are shortened.
     fn name(&self, name: &[u8]) -> Html {
         let (shared, own) = name.split_at(self.wanted.prefix.len().min(name.len()));
         let (own, find) = (bytes::text(own), self.wanted.find.to_ascii_lowercase());
@@ -171,9 +183,9 @@ impl Listed {
         let (from, to) = found.map_or((0, 0), |at| (at, at + find.len()));
         html! {
             <span class="name">
-                <span class="shared">{ bytes::text(shared) }</span>{ &own[..from] }
-                if from < to { <mark>{ &own[from..to] }</mark> }
-                { &own[to..] }
+                <span class="shared">{ shortened(&bytes::text(shared)) }</span>{ shortened(&own[..from]) }
+                if from < to { <mark>{ shortened(&own[from..to]) }</mark> }
+                { shortened(&own[to..]) }
             </span>
         }
     }
@@ -229,5 +241,18 @@ impl Listed {
                 }
             </div>
         </> }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_key_keeps_its_start_and_its_end() {
+        assert_eq!(shortened("a/short/key"), "a/short/key");
+        let shown = shortened(&format!("start{}end", "\u{e4}".repeat(5_000)));
+        assert_eq!(shown.chars().count(), 81);
+        assert!(shown.starts_with("start") && shown.ends_with("end"));
     }
 }
