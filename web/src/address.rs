@@ -18,7 +18,7 @@ use crate::page::Page;
 use crate::ranges::{self, Link, lesson_named};
 use crate::rules;
 use crate::screen::{self, Screen};
-use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed, preset};
+use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
 use crate::stage::layout::Layout;
 use crate::text::t;
 use raftwerk_sim::{MAX_NODES, Recording, Setup, URL_FRAGMENT};
@@ -35,6 +35,7 @@ const MOST_LETTERS: usize = 60_000;
 const PARAMETERS: &[&str] = &[
     "story",
     "lessons",
+    "challenges",
     "break",
     "mode",
     "time",
@@ -141,6 +142,7 @@ impl Place {
             Start::Wrong(_) => Page::Workbench,
             _ if has_view => Page::Workbench,
             _ if get("lessons").or(get("lesson")).is_some() => Page::Lessons,
+            _ if get("challenges").is_some() => Page::Challenges,
             _ if get("break").is_some() => Page::Rules,
             _ if plain || get("story").is_some() => Page::Story,
             _ => Page::Workbench,
@@ -180,6 +182,7 @@ impl Place {
                 (Page::Story, _) if Host::is_node() => params.set("story", ""),
                 (Page::Story, _) => {}
                 (Page::Lessons, _) => params.set("lessons", ""),
+                (Page::Challenges, _) => params.set("challenges", ""),
                 (Page::Rules, _) => params.set("break", ""),
                 (Page::Figure, _) if fits => {}
                 (Page::Figure | Page::Workbench, _) => params.set("mode", "playground"),
@@ -243,7 +246,7 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
         .iter()
         .all(|name| get(name).is_none())
     {
-        setup.switches = preset(setup.switches, false);
+        setup = setup.with_paper_rules();
     }
     setup.with_autopilot(number("autopilot").filter(|wanted| VOTERS.contains(wanted)))
 }

@@ -1,9 +1,9 @@
-//! The challenges in `static/challenges`: their list, and the task, goals and hints below the stage.
+//! The challenges in `static/challenges`: the task, goals, hints and near misses that are shown with the stage.
 //!
 //! A challenge runs as a lesson. The simulator decides whether it is solved.
 
 use crate::action::{Action, Course};
-use crate::lessons::{self, text};
+use crate::lessons::text;
 use crate::text::t;
 use raftwerk_sim::scenario::{ChallengeView, File, LessonView, SOLUTION, Verdict};
 use std::rc::Rc;
@@ -37,20 +37,10 @@ pub fn solved_by(lesson: &str) -> Option<&str> {
     lesson.strip_suffix(SOLUTION)
 }
 
-/// A link to each challenge.
-pub fn cards(act: &Callback<Action>) -> Html {
-    let done = lessons::done();
-    let card = |file: &Arc<File>| {
-        let solved = done.contains(&file.id);
-        html! {
-            <li><a href={format!("?lesson={}", file.id)} onclick={lessons::open(act, &file.id)}
-                data-challenge={file.id.clone()} data-done={solved.to_string()}>
-                { text(file, "title") }
-                if solved { <span role="img" aria-label={t!("lesson.done")}>{ "\u{2713}" }</span> }
-            </a></li>
-        }
-    };
-    html! { <ol class="challenge-list">{ for ALL.iter().map(card) }</ol> }
+/// Every challenge, easiest first.
+#[must_use]
+pub fn all() -> &'static [Arc<File>] {
+    &ALL
 }
 
 /// Props of [`ChallengeStrip`].
@@ -70,7 +60,12 @@ pub struct ChallengeProps {
 #[function_component]
 pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
     let hints_shown = use_state(|| 0_usize);
-    let (lesson, ChallengeView { reached, verdict }) = (&props.lesson, props.progress);
+    let lesson = &props.lesson;
+    let ChallengeView {
+        reached,
+        near_miss,
+        verdict,
+    } = props.progress;
     let mut from_here = ALL.iter().skip_while(|file| file.id != lesson.id);
     let Some((file, challenge)) = from_here
         .next()
@@ -98,6 +93,9 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
         .take(*hints_shown)
         .next_back()
         .filter(|_| verdict.is_none());
+    let near_miss = near_miss
+        .and_then(|at| challenge.near_misses.get(at))
+        .filter(|_| verdict.is_none());
     let show_hint = {
         let shown = hints_shown.clone();
         move |_| shown.set(*shown + 1)
@@ -119,6 +117,9 @@ pub fn ChallengeStrip(props: &ChallengeProps) -> Html {
                         if at < reached { <span class="visually-hidden">{ ": " }{ t!("lesson.done") }</span> }
                     </li>
                 }) }</ol>
+                if let Some(miss) = near_miss {
+                    <p class="near-miss"><b>{ t!("challenge.near_miss") }</b>{ " " }{ text(file, &miss.text) }</p>
+                }
                 if let Some(hint) = hint { <p class="clue">{ text(file, hint) }</p> }
             </div>
             <div class="row">

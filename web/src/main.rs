@@ -12,6 +12,7 @@ mod challenges;
 mod checks;
 mod cluster;
 mod console;
+mod course;
 mod data;
 mod driver;
 mod events;

@@ -14,8 +14,10 @@ const LAST_KEY: &str = "raftwerk-last";
 pub enum Page {
     /// The explanation of Raft that reads from top to bottom.
     Story,
-    /// The list of lessons.
+    /// The course.
     Lessons,
+    /// The list of challenges.
+    Challenges,
     /// The rules that can be broken.
     Rules,
     /// A lesson, or a run without a rule: stage, logs and one sentence.

@@ -30,6 +30,12 @@ thread_local! {
     };
 }
 
+/// Every rule that can be broken.
+#[must_use]
+pub fn all() -> Vec<Arc<File>> {
+    ALL.with(Clone::clone)
+}
+
 /// The scenario of the rule that a run is about, whether the run breaks it or keeps it.
 #[must_use]
 pub fn about(id: &str) -> Option<Arc<File>> {

@@ -5,6 +5,9 @@
 //! and stops when it leaves the screen. After its last sentence, the reader can take it over.
 
 mod cover;
+mod sizes;
+mod slider;
+mod timeouts;
 
 use crate::action::{Action, Course, Selection};
 use crate::cluster::Capabilities;
@@ -41,6 +44,12 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
             place,
         )
     });
+    let into = |id: &str, figure: Html| {
+        let place = document.as_ref()?.get_element_by_id(id)?;
+        Some(create_portal(figure, place))
+    };
+    let sizes = into("sizes", html! { <sizes::Sizes {lang} /> });
+    let timeouts = into("timeouts", html! { <timeouts::Timeouts {lang} /> });
     let Some(places) = document.and_then(|d| d.query_selector_all("[data-chapter]").ok()) else {
         return html! {};
     };
@@ -54,8 +63,15 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
     };
     (0..places.length())
         .filter_map(figure)
-        .chain(cover)
+        .chain([cover, sizes, timeouts].into_iter().flatten())
         .collect()
+}
+
+/// Props of a figure that responds to a slider.
+#[derive(Properties, PartialEq)]
+struct SliderProps {
+    /// The current language, so that a change redraws the figure.
+    lang: &'static str,
 }
 
 /// Props of [`Chapter`].

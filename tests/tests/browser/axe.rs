@@ -162,6 +162,7 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
         let deleted = [("#delete-line", "#break .lesson")];
         inspector.click_through(theme, &deleted).await?;
         inspector.open(&at("lessons"), "#lessons").await?;
+        inspector.open(&at("challenges"), "#challenges").await?;
         inspector.open(&at("ranges"), "#decisions").await?;
         inspector.browser.press("?").await?;
         inspector.look(&format!("{theme}, help of ranges")).await?;

@@ -6,6 +6,7 @@ mod challenges;
 mod checks;
 mod clients;
 mod controls;
+mod course;
 mod export;
 mod german;
 mod keys;

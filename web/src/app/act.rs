@@ -41,6 +41,7 @@ impl App {
                     let shared = self.shared.borrow();
                     let now = shared.driver.history().setup();
                     (setup.switches, setup.disk.lies) = (now.switches, now.disk.lies);
+                    setup.paper_log = now.paper_log;
                     setup = setup.with_autopilot(now.autopilot.map(|policy| policy.target));
                     if now.nodes != nodes {
                         self.stage.layout = Rc::default();
@@ -172,7 +173,11 @@ impl App {
                 (self.overlays.toast, self.stage.layout) = (None, Rc::default());
             }
             Course::Leave if self.router.page == Page::Figure => {
-                return self.visit(ctx, Page::Lessons);
+                let lesson = self.lesson_view();
+                return match lesson.and_then(|lesson| crate::challenges::find(&lesson.id)) {
+                    Some(_) => self.visit(ctx, Page::Challenges),
+                    None => self.visit(ctx, Page::Lessons),
+                };
             }
             _ => {}
         }

@@ -8,7 +8,6 @@ use crate::keys::{self, page};
 use crate::text::t;
 use wasm_bindgen::{JsCast, prelude::Closure};
 
-use crate::lessons;
 use crate::panes::{self, Pane};
 use crate::stage::partition;
 use raftwerk_sim::scenario::LessonStatus;
@@ -136,7 +135,7 @@ impl App {
         match self.lesson_view() {
             Some(lesson) if !lesson.here => Course::Return,
             Some(lesson) if lesson.status == LessonStatus::Over => {
-                let next = lessons::after(&lesson.id).map(|next| Course::Begin(next.id));
+                let next = crate::course::after(&lesson.id).map(|next| Course::Begin(next.id));
                 let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
                 next.or_else(of_rule).unwrap_or(Course::On)
             }

@@ -180,6 +180,7 @@ impl App {
             _ if self.router.screen == Screen::Article => return,
             (Page::Story, ..) => String::new(),
             (Page::Lessons, ..) => "lessons".to_string(),
+            (Page::Challenges, ..) => "challenges".to_string(),
             (Page::Figure, _, Some(lesson)) => format!("lesson={}", lesson.id),
             (Page::Rules | Page::Figure, ..) => "break".to_string(),
             (Page::Workbench, Mode::Playground, _) => "mode=playground".to_string(),

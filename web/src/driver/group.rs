@@ -1,6 +1,7 @@
 //! Playback of a single Raft group.
 
 use super::{Driver, Model, Undo};
+use crate::settings::preset;
 use crate::text::t;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Lesson, Pace};
@@ -88,11 +89,16 @@ impl Driver {
         };
     }
 
-    /// The setup of this run with other optional rules.
+    /// The setup of this run with other optional rules. A preset also selects its kind of log.
     #[must_use]
     pub fn setup_with(&self, switches: Switches) -> Setup {
         let mut setup = self.history.setup().clone();
         setup.switches = switches;
+        if switches == preset(switches, false) {
+            setup.paper_log = true;
+        } else if switches == preset(switches, true) {
+            setup.paper_log = false;
+        }
         setup
     }
 

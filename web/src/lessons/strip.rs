@@ -1,8 +1,9 @@
 //! The lesson under way: its text, its question, what it asks the reader to do, and what comes next.
 
-use super::{after, finish};
+use super::finish;
 use crate::action::{Action, Course};
 use crate::challenges::{self, ChallengeStrip};
+use crate::course::after;
 use crate::look::Look;
 use crate::picture::Picture;
 use crate::rules;

@@ -13,6 +13,8 @@ pub struct Lesson {
     pub id: &'static str,
     /// A key in the message catalog.
     pub title: &'static str,
+    /// The catalog key of the question that it answers.
+    pub question: &'static str,
     /// How many nodes and ranges there are at its start.
     pub start: (u64, usize),
     /// From this scene on, other clients write as well.
@@ -61,6 +63,7 @@ pub static LESSONS: [Lesson; 2] = [
     Lesson {
         id: "partitioned-store",
         title: "ranges.store.title",
+        question: "course.ranges_store",
         start: (5, 0),
         busy_from: 4,
         scenes: &[
@@ -101,6 +104,7 @@ pub static LESSONS: [Lesson; 2] = [
     Lesson {
         id: "scaling",
         title: "ranges.scaling.title",
+        question: "course.ranges_scaling",
         start: (3, 4),
         busy_from: 0,
         scenes: &[

@@ -1,29 +1,39 @@
 //! The page of *Break a rule*: a card for each rule.
 
 use super::source::source;
-use super::{ALL, text};
+use super::{all, text};
 use crate::action::Action;
+use crate::lessons;
+use crate::page::Page;
 use crate::text::t;
 use raftwerk_sim::scenario::File;
 use yew::prelude::*;
 
 /// Every rule that can be broken.
 pub fn cards(act: &Callback<Action>) -> Html {
-    let cards: Html = ALL.with(|all| all.iter().map(|file| card(act, file)).collect());
+    let (files, done) = (all(), lessons::done());
+    let cards = files
+        .iter()
+        .map(|file| card(act, file, done.contains(&file.id)));
+    let learn = lessons::follow(act, Action::Visit(Page::Lessons));
     html! {
         <div id="rules">
+            <a id="to-learn" href="?lessons" onclick={learn}>{ t!("course.title") }</a>
             <h1>{ t!("rules.title") }</h1>
             <p class="lead">{ t!("rules.about") }</p>
-            <ol>{ cards }</ol>
+            <ol>{ for cards }</ol>
         </div>
     }
 }
 
-fn card(act: &Callback<Action>, file: &File) -> Html {
-    let onclick = crate::lessons::open(act, &file.id);
+fn card(act: &Callback<Action>, file: &File, is_done: bool) -> Html {
+    let onclick = lessons::open(act, &file.id);
     html! {
         <li>
-            <h2>{ text(file, "title") }</h2>
+            <h2>
+                { text(file, "title") }
+                if is_done { <span role="img" aria-label={t!("lesson.done")}>{ " \u{2713}" }</span> }
+            </h2>
             <p class="harm">{ text(file, "harm") }</p>
             { source(file) }
             <a href={format!("?break={}", file.id)} data-rule={file.id.clone()} {onclick}>

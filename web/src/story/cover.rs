@@ -57,7 +57,7 @@ impl Component for Cover {
 
     fn create(ctx: &Context<Self>) -> Cover {
         let mut setup = crate::address::first_run();
-        // Retry early, so that writes resume soon after a failover.
+        // Give up early, so that writes resume soon after a failover.
         setup.client_timeouts.attempt = WRITE_INTERVAL;
         let mut driver = Driver::new(setup);
         driver.skip_first_election();

@@ -7,8 +7,8 @@ use raftwerk_tests::Viewport;
 
 #[tokio::test]
 async fn a_challenge_is_solved_and_its_link_opens_as_solved() -> Result<()> {
-    let (mut browser, _server) = loaded(Viewport::DESK, "?lessons").await?;
-    browser.click("a[href='?lesson=two-crowns']").await?;
+    let (mut browser, _server) = loaded(Viewport::DESK, "?challenges").await?;
+    browser.click("[data-challenge=two-crowns]").await?;
     browser.click("[data-action=partition]").await?;
     browser.click("[data-action=cut-off]").await?;
     faster(&browser).await?;
@@ -30,7 +30,7 @@ async fn a_challenge_is_solved_and_its_link_opens_as_solved() -> Result<()> {
     browser.press("1").await?;
     browser.press("x").await?;
     browser.wait_for_text(".toast", "does not allow").await?;
-    browser.click("#lessons-open").await?;
+    browser.click("#lesson-leave").await?;
     browser
         .find("[data-challenge=two-crowns][data-done=true]")
         .await?;

@@ -153,9 +153,7 @@ async fn lessons_are_read_in_german() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser.click("#lessons-open").await?;
     browser.click("#language").await?;
-    browser
-        .wait_for_text("#lessons h2", "Erste Schritte")
-        .await?;
+    browser.wait_for_text("#lessons h2", "Grundlagen").await?;
     browser.click("[data-lesson='cold-start']").await?;
     browser.find("#play[aria-label='Abspielen']").await?;
     to_the_end(&browser).await?;

@@ -1,9 +1,10 @@
-//! The story, and the lists of lessons and rules.
+//! The story, the course, and the lists of challenges and rules.
 
 use crate::app::App;
+use crate::course::{self, Learn};
 use crate::page::Page;
 use crate::text;
-use crate::{lessons, rules, story};
+use crate::{rules, story};
 use yew::prelude::*;
 
 impl App {
@@ -14,7 +15,9 @@ impl App {
             <div class="app reading">
                 { self.top() }
                 if self.router.page == Page::Lessons {
-                    <main key="lessons" class="sheet" tabindex="-1">{ lessons::list(act) }</main>
+                    <main key="lessons" class="sheet" tabindex="-1"><Learn lang={text::language()} act={act.clone()} /></main>
+                } else if self.router.page == Page::Challenges {
+                    <main key="challenges" class="sheet" tabindex="-1">{ course::challenges(act) }</main>
                 } else if self.router.page == Page::Rules {
                     <main key="rules" class="sheet" tabindex="-1">{ rules::cards(act) }</main>
                 } else {

@@ -1,0 +1,69 @@
+//! The Learn and Challenges pages, and the story's sliders.
+
+use super::lessons::to_the_end;
+use super::visit::{loaded, set};
+use anyhow::Result;
+use raftwerk_tests::Viewport;
+
+#[tokio::test]
+async fn a_question_finds_a_lesson_and_its_track_counts_it() -> Result<()> {
+    let (mut browser, _server) = loaded(Viewport::PHONE, "?lessons").await?;
+    browser.find("[data-lesson=figure-7] svg .solid").await?;
+    set(&browser, "course-search", "<b>zzzz").await?;
+    browser
+        .wait_for_text("#course-found", "Nothing matches")
+        .await?;
+    set(&browser, "course-search", "can a failed write commit").await?;
+    browser
+        .click(".cards li:first-child [data-lesson=no-op]")
+        .await?;
+    browser.find("#lesson").await?;
+    to_the_end(&browser).await?;
+    browser.click("#lesson-leave").await?;
+    browser.find("[data-lesson=no-op][data-done=true]").await?;
+    browser
+        .find("section:has([data-lesson=no-op]) progress[value='1']")
+        .await?;
+    browser.click("#lessons #rules-open").await?;
+    browser.find("[data-rule]").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_challenge_reacts_to_a_commit_without_a_majority() -> Result<()> {
+    let (mut browser, _server) = loaded(Viewport::DESK, "?challenges").await?;
+    browser.click("[data-challenge=first-bug]").await?;
+    browser.find(".challenge").await?;
+    for key in ["3", "x", "4", "x"] {
+        browser.press(key).await?;
+    }
+    browser.press("1").await?;
+    browser.click("[data-action=write]").await?;
+    browser
+        .wait_for_text(".near-miss", "only two of four copies")
+        .await?;
+    browser.click("#lesson-leave").await?;
+    browser.find("#challenges").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_story_figures_respond_to_their_sliders() -> Result<()> {
+    let (mut browser, _server) = loaded(Viewport::DESK, "?story").await?;
+    browser.wait_for_text("#sizes", "of 5 is 3, so 2").await?;
+    browser
+        .script("document.querySelector('#sizes input').focus()")
+        .await?;
+    browser.press("ArrowRight").await?;
+    browser.wait_for_text("#sizes", "of 6 is 4, so 2").await?;
+    browser
+        .script("document.querySelector('#timeouts input').focus()")
+        .await?;
+    browser.press("Home").await?;
+    browser.wait_for_text("#timeouts", "100 of 100").await?;
+    browser.press("End").await?;
+    browser
+        .wait_for("return document.querySelectorAll('#timeouts .dots .split').length < 15")
+        .await?;
+    browser.must_be_quiet().await
+}

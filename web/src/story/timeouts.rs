@@ -1,0 +1,120 @@
+//! A figure: how the spread of election timeouts affects split votes. It simulates every election.
+
+use super::SliderProps;
+use super::slider::slider;
+use crate::text::t;
+use raftwerk_core::Span;
+use raftwerk_core::trace::Role;
+use raftwerk_sim::{Setup, World};
+use yew::prelude::*;
+
+const NODES: u64 = 5;
+const ELECTIONS: u64 = 100;
+/// The largest spread, in milliseconds. It is the paper's: 150 to 300 ms.
+const MAX_SPREAD: u64 = 150;
+/// The time at the right edge of the timer bars, in milliseconds.
+const AXIS: f64 = 310.0;
+
+/// The first term of a new cluster.
+struct Election {
+    /// Each node's timeout in microseconds, and whether it campaigned.
+    timers: Vec<(u64, bool)>,
+    winner: Option<u64>,
+}
+
+fn elect(spread: u64, seed: u64) -> Election {
+    let mut setup = Setup::playground(NODES, seed).with_paper_rules();
+    setup.clients = 0;
+    // The core rejects a spread of zero, so one microsecond stands in for it.
+    setup.timing.election_max = Span(setup.timing.election_min.0 + (spread * 1_000).max(1));
+    let mut world = World::new(&setup);
+    let views = world.stage(0, None).nodes.into_iter();
+    let timeouts = views.filter_map(|card| Some((card.view?.election?.due, false)));
+    let mut timers = Vec::from_iter(timeouts);
+    while world.newest_leader().is_none() && world.step() {
+        for (node, (_, campaigned)) in (1..).zip(&mut timers) {
+            match world.node_status(node) {
+                Some((Role::Candidate, 1, _)) => *campaigned = true,
+                Some((_, 2.., _)) => {
+                    return Election {
+                        timers,
+                        winner: None,
+                    };
+                }
+                _ => {}
+            }
+        }
+    }
+    let winner = world.newest_leader();
+    Election { timers, winner }
+}
+
+fn elections(spread: u64) -> Vec<Election> {
+    (1..=ELECTIONS).map(|seed| elect(spread, seed)).collect()
+}
+
+fn split_votes(elections: &[Election]) -> usize {
+    elections.iter().filter(|it| it.winner.is_none()).count()
+}
+
+#[function_component]
+pub(super) fn Timeouts(_: &SliderProps) -> Html {
+    let spread = use_state(|| 10);
+    let all = use_memo(*spread, |spread| elections(*spread));
+    let count = split_votes(&all);
+    let is_typical = |it: &Election| it.winner.is_none() == (2 * count > all.len());
+    let example = all.iter().position(is_typical).unwrap_or(0);
+    let dot = |(at, election): (usize, &Election)| {
+        let split = election.winner.is_none().then_some("split");
+        html! { <i class={classes!(split, (at == example).then_some("example"))} /> }
+    };
+    let least = Setup::playground(NODES, 0).timing.election_min.0 / 1_000;
+    let range = t!("slider.timeout_range", least, most = least + *spread);
+    html! { <>
+        <p role="status">{ t!("slider.split_votes", count, all = ELECTIONS) }</p>
+        <div class="panes">
+            <div><h3>{ t!("slider.one_election") }</h3>{ timers(&all[example]) }</div>
+            <div>
+                <h3>{ t!("slider.all_elections", all = ELECTIONS) }</h3>
+                <div class="dots" aria-hidden="true">{ for all.iter().enumerate().map(dot) }</div>
+                <div class="key">
+                    <span><i />{ t!("slider.leader") }</span><span><i class="split" />{ t!("slider.split") }</span>
+                </div>
+            </div>
+        </div>
+        { slider(t!("slider.timeouts"), range, &spread, 0..=MAX_SPREAD, 5) }
+    </> }
+}
+
+/// One bar per node, as long as its timeout.
+fn timers(election: &Election) -> Html {
+    let bar = |(node, (timeout, campaigned)): (u64, &(u64, bool))| {
+        let (class, role) = match campaigned {
+            _ if election.winner == Some(node) => ("won", t!("slider.leader")),
+            true => ("campaigned", t!("slider.candidate")),
+            false => ("voted", t!("slider.follower")),
+        };
+        let style = format!("width:{:.1}%", *timeout as f64 / 10.0 / AXIS);
+        html! {
+            <li {class}>
+                <b>{ format!("S{node}") }</b>
+                <span class="bar"><span {style}>{ format!("{} ms", timeout / 1_000) }</span></span>
+                <span>{ role }</span>
+            </li>
+        }
+    };
+    html! { <ol class="timers">{ for (1..).zip(&election.timers).map(bar) }</ol> }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wider_spread_splits_fewer_votes() {
+        let [none, narrow, wide] = [0, 20, MAX_SPREAD].map(|it| split_votes(&elections(it)));
+        assert_eq!(none, 100);
+        assert!(none > narrow && narrow > wide, "{narrow}, {wide}");
+        assert!(wide < 15, "{wide}");
+    }
+}
