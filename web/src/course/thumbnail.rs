@@ -38,7 +38,9 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
     use_effect_with(props.id.clone(), move |id| {
         let id = id.clone();
         let compute = move || {
-            let picture = moment(&id).map(|view| cluster(&view)).unwrap_or_default();
+            // A challenge's links would give its solution away.
+            let has_links = crate::challenges::find(&id).is_none();
+            let picture = moment(&id).map_or_else(Html::default, |view| cluster(&view, has_links));
             CACHE.with_borrow_mut(|cache| cache.insert(id, picture));
             redraw.force_update();
         };
@@ -48,12 +50,10 @@ pub fn Thumbnail(props: &ThumbnailProps) -> Html {
     cached.unwrap_or_default()
 }
 
-/// The view at the most eventful caption. For a challenge, that is taken from its solution, but without
-/// the cuts that would give it away.
+/// The view at the most eventful caption. A challenge's is taken from its solution.
 fn moment(id: &str) -> Option<ClusterView> {
     let file = lessons::find(id).ok()?;
     let solution = file.solution().map(Into::into);
-    let is_challenge = solution.is_some();
     let (mut lesson, mut history) = Lesson::begin(solution.unwrap_or(file)).ok()?;
     let mut best = history.view(history.now());
     loop {
@@ -68,9 +68,6 @@ fn moment(id: &str) -> Option<ClusterView> {
             }
             Pace::Later | Pace::Free => break,
         }
-    }
-    if is_challenge {
-        best.cuts.clear();
     }
     Some(best)
 }
@@ -95,18 +92,20 @@ fn role(card: &NodeCard) -> Option<Role> {
     view.map(|view| view.role)
 }
 
-fn cluster(view: &ClusterView) -> Html {
+fn cluster(view: &ClusterView, has_links: bool) -> Html {
     let count = view.nodes.len();
     let logs = Vec::from_iter(view.nodes.iter().filter_map(|card| card.view.as_ref()));
     let last = logs.iter().map(|node| node.log.last).max().unwrap_or(0);
     let place = |id: u64| {
         let angle = TAU * (id - 1) as f64 / count as f64;
         // A triangle's center lies below the middle of its height.
-        let y = MIDDLE + if count == 3 { 8.0 } else { 2.0 };
+        let y = MIDDLE + if count == 3 { 8.0 } else { 1.0 };
         (64.0 + 38.0 * angle.sin(), y - 36.0 * angle.cos())
     };
     let senders = view.nodes.iter();
     let senders = senders.filter(|card| role(card).is_some_and(|role| role != Role::Follower));
+    // The links of more than two senders are too dense to read.
+    let senders = senders.filter(|_| has_links).take(2);
     let links = senders.flat_map(|from| {
         let peers = view.nodes.iter().filter(|to| role(to).is_some());
         peers.filter(|to| to.id != from.id).map(|to| {

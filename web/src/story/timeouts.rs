@@ -59,7 +59,7 @@ fn split_votes(elections: &[Election]) -> usize {
 
 #[function_component]
 pub(super) fn Timeouts(_: &SliderProps) -> Html {
-    let spread = use_state(|| 10);
+    let spread = use_state(|| 30);
     let all = use_memo(*spread, |spread| elections(*spread));
     let count = split_votes(&all);
     let is_typical = |it: &Election| it.winner.is_none() == (2 * count > all.len());
