@@ -9,7 +9,7 @@ use crate::{FailedRun, Rule, narrate};
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
 use raftwerk_wire::past::{Caption, ClusterPast, FailedCheck, PastItem, VERSION};
 use raftwerk_wire::view::{
-    DiskView, EntryView, LogView, MessageView, NodeCondition, NodeView, SHOWN_ENTRIES,
+    CommandView, DiskView, EntryView, LogView, MessageView, NodeCondition, NodeView, SHOWN_ENTRIES,
 };
 use std::rc::Rc;
 use std::time::UNIX_EPOCH;
@@ -113,7 +113,7 @@ fn flight(step: &Step, message: &Message, age: u64) -> [PastItem; 2] {
         reply: accepted.is_some(),
         accepted,
         entries,
-        fields: Vec::new(),
+        ..MessageView::default()
     };
     let arrival = age + 2 * MARGIN;
     let departure = arrival + FLIGHT * (1 + u64::from(content.reply));
@@ -179,6 +179,9 @@ fn entry_view((index, entry): (u64, &Entry)) -> EntryView {
         term: unsigned(entry.term),
         kind: kind.into(),
         text,
+        command: entry
+            .write
+            .map(|(key, value)| CommandView::Write(format!("{key}={value}"))),
     }
 }
 

@@ -41,6 +41,7 @@ fn mode(op: &Op) -> Option<String> {
 fn waiting(operation: &Operation) -> OperationView {
     OperationView {
         text: operation.op.to_string(),
+        label: operation.op.label(),
         node: operation.node,
         mode: mode(&operation.op),
         started: operation.started,
@@ -55,6 +56,7 @@ fn finished(operation: &FinishedOperation) -> OperationView {
     let (outcome, answer) = result(&operation.op, &operation.ending);
     OperationView {
         text: operation.op.to_string(),
+        label: operation.op.label(),
         node: operation.node,
         mode: mode(&operation.op),
         started: operation.started,
@@ -170,8 +172,8 @@ pub(crate) fn request(question: &ClientRequest, with_fields: bool) -> MessageVie
         term: 0,
         reply: false,
         accepted: None,
-        entries: 0,
         fields,
+        ..MessageView::default()
     }
 }
 
@@ -194,8 +196,8 @@ pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Messa
         term,
         reply: true,
         accepted,
-        entries: 0,
         fields,
+        ..MessageView::default()
     }
 }
 
@@ -270,7 +272,7 @@ pub(crate) fn shipped(content: &Content, with_fields: bool) -> Option<MessageVie
         term: term.0,
         reply: accepted.is_some(),
         accepted,
-        entries: 0,
         fields,
+        ..MessageView::default()
     })
 }

@@ -84,6 +84,8 @@ pub enum LandmarkKind {
     Violation,
     /// A node became leader.
     Leader,
+    /// A client started an operation. See [`History::requests`](crate::History::requests).
+    Request,
 }
 
 /// Records the timeline while the run is played for the first time.

@@ -117,7 +117,8 @@ impl World {
                         MessageView::from(message)
                     } else {
                         MessageView::outline(message)
-                    },
+                    }
+                    .with_last_entry(message),
                 }),
                 (Content::Chunk(_) | Content::ChunkAck(_), Place::Node(from), Place::Node(to)) => {
                     let content = operations::shipped(&flight.content, with_fields);

@@ -34,7 +34,10 @@ pub fn dist() -> PathBuf {
 /// Cargo's target folder, found from where the test program lies.
 pub fn target() -> PathBuf {
     let of_test = std::env::current_exe().ok();
-    let target = of_test.as_deref().and_then(|exe| exe.ancestors().nth(3));
+    let target = of_test.as_deref().and_then(|exe| {
+        exe.ancestors()
+            .find(|directory| directory.join("CACHEDIR.TAG").exists())
+    });
     target.map_or_else(|| root().join("target"), Path::to_path_buf)
 }
 

@@ -136,9 +136,9 @@ pub enum Action {
     Back,
     /// Forward one event.
     Forward,
-    /// To the previous interesting event.
+    /// To the previous narrated event.
     PreviousLandmark,
-    /// To the next interesting event.
+    /// To the next narrated event.
     NextLandmark,
     /// To an event number.
     Seek(u64),
@@ -185,10 +185,8 @@ pub enum Action {
     Confirm,
     /// Start the console's test load.
     StartLoad,
-    /// Open or close the playground's panels.
-    Details(bool),
-    /// Open or close the Figure 2 panel, in views without tabs.
-    Figure2(bool),
+    /// Open the inspector.
+    Inspect,
     /// Put a node elsewhere on the stage: as parts of its width and height.
     Place {
         /// Which.
@@ -200,8 +198,6 @@ pub enum Action {
     Ring,
     /// Drag nodes to other places (true) or draw with the pointer.
     MoveTool(bool),
-    /// Nodes and logs show values (true) or terms.
-    Values(bool),
     /// Light or dark.
     Theme(Theme),
     /// Whether single letters are keys.

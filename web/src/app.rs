@@ -37,7 +37,7 @@ use gloo_timers::callback::Interval;
 use lock::Lock;
 use overlays::Overlays;
 use panels::{Panels, Tab};
-use preferences::{Preferences, Room};
+use preferences::Preferences;
 use router::Router;
 use stage::StageState;
 use std::cell::RefCell;
@@ -59,14 +59,12 @@ pub enum Msg {
     Key(KeyboardEvent),
     /// Another panel.
     Tab(Tab),
-    /// The sheet is pulled up or pushed down.
-    Sheet,
     /// The settings open or close.
     Settings(bool),
     /// Reduced motion, by the system or by the person.
     Calm(bool),
-    /// There is more or less room.
-    Room,
+    /// The window has become as narrow as a phone, or wider.
+    Narrow(bool),
     /// The wall is dark, or not.
     Dark(bool),
     /// The toast has been read, or undone.
@@ -138,14 +136,7 @@ impl Component for App {
                 return false;
             }
             Msg::Key(event) => return self.key(ctx, &event),
-            Msg::Tab(tab) => {
-                self.need_details();
-                self.panels.tab = tab;
-                // On a phone a lesson leaves no room for a panel.
-                let lesson = self.shared.borrow().driver.lesson().is_some();
-                self.panels.sheet = self.panels.sheet.max(if lesson { 2 } else { 1 });
-            }
-            Msg::Sheet => self.panels.sheet = (self.panels.sheet + 1) % 3,
+            Msg::Tab(tab) => self.open_tab(tab),
             Msg::Settings(open) => {
                 self.overlays.close_popovers();
                 self.overlays.settings = open;
@@ -154,7 +145,7 @@ impl Component for App {
                 self.prefs.calm = calm;
                 self.shared.borrow_mut().driver.set_calm(calm);
             }
-            Msg::Room => self.prefs.measure(),
+            Msg::Narrow(narrow) => self.prefs.narrow = narrow,
             Msg::Dark(dark) => self.overlays.dark = dark,
             Msg::ToastGone => self.overlays.toast = None,
             Msg::Undo(undo) => {
@@ -180,9 +171,7 @@ impl Component for App {
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
         self.router.mark_document();
-        if let Some((op, field)) = self.panels.ask.take() {
-            panels::ask(op, field);
-        }
+        self.panels.rendered();
     }
 }
 

@@ -56,7 +56,10 @@ pub trait Cluster {
 
     fn find_event(&self, id: u64) -> Option<EventView>;
 
-    /// Whether a screen reader should announce the event.
+    /// The position for [`Action::Seek`] of the last event at or before a time.
+    fn position_at(&self, time: u64) -> u64;
+
+    /// Whether the event is narrated.
     fn is_notable(&self, event: &EventView) -> bool;
 
     /// Injects a fault or sends a request. Returns how to undo it if it started a branch.

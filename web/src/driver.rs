@@ -13,6 +13,7 @@ mod pacing;
 mod play;
 mod record;
 mod sharded;
+mod stepping;
 
 pub use group::Group;
 pub use sharded::Sharded;
@@ -20,7 +21,7 @@ pub use sharded::Sharded;
 use crate::replicas::Replicas;
 use crate::speed::{FASTEST, SLOWEST};
 use raftwerk_sim::scenario::Pace;
-use raftwerk_sim::{Action as SimAction, History, Simulation};
+use raftwerk_sim::{Action as SimAction, History, Landmark, Simulation};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use web_sys::Performance;
@@ -54,6 +55,16 @@ pub trait Model: Sized {
 
     /// Goes to the next notable event. Returns false if there is none soon.
     fn next_landmark(driver: &mut Driver<Self>) -> bool;
+
+    /// Goes to the previous notable event. Returns false if there is none.
+    fn previous_landmark(driver: &mut Driver<Self>) -> bool {
+        driver.history.previous_landmark()
+    }
+
+    /// The last `limit` client requests up to a position, oldest first.
+    fn requests(_driver: &Driver<Self>, _until: u64, _limit: usize) -> Vec<Landmark> {
+        Vec::new()
+    }
 
     /// Computes the view that [`Driver::view`] caches.
     fn stage_view(driver: &mut Driver<Self>) -> ClusterView;

@@ -8,8 +8,8 @@ mod picture;
 pub mod save;
 
 pub use logs::Colours;
-pub use menu::ExportMenu;
-pub use picture::colours;
+pub use menu::buttons;
+pub use picture::{colours, escape};
 
 use crate::look::Look;
 use crate::text::t;

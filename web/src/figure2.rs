@@ -2,12 +2,17 @@
 
 mod fired;
 
-use crate::action::Selection;
+pub use fired::mark as rule_of;
+
+use crate::action::{Action, Selection};
 use crate::panel::PanelProps;
 use crate::text::t;
+use raftwerk_wire::view::EventView;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
+
+const MAX_HISTORY: usize = 40;
 
 /// A rule's name, the sections that the figure cites for it, and its catalog key.
 type Rule = (&'static str, &'static str, &'static str);
@@ -97,7 +102,25 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
         broken: true,
     });
     let marks = Vec::from_iter(violation.chain(fired::latest(&props.view, &props.events, node)));
-    html! { <Figure2 key={props.look.lang} {marks} /> }
+    let entry = |(view, mark): (&EventView, Mark)| {
+        html! {
+            <li><button data-step={view.step.to_string()} title={t!("why.go_moment")} onclick={props.does(Action::Seek(view.step))}>
+                <time>{ props.caps.timestamp(props.view.now, view.event.at.0) }</time>
+                <span><b>{ mark.rule }</b>{ " " }{ mark.detail }</span>
+            </button></li>
+        }
+    };
+    let earlier = fired::history(&props.events, node).filter(|(_, mark)| !marks.contains(mark));
+    let history = Html::from_iter(earlier.take(MAX_HISTORY).map(entry));
+    html! { <Figure2 key={props.look.lang} {marks} {history} /> }
+}
+
+/// The text of the rule with this name, if it is in the figure.
+pub fn rule_text(name: &str) -> Option<Html> {
+    let mut rules = BOXES.iter().flat_map(|(_, rules)| *rules);
+    rules
+        .find(|rule| rule.0 == name)
+        .map(|(_, _, key)| with_code(t!(key)))
 }
 
 /// Props of [`Figure2`].
@@ -105,6 +128,9 @@ pub fn Figure2Panel(props: &PanelProps) -> Html {
 pub struct Figure2Props {
     /// The rules to highlight. The list scrolls to the first.
     pub marks: Vec<Mark>,
+    /// List items for the rules that fired earlier.
+    #[prop_or_default]
+    pub history: Html,
 }
 
 /// The marks with their values, above the list of all rules.
@@ -133,6 +159,7 @@ pub fn Figure2(props: &Figure2Props) -> Html {
                 { for props.marks.iter().map(|mark| html! {
                     <p class={classes!(mark.broken.then_some("broken"))}><b>{ &mark.rule }</b>{ " " }{ &mark.detail }</p>
                 }) }
+                <ul class="history">{ props.history.clone() }</ul>
             </div>
             <div class="boxes" ref={list} tabindex="0" role="group" aria-label={t!("figure2.rules")}>
                 { for BOXES.iter().map(|(title, rules)| html! {

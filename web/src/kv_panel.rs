@@ -261,15 +261,14 @@ fn texts(form: &Form, op: &str) -> Html {
     };
     html! { <>
         <label class={if op == "delete" { "c4" } else { "c2" }}>{ t!("kv.key") }
-            <input id="kv-key" ref={form.key.clone()} maxlength="256"
+            <input id="kv-key" ref={form.key.clone()}
                 spellcheck="false" autocapitalize="off" />
         </label>
         <label class="c2" hidden={op != "cas"}>{ t!("kv.expect") }
-            <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")}
-                maxlength="1024" spellcheck="false" autocapitalize="off" />
+            <input id="kv-expect" ref={form.expect.clone()} placeholder={t!("kv.absent")} spellcheck="false" autocapitalize="off" />
         </label>
         <label class={width} hidden={no_value}>{ t!("kv.value") }
-            <input id="kv-value" ref={form.value.clone()} maxlength="1024"
+            <input id="kv-value" ref={form.value.clone()}
                 spellcheck="false" autocapitalize="off" />
         </label>
     </> }
@@ -323,7 +322,7 @@ fn read(
         "cas" => Op::CompareAndSet { key, expect, value },
         _ => Op::Put { key, value },
     };
-    op.validate()?;
+    crate::stage::request::validate(&op)?;
     let node = choice(&form.node).parse().ok();
     let node = node.or_else(|| asked(view, client, caps));
     let node = node.ok_or(t!("kv.no-node"))?;

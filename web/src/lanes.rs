@@ -100,10 +100,6 @@ pub fn drawing(lanes: impl Iterator<Item = (u64, Vec<Stretch>)>) -> Html {
     };
     html! {
         <svg viewBox={format!("0 0 {WIDTH} {height}")} preserveAspectRatio="none">
-            // Upright, because the drawing is stretched.
-            <pattern id="stripes" width="4" height={LANE.to_string()} patternUnits="userSpaceOnUse">
-                <rect class="stripe" width="1.6" height={LANE.to_string()} />
-            </pattern>
             { for lanes.into_iter().enumerate().map(lane) }
         </svg>
     }
@@ -118,20 +114,10 @@ fn span(key: usize, stretch: &Stretch) -> Html {
         "candidate" => (2.0, LANE - 4.0),
         _ => (3.0, LANE - 6.0),
     };
-    let shape = |key: usize, class: Classes| {
-        html! {
-            <rect {key} {class} x={format!("{x:.2}")} y={y.to_string()}
-                width={format!("{width:.2}")} height={height.to_string()} />
-        }
-    };
-    let plain = shape(
-        2 * key,
-        classes!("span", state, palette::term_class(stretch.term)),
-    );
-    if !palette::is_hatched(stretch.term) {
-        return plain;
+    html! {
+        <rect {key} class={classes!("span", state, palette::term_class(stretch.term))} x={format!("{x:.2}")}
+            y={y.to_string()} width={format!("{width:.2}")} height={height.to_string()} />
     }
-    html! { <>{ plain }{ shape(2 * key + 1, classes!("striped")) }</> }
 }
 
 /// Which marks are shown: of those that would lie on each other only the first.

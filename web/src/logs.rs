@@ -1,274 +1,164 @@
-//! All logs aligned by index: what each node has, what it knows to be committed, what it has
-//! applied, and what is not on its disk yet.
+//! Every node's log, aligned by index, with its commitIndex and the state that it has led to.
 //!
-//! Only the cells in sight (and 20 more on each side) exist. The newest entry stays at 80% of the
-//! width until a person scrolls. Everything drawn is in the picture; a table says the same to
-//! screen readers.
+//! Only the columns near the visible ones are rendered. The logs follow the newest entry until the
+//! user scrolls. A hidden table says the same to screen readers.
 
-mod cells;
-mod extent;
+pub mod entry;
 mod ghosts;
+mod grid;
 mod keyboard;
+mod row;
 mod summary;
 
 use crate::action::{Action, Selection};
-use crate::look::{command, cut};
+use crate::driver::real_now;
+use crate::look::cut;
 use crate::panel::PanelProps;
 use crate::size::use_size;
+use crate::stage::offers::leaders;
 use crate::text::t;
-use extent::Extent;
+use entry::CommittedLog;
 use ghosts::Ghosts;
-use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{LostEntry, NodeCondition, NodeView};
-use std::cell::{Cell, RefCell};
-use std::rc::Rc;
-use wasm_bindgen::JsCast;
-use web_sys::HtmlElement;
+use grid::Grid;
+use raftwerk_wire::view::LostEntry;
+use row::Rows;
+use web_sys::Element;
 use yew::prelude::*;
 
-/// Where the newest entry stays, as a part of the width.
-const NEWEST_AT: f64 = 0.8;
-/// A ghost of a removed entry stays this long (milliseconds).
-const GHOST: u32 = 1_500;
-/// The height of the note about a lost write, where there is no legend for it to replace (pixels).
-const LOST_NOTE: f64 = 30.0;
+/// From this row height on, a cell has its term on a second line.
+const TWO_LINES: f64 = 36.0;
+/// Below these column widths, a cell abbreviates its term, and then shows nothing but the term.
+const SHORT_TERM: f64 = 50.0;
+const TERM_ONLY: f64 = 34.0;
 
-/// What part of the logs is in sight (CSS pixels).
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct Sight {
-    left: f64,
-    width: f64,
-}
-
-/// Removed entries, which fade; with reduced motion they stay until the next picture.
-#[hook]
-fn use_ghosts(props: &PanelProps) -> Rc<RefCell<Ghosts>> {
-    let ghosts = use_mut_ref(Ghosts::default);
-    let faded = use_force_update();
-    let stamp = ghosts
-        .borrow_mut()
-        .look(&props.view, crate::driver::real_now());
-    let calm = props.calm;
-    use_effect_with(stamp, move |stamp| {
-        let timer = (!calm && *stamp > 0)
-            .then(|| gloo_timers::callback::Timeout::new(GHOST, move || faded.force_update()));
-        move || drop(timer)
-    });
-    ghosts
-}
-
-/// Scrolling stops following, until the newest entry is in sight again.
-fn scrolled(
-    sight: &UseStateHandle<Sight>,
-    following: &UseStateHandle<bool>,
-    placed: &Rc<RefCell<Cell<f64>>>,
-    pitch: f64,
-) -> Callback<yew::Event> {
-    let (sight, following, placed) = (sight.clone(), following.clone(), placed.clone());
-    Callback::from(move |event: yew::Event| {
-        let target = event.target();
-        let Some(element) = target.and_then(|t| t.dyn_into::<HtmlElement>().ok()) else {
-            return;
-        };
-        let now = seen(&element);
-        let is_by_hand = (now.left - placed.borrow().get()).abs() > 2.0;
-        if now != *sight && (is_by_hand || !*following) {
-            sight.set(now);
-        }
-        if is_by_hand {
-            let rest = f64::from(element.scroll_width()) - now.left - now.width;
-            following.set(rest < pitch);
-        }
-    })
-}
-
-/// The panel.
 #[function_component]
 pub fn Logs(props: &PanelProps) -> Html {
-    let scroller = use_node_ref();
-    let sight = use_state(|| Sight {
-        left: 0.0,
-        width: 900.0,
+    let (frame, scroller) = (use_node_ref(), use_node_ref());
+    let size = use_size(&frame);
+    // The scroll offset that the user chose. `None` follows the newest entry.
+    let scrolled = use_state_eq(|| None::<f64>);
+    let ghosts = use_mut_ref(Ghosts::default)
+        .borrow_mut()
+        .update(&props.view, real_now());
+    let grid = Grid::new(&props.view, &props.look, size);
+    let end = grid.end_offset();
+    // A scroll event arrives after its cause, by which time a new entry may have moved the end.
+    let followed = use_mut_ref(|| 0);
+    use_effect_with((end, scrolled.is_none()), {
+        let (scroller, followed) = (scroller.clone(), followed.clone());
+        move |(end, follows)| {
+            if let Some(element) = scroller.cast::<Element>().filter(|_| *follows) {
+                element.set_scroll_left(end.round() as i32);
+                *followed.borrow_mut() = element.scroll_left();
+            }
+        }
     });
-    let following = use_state(|| true);
-    let placed = use_mut_ref(|| Cell::new(-1.0_f64));
-    let frame = use_node_ref();
-    let room = use_size(&frame);
-    let mut extent = Extent::of(&props.view, &props.look);
-    if props.large {
-        let note = if props.view.lost.is_some() && props.look.details {
-            LOST_NOTE
-        } else {
-            0.0
-        };
-        extent = extent.enlarged(
-            (room.0, room.1 - note),
-            props.view.nodes.len(),
-            !props.names.is_empty(),
-        );
-    }
-    let ghosts = use_ghosts(props);
-    {
-        let (scroller, sight, placed) = (scroller.clone(), sight.clone(), placed.clone());
-        use_effect_with((extent, *following, room), move |(extent, following, _)| {
-            if let Some(element) = scroller.cast::<HtmlElement>() {
-                place(&element, *extent, *following, &placed.borrow(), &sight);
-            }
-        });
-    }
-    let onscroll = scrolled(&sight, &following, &placed, extent.pitch());
-    let jump = {
-        let following = following.clone();
-        Callback::from(move |_: MouseEvent| following.set(true))
+    let onscroll = {
+        let scrolled = scrolled.clone();
+        move |event: Event| {
+            let left = event.target_unchecked_into::<Element>().scroll_left();
+            let is_by_user = scrolled.is_some() || left != *followed.borrow();
+            scrolled.set(
+                Some(f64::from(left)).filter(|left| is_by_user && end - left > grid.pitch / 2.0),
+            );
+        }
     };
-    let visible = ghosts
-        .borrow()
-        .list(crate::driver::real_now(), f64::from(GHOST), props.calm);
-    // Known before the scrolling, so that the cells are not drawn a second time after it.
-    let left = match *following {
-        true => left_of_newest(extent, sight.width),
-        false => sight.left,
+    let leaders = leaders(&props.view);
+    let selected = leaders
+        .iter()
+        .find(|node| props.selection == Selection::Node(node.id));
+    let rows = Rows {
+        props,
+        grid,
+        offset: scrolled.map_or(end, |offset| offset.min(end)),
+        committed: CommittedLog::of(&props.view),
+        leader: selected.or(leaders.first()).copied(),
+        ghosts: if props.calm { Vec::new() } else { ghosts },
     };
-    let look = &props.look;
-    let class = classes!("logs", "panel", props.large.then_some("large"));
+    let (look, cards) = (&props.look, || props.view.nodes.iter());
+    let is_about_terms = look.is_lesson && look.key.is_none();
+    let class = classes!(
+        "logs",
+        props.large.then_some("large"),
+        (props.calm || props.caps.reported).then_some("still"),
+        (grid.row < TWO_LINES).then_some("one-line"),
+        (grid.pitch < SHORT_TERM).then_some("short-term"),
+        (look.terms && (grid.pitch < TERM_ONLY || is_about_terms && grid.row < TWO_LINES))
+            .then_some("term-only"),
+    );
+    let style = format!(
+        "--pitch:{:.3}px;--row:{}px;--scale:{:.2};--columns:{};--rows:{}",
+        grid.pitch,
+        grid.row,
+        grid.scale,
+        grid.columns(),
+        props.view.nodes.len()
+    );
+    let lost = props.view.lost.as_ref().map(lost_note);
+    let follow = scrolled.is_some().then(|| {
+        let scrolled = scrolled.clone();
+        html! { <button id="logs-latest" onclick={move |_| scrolled.set(None)}>{ t!("logs.jump_latest") }</button> }
+    });
     html! {
-        <section {class} role="group" aria-label={t!("logs.logs")} lang={look.lang} ref={frame}>
-            if !props.large {
-                <div class="head">
-                    <h2>{ t!("logs.logs") }</h2>
-                    { legend(props) }
-                    if !*following {
-                        <button class="small" id="logs-latest" onclick={jump}>
-                            { t!("logs.jump_latest") }</button>
-                    }
-                    if !props.caps.reported { { switch(props) } }
+        <section {class} {style} role="group" aria-label={t!("logs.logs")} lang={look.lang}>
+            if !props.large { <div class="logs-head"><h2>{ t!("logs.logs") }</h2>{ lost.clone() }{ follow }</div> }
+            <div class="log-table">
+                <div class="log-names"><span class="log-ruler" />{ Html::from_iter(cards().map(|card| rows.name(card))) }</div>
+                <div class="log-frame" ref={frame}>
+                    <div class="log-scroll" ref={scroller} {onscroll} tabindex="0" role="application"
+                        aria-label={t!("logs.logs_arrow_keys_move")} onclick={select_entry(props)} onkeydown={keyboard::onkeydown(props)}>
+                        <div class="log-grid">{ rows.ruler() }{ Html::from_iter(cards().map(|card| rows.entries(card))) }</div>
+                    </div>
                 </div>
-            }
-            if props.view.nodes.is_empty() {
-                <p class="empty">{ t!("inspector.no_node_known_yet") }</p>
-            } else {
-                <div class="log-scroll" ref={scroller} {onscroll} tabindex="0" role="application"
-                    aria-label={t!("logs.logs_arrow_keys_move")}
-                    onclick={click(props)} onkeydown={keyboard::onkeydown(props)}>
-                    { cells::grid(props, extent, (left, sight.width), &visible) }
-                </div>
-                if let Some(lost) = props.view.lost.as_ref().filter(|_| props.large) {
-                    { lost_note(lost) }
-                } else if props.large && !look.details { { legend(props) } }
-                { summary::table(&props.view) }
-            }
+                // A real cluster has too many keys, and so has a lesson that only fills logs.
+                if !props.caps.reported && look.clients {
+                    <div class="log-states">
+                        <span class="log-ruler">{ t!("logs.state") }</span>{ Html::from_iter(cards().map(|card| rows.state(card))) }
+                    </div>
+                }
+            </div>
+            if let Some(lost) = lost.filter(|_| props.large) { { lost } } else { { legend(props) } }
+            { summary::table(&props.view) }
         </section>
     }
 }
 
-fn seen(element: &HtmlElement) -> Sight {
-    Sight {
-        left: f64::from(element.scroll_left()),
-        width: f64::from(element.client_width()),
-    }
+/// Whether entries that are not on disk yet are marked. In the playground, the mark would only flicker.
+fn shows_disk(props: &PanelProps) -> bool {
+    props.look.commits && (props.look.details || props.look.is_lesson)
 }
 
-/// Puts the newest entry at its place while following, and notes what is in sight.
-fn place(
-    element: &HtmlElement,
-    extent: Extent,
-    following: bool,
-    placed: &Cell<f64>,
-    sight: &UseStateHandle<Sight>,
-) {
-    let width = f64::from(element.client_width());
-    if following {
-        element.set_scroll_left(left_of_newest(extent, width) as i32);
-        placed.set(f64::from(element.scroll_left()));
-    }
-    let now = seen(element);
-    if now.width != sight.width || !following && now != **sight {
-        sight.set(now);
-    }
-}
-
-/// How far the logs are scrolled while they follow the newest entry.
-fn left_of_newest(extent: Extent, width: f64) -> f64 {
-    let left = extent.x(extent.last + 1) - NEWEST_AT * width;
-    left.min(extent.width(width) - width).max(0.0).round()
-}
-
-/// A click on a cell selects the entry.
-fn click(props: &PanelProps) -> Callback<MouseEvent> {
+fn select_entry(props: &PanelProps) -> Callback<MouseEvent> {
     let act = props.act.clone();
-    Callback::from(move |event: MouseEvent| {
-        let target = event
-            .target()
-            .and_then(|t| t.dyn_into::<web_sys::Element>().ok());
-        let cell = target.and_then(|target| target.closest("[data-entry]").ok().flatten());
-        let number = |cell: &web_sys::Element, name: &str| {
-            cell.get_attribute(name)
-                .and_then(|text| text.parse::<u64>().ok())
-        };
-        if let Some(cell) = cell
-            && let (Some(node), Some(index)) =
-                (number(&cell, "data-log"), number(&cell, "data-entry"))
-        {
-            act.emit(Action::Select(Selection::Entry { node, index }));
+    let entry = |event: MouseEvent| {
+        let cell = event
+            .target_dyn_into::<Element>()?
+            .closest("[data-entry]")
+            .ok()??;
+        let number = |name: &str| cell.get_attribute(name)?.parse().ok();
+        let (node, index) = (number("data-log")?, number("data-entry")?);
+        Some(Selection::Entry { node, index })
+    };
+    Callback::from(move |event| {
+        if let Some(selection) = entry(event) {
+            act.emit(Action::Select(selection));
         }
     })
 }
 
-/// The leader whose view of its peers is drawn: the selected leader, else the newest one that runs.
-fn leader(props: &PanelProps) -> Option<&NodeView> {
-    let leaders = || {
-        props
-            .view
-            .nodes
-            .iter()
-            .filter(|card| card.condition != NodeCondition::Crashed)
-            .filter_map(|card| card.view.as_ref())
-            .filter(|view| view.role == Role::Leader)
-    };
-    let chosen = match props.selection {
-        Selection::Node(id) => leaders().find(|view| view.id == id),
-        _ => None,
-    };
-    chosen.or_else(|| leaders().max_by_key(|view| view.term))
-}
-
-/// The signs that this look has.
 fn legend(props: &PanelProps) -> Html {
     let look = &props.look;
-    let whose = leader(props).map(|view| t!("logs.progress", node = view.id));
-    let key = |shown: bool, class: &'static str, what: &str| {
-        html! { if shown { <span><i class={classes!("key", class)} />{ what }</span> } }
-    };
-    let open = match (look.details, look.commits) {
-        (true, _) => t!("logs.not_known_committed"),
-        (_, true) => t!("logs.not_committed_yet"),
-        _ => t!("logs.not_agreed_yet"),
-    };
+    let key = |class: &'static str, text: &str| html! { <span><i {class} />{ text }</span> };
     html! {
         <div class="legend" aria-hidden="true">
-            { key(true, "dashed", open) }
-            { key(look.details, "applied", t!("inspector.applied")) }
-            if let Some(whose) = whose.filter(|_| look.details) {
-                <span><i class="key next" /><i class="key match" />{ whose }</span>
+            { key("key committed", if look.commits { t!("inspector.committed") } else { t!("logs.agreed") }) }
+            { key("key", t!("logs.not_yet")) }
+            { key("key conflict", t!("logs.conflict")) }
+            if look.commits { { key("commit-index", "commitIndex") } }
+            if shows_disk(props) { { key("wavy", t!("logs.not_disk")) } }
+            if look.details {
+                { key("marker applied", "lastApplied") }{ key("marker match", "matchIndex") }{ key("marker next", "nextIndex") }
             }
-            { key(look.commits, "wavy", t!("logs.not_disk")) }
-            { key(look.faint, "faint", t!("logs.housekeeping")) }
-        </div>
-    }
-}
-
-/// Chooses what nodes and cells show.
-fn switch(props: &PanelProps) -> Html {
-    let look = &props.look;
-    let choice = |values: bool, name: &str| {
-        html! {
-            <button data-values={values.to_string()} aria-pressed={(look.values == values).to_string()}
-                onclick={props.does(Action::Values(values))}>{ name }</button>
-        }
-    };
-    html! {
-        <div class="segments" role="group" aria-label={t!("logs.nodes_logs_show")}>
-            { choice(true, t!("logs.values")) }{ choice(false, t!("logs.terms")) }
         </div>
     }
 }
@@ -283,7 +173,7 @@ fn lost_note(lost: &LostEntry) -> Html {
     };
     html! {
         <p class="lost-write" data-committed={lost.committed.to_string()}>
-            <s>{ cut(command(&lost.entry).unwrap_or_default(), extent::COMMAND) }</s>{ note }
+            <s translate="no">{ cut(entry::label(&lost.entry), 12) }</s>{ " " }{ note }
         </p>
     }
 }

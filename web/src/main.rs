@@ -37,6 +37,7 @@ mod look;
 mod media;
 mod membership;
 mod message;
+mod narration;
 mod page;
 mod palette;
 mod panel;

@@ -1,7 +1,6 @@
 //! Everything on the way, between nodes and between clients and nodes, as one kind of thing.
 
 use crate::stage::geometry::Way;
-use crate::stage::shapes;
 use crate::text::t;
 use raftwerk_wire::view::{ClientFlight, ClusterView, Flight, MessageView};
 
@@ -37,10 +36,33 @@ impl Message<'_> {
         }
     }
 
+    /// Its title, with the RPC names of the paper.
+    #[must_use]
+    pub fn title(&self) -> String {
+        let content = self.content;
+        let name = match content.kind.trim_end_matches("Reply") {
+            "Append" => "AppendEntries",
+            "Vote" => "RequestVote",
+            "Snapshot" | "SnapshotOffer" => "InstallSnapshot",
+            "SnapshotChunk" => t!("message.chunk"),
+            other => other,
+        };
+        match (content.kind.as_str(), content.entries) {
+            ("Append", 0) => t!("message.heartbeat", name),
+            ("Append", count) => t!("message.entries", name, count),
+            ("Answer", _) => t!("message.client_response").to_string(),
+            ("Put" | "Get" | "Delete" | "CompareAndSet" | "OpenSession", _) => {
+                t!("message.request", name)
+            }
+            _ if content.reply => t!("message.response", name),
+            _ => name.to_string(),
+        }
+    }
+
     /// What it is, in one line.
     #[must_use]
     pub fn line(&self) -> String {
-        format!("{}: {}", shapes::title(self.content), self.route())
+        format!("{}: {}", self.title(), self.route())
     }
 
     /// Its sender, receiver and term.

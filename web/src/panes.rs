@@ -8,7 +8,7 @@ use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, PointerEvent, Storage};
 use yew::prelude::*;
 
-const STORED: &str = "raftwerk-panels";
+const STORED: &str = "raftwerk-cards";
 const CLOSED: &str = "data-closed";
 /// How far an arrow key moves an edge (CSS pixels).
 const STEP: f64 = 24.0;
@@ -16,22 +16,19 @@ const STEP: f64 = 24.0;
 /// A panel with an edge of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pane {
-    /// Left of the stage.
-    Left,
-    /// Right of the stage.
+    /// The column with the logs and the side card.
     Right,
-    /// The logs below the stage.
+    /// The logs card.
     Logs,
-    /// The timeline at the bottom.
+    /// Live's node lanes.
     Time,
 }
 
 impl Pane {
-    const ALL: [Pane; 4] = [Pane::Left, Pane::Right, Pane::Logs, Pane::Time];
+    const ALL: [Pane; 3] = [Pane::Right, Pane::Logs, Pane::Time];
 
     fn id(self) -> &'static str {
         match self {
-            Pane::Left => "left",
             Pane::Right => "right",
             Pane::Logs => "logs",
             Pane::Time => "time",
@@ -40,7 +37,6 @@ impl Pane {
 
     fn name(self) -> &'static str {
         match self {
-            Pane::Left => t!("panel.left"),
             Pane::Right => t!("panel.right"),
             Pane::Logs => t!("panel.log-strip"),
             Pane::Time => t!("panel.timeline"),
@@ -49,18 +45,13 @@ impl Pane {
 
     /// Whether its edge stands upright.
     fn is_beside(self) -> bool {
-        matches!(self, Pane::Left | Pane::Right)
-    }
-
-    /// Whether it grows when its edge goes right or down.
-    fn grows_forward(self) -> bool {
-        self == Pane::Left
+        self == Pane::Right
     }
 
     /// Least and largest size that is remembered (CSS pixels); the style sheet keeps room for the rest.
     fn limits(self) -> (f64, f64) {
         match self {
-            Pane::Left | Pane::Right => (220.0, 900.0),
+            Pane::Right => (320.0, 900.0),
             Pane::Logs => (80.0, 900.0),
             Pane::Time => (32.0, 300.0),
         }
@@ -69,9 +60,8 @@ impl Pane {
     /// The element that it is.
     fn element(self) -> Option<Element> {
         let selector = match self {
-            Pane::Left => "aside.left",
-            Pane::Right => "aside.right",
-            Pane::Logs => ".logs-strip",
+            Pane::Right => ".side-column",
+            Pane::Logs => ".logs-card",
             Pane::Time => ".timeline",
         };
         let document = web_sys::window()?.document()?;
@@ -215,8 +205,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
         Callback::from(move |event: PointerEvent| {
             if let Some((from, size)) = *held.borrow() {
                 let by = place(&event) - from;
-                let by = if pane.grows_forward() { by } else { -by };
-                set_size(pane, Some(size + by));
+                set_size(pane, Some(size + if pane == Pane::Logs { by } else { -by }));
             }
         })
     };
@@ -251,8 +240,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
             if by == 0.0 {
                 toggle();
             } else if let Some(size) = pane.size() {
-                let by = if pane.grows_forward() { by } else { -by };
-                set_size(pane, Some(size + by));
+                set_size(pane, Some(size + if pane == Pane::Logs { by } else { -by }));
                 remember();
             }
         })

@@ -162,6 +162,15 @@ impl Scene {
         node.filter(|node| !self.nodes.contains(&(*node, NodeCondition::Crashed)))
     }
 
+    /// The class for the color of a group's term. The term of `main` is not reported.
+    fn color(&self, owner: Owner) -> &'static str {
+        crate::palette::term_class(self.term(owner).unwrap_or(0))
+    }
+
+    fn term(&self, owner: Owner) -> Option<u64> {
+        Some(self.view.report(owner?.group)?.term)
+    }
+
     /// What a node does in a group, if it is in it.
     fn part(&self, owner: Owner, node: u64) -> Option<Part> {
         let (votes, leaves) = match owner {

@@ -7,6 +7,8 @@
 
 mod ids;
 
+pub use ids::of_intervention as nodes_of;
+
 use crate::live::bar::Reel;
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, Lane, Timeline};
@@ -154,7 +156,8 @@ impl Replicas {
             .map(|_| so_far.map(|known| known.node).collect())
     }
 
-    /// One of our own sentences. A name is a word of its own, which a key or a value in `x=S1` is not.
+    /// Renames the nodes in text that a server reports without structure. A name is a word of its own, which
+    /// a key or a value in `x=S1` is not.
     #[must_use]
     pub fn text(&self, text: &str) -> String {
         let (mut rest, mut named) = (text, String::new());
@@ -251,9 +254,13 @@ impl Replicas {
     #[must_use]
     pub fn marks(&self, mut marks: Vec<raftwerk_sim::Landmark>) -> Vec<raftwerk_sim::Landmark> {
         for mark in &mut marks {
-            mark.text = self.text(&mark.text);
-            let ids = mark.what.iter_mut().flat_map(ids::of_intervention);
-            ids.for_each(|id| *id = self.node(*id));
+            let mut ids = Vec::from_iter(mark.what.iter_mut().flat_map(ids::of_intervention));
+            ids.iter_mut().for_each(|id| **id = self.node(**id));
+            let are_known = ids.iter().all(|id| **id > 0);
+            mark.text = match &mark.what {
+                Some(action) if are_known => action.to_string(),
+                _ => self.text(&mark.text),
+            };
             // The simulator also stops a replica that is deleted or not yet created, while its node runs.
             if let (Some(SimAction::Crash(node @ 1..)), Some(_)) = (&mark.what, &self.range) {
                 mark.text = t!("events.replica_stops", node);

@@ -45,7 +45,7 @@ impl Screen {
     #[must_use]
     pub fn class(self) -> &'static str {
         match self {
-            Screen::Desk => "reader",
+            Screen::Desk => "",
             Screen::Wall => "show wall",
             Screen::Article => "show article",
         }

@@ -1,7 +1,8 @@
-//! The settings: which run to begin, which optional rules are on, how much moves.
+//! The Settings popover: appearance, language, and the size and rules of the simulated run.
 
 use crate::action::{Action, Theme};
-use crate::text::t;
+use crate::keys::{self, Does};
+use crate::text::{LANGUAGES, t};
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
@@ -24,17 +25,30 @@ pub fn preset(current: Switches, production: bool) -> Switches {
     }
 }
 
+/// The settings of the simulated run.
+#[derive(Clone, Copy, PartialEq)]
+pub struct RunSettings {
+    /// Nodes, seed and clients.
+    pub size: (u64, u64, u64),
+    /// Its optional rules. `None` offers only the size.
+    pub switches: Option<Switches>,
+    /// Whether its disks lie about sync.
+    pub lies: bool,
+    /// The number of voters that its autopilot maintains.
+    pub autopilot: Option<u64>,
+}
+
 /// Props of [`Settings`].
 #[derive(Properties, PartialEq)]
 pub struct SettingsProps {
-    /// Nodes, seed, clients of the run shown.
-    pub run: (u64, u64, u64),
-    /// Whether its disks lie about sync.
-    pub lies: bool,
-    /// How many voters its leaders keep by themselves, where they do.
-    pub autopilot: Option<u64>,
-    /// Its optional rules.
-    pub switches: Switches,
+    /// `None` for a live cluster and for Ranges.
+    pub run: Option<RunSettings>,
+    /// Controls that have no room on the stage.
+    pub controls: Html,
+    /// The current language. `None` in Live, which is always in English.
+    pub lang: Option<&'static str>,
+    /// Whether the page has keyboard shortcuts to list.
+    pub has_help: bool,
     /// Whether single letters are keys.
     pub letters: bool,
     /// Light or dark.
@@ -67,21 +81,59 @@ pub fn Settings(props: &SettingsProps) -> Html {
     };
     html! {
         <section id="settings" class="popover" aria-label={t!("settings.title")} {onkeydown}>
-            { run(props) }
-            { rules(props) }
-            { autopilot(props) }
-            { disks(props) }
+            { props.controls.clone() }
             <h2>{ t!("settings.appearance") }</h2>
-            { colours(props) }
+            <div class="row">{ colours(props) }{ props.lang.map(|lang| languages(props, lang)) }</div>
             <label class="check">
                 <input type="checkbox" id="calm" checked={calm} onchange={on_calm} />
                 <span>{ t!("settings.reduce-motion") }</span></label>
+            if let Some(settings) = props.run {
+                { run(props, settings.size) }
+                if let Some(switches) = settings.switches {
+                    { rules(props, switches) }
+                    { autopilot(props, settings.autopilot) }
+                    { disks(props, settings.lies) }
+                }
+            }
             <h2>{ t!("settings.keyboard") }</h2>
             <label class="check">
                 <input type="checkbox" id="letters" checked={letters} onchange={on_letters} />
                 <span>{ t!("settings.shortcuts") }</span></label>
+            if props.has_help {
+                <div class="row">
+                    <button id="help" title={keys::tip(t!("help.title"), Does::Help)} aria-keyshortcuts={keys::name(Does::Help)}
+                        onclick={props.act.reform(|_| Action::ShowHelp(true))}>{ t!("help.title") }</button>
+                </div>
+            }
         </section>
     }
+}
+
+/// Switches between the paper's rules and the production rules. With a custom mix, neither is pressed.
+pub fn presets(current: Switches, act: &Callback<Action>) -> Html {
+    let button = |id: &'static str, name: &str, title: &'static str, production: bool| {
+        let switches = preset(current, production);
+        let is_active = switches == current;
+        let onclick =
+            (!is_active).then(|| act.reform(move |_: MouseEvent| Action::Switches(switches)));
+        html! { <button {id} {title} aria-pressed={is_active.to_string()} {onclick}>{ name }</button> }
+    };
+    html! {
+        <div class="segments" role="group" aria-label={t!("settings.rules")}>
+            { button("rules-paper", "Paper", t!("bar.paper-hint"), false) }
+            { button("rules-production", t!("bar.production"), t!("bar.production-hint"), true) }
+        </div>
+    }
+}
+
+fn languages(props: &SettingsProps, current: &str) -> Html {
+    let button = |(code, name): (&'static str, &'static str)| {
+        html! {
+            <button id={format!("language-{code}")} lang={code} aria-pressed={(code == current).to_string()}
+                onclick={props.act.reform(move |_| Action::Language(code))}>{ name }</button>
+        }
+    };
+    html! { <div class="segments" role="group" aria-label={t!("settings.language")}>{ for LANGUAGES.map(button) }</div> }
 }
 
 /// Light, dark, or as the system says.
@@ -89,7 +141,7 @@ fn colours(props: &SettingsProps) -> Html {
     let one = |name: &'static str, theme: Theme| {
         let onclick = props.act.reform(move |_: MouseEvent| Action::Theme(theme));
         html! {
-            <button aria-pressed={(props.theme == theme).to_string()} {onclick}>{ name }</button>
+            <button id={format!("theme-{theme:?}").to_lowercase()} aria-pressed={(props.theme == theme).to_string()} {onclick}>{ name }</button>
         }
     };
     html! {
@@ -112,12 +164,12 @@ fn with_present(offered: impl IntoIterator<Item = u64>, now: Option<u64>) -> Vec
 /// A choice of how many there are of something; `to` is what another number of them does.
 fn count(
     props: &SettingsProps,
+    run: (u64, u64, u64),
     id: &'static str,
     range: RangeInclusive<u64>,
     now: u64,
     to: fn(u64, (u64, u64, u64)) -> Action,
 ) -> Html {
-    let run = props.run;
     let onchange = props.act.reform(move |event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
         to(select.value().parse().unwrap_or(now), run)
@@ -130,8 +182,8 @@ fn count(
 }
 
 /// Nodes, clients and seed: each change begins a new run.
-fn run(props: &SettingsProps) -> Html {
-    let (nodes, seed, clients) = props.run;
+fn run(props: &SettingsProps, size: (u64, u64, u64)) -> Html {
+    let (nodes, seed, clients) = size;
     let onseed = props.act.reform(move |event: Event| {
         let input = event.target_unchecked_into::<HtmlInputElement>();
         match parse_seed(&input.value()) {
@@ -157,10 +209,10 @@ fn run(props: &SettingsProps) -> Html {
         <h2>{ t!("settings.run") }</h2>
         <div class="fields">
             <label><span>{ t!("settings.nodes") }</span>
-                { count(props, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
+                { count(props, size, "set-nodes", 1..=raftwerk_sim::MAX_NODES, nodes,
                     |nodes, (_, seed, clients)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ t!("panel.clients") }</span>
-                { count(props, "set-clients", 1..=MOST_CLIENTS, clients,
+                { count(props, size, "set-clients", 1..=MOST_CLIENTS, clients,
                     |clients, (nodes, seed, _)| Action::NewRun { nodes, seed, clients }) }</label>
             <label><span>{ "Seed" }</span>
                 <input id="set-seed" class="mono" value={format!("{seed:X}")} onchange={onseed}
@@ -174,8 +226,7 @@ fn run(props: &SettingsProps) -> Html {
 }
 
 /// Optional rules: a change begins the run again with the same seed.
-fn rules(props: &SettingsProps) -> Html {
-    let now = props.switches;
+fn rules(props: &SettingsProps, now: Switches) -> Html {
     let rule = |id: &'static str, name: &'static str, on: bool, then: Switches| {
         let onchange = props.act.reform(move |_: Event| Action::Switches(then));
         html! {
@@ -198,8 +249,7 @@ fn rules(props: &SettingsProps) -> Html {
 }
 
 /// Whether the leader itself keeps the number of voters.
-fn autopilot(props: &SettingsProps) -> Html {
-    let now = props.autopilot;
+fn autopilot(props: &SettingsProps, now: Option<u64>) -> Html {
     let onchange = props.act.reform(|event: Event| {
         let select = event.target_unchecked_into::<HtmlSelectElement>();
         Action::Autopilot(select.value().parse().ok())
@@ -220,8 +270,7 @@ fn autopilot(props: &SettingsProps) -> Html {
 }
 
 /// Honest disks, or disks that break what Raft stands on.
-fn disks(props: &SettingsProps) -> Html {
-    let lies = props.lies;
+fn disks(props: &SettingsProps, lies: bool) -> Html {
     let onchange = props.act.reform(move |_: Event| Action::Lies(!lies));
     html! { <>
         <h2>{ t!("settings.disks") }</h2>

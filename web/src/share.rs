@@ -28,6 +28,8 @@ pub struct ShareProps {
     pub recorded: bool,
     /// Whether it is that of the ranges, whose runs always fit into a link and have no remarks.
     pub ranges: bool,
+    /// Whether the page shows a run or a cluster. Other pages only have a link.
+    pub has_run: bool,
     /// What to do.
     pub act: Callback<Action>,
     /// What to do with a file.
@@ -37,7 +39,7 @@ pub struct ShareProps {
 /// The panel below *Share*.
 #[function_component]
 pub fn Share(props: &ShareProps) -> Html {
-    let playground = props.caps.replay && !props.ranges;
+    let playground = props.has_run && props.caps.replay && !props.ranges;
     let input = use_node_ref();
     html! {
         <section id="share" class="popover" aria-label={t!("share.title")}>
@@ -49,10 +51,11 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ t!("share.note-at", time = props.moment) }</h2>
                 { remark(props) }
             }
-            if props.caps.replay || !props.ranges {
+            if props.has_run && (props.caps.replay || !props.ranges) {
                 <h2>{ t!("share.file") }</h2>
                 { file(props, input) }
             }
+            if props.has_run { { crate::export::buttons(&props.act) } }
         </section>
     }
 }
@@ -77,7 +80,7 @@ fn link(props: &ShareProps) -> Html {
             <button id="copy-link" class="primary" title={keys::tip(t!("share.copy-link"), Does::CopyLink)}
                 onclick={copy}>{ t!("share.copy") }</button>
         </div>
-        <p class="soft">{ about }</p>
+        if props.has_run { <p class="soft">{ about }</p> }
     </> }
 }
 

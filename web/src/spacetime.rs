@@ -12,6 +12,7 @@
 
 mod axis;
 mod diagram;
+mod glyphs;
 mod paint;
 mod scene;
 mod search;
@@ -19,7 +20,6 @@ mod thing;
 
 use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
-use crate::keys::{self, Does};
 use crate::size::use_size;
 use crate::text::t;
 use diagram::Board;
@@ -388,28 +388,4 @@ fn step(list: &NodeRef, down: bool) -> Option<()> {
     };
     let button = line?.first_element_child()?;
     button.dyn_into::<HtmlElement>().ok()?.focus().ok()
-}
-
-/// Props of [`Switch`].
-#[derive(Properties, PartialEq)]
-pub struct SwitchProps {
-    /// Whether the diagram is open.
-    pub on: bool,
-    /// Whether single characters are keys, which the tooltip names.
-    pub letters: bool,
-    /// What to do.
-    pub act: Callback<Action>,
-}
-
-/// The button that opens the diagram beside the stage.
-#[function_component]
-pub fn Switch(props: &SwitchProps) -> Html {
-    let onclick = props.act.reform(|_: MouseEvent| Action::SpaceTime);
-    html! {
-        <button id="time-open" class="toggle" aria-pressed={props.on.to_string()} {onclick}
-            title={keys::tip(t!("spacetime.title"), Does::SpaceTime)}
-            aria-keyshortcuts={keys::name(Does::SpaceTime)}>
-            <svg viewBox="0 0 24 24" aria-hidden="true"><path d="M5 3V21M12 3V21M19 3V21M5 6 12 10M12 12 19 17" /></svg>
-            { t!("spacetime.toggle") }</button>
-    }
 }

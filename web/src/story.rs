@@ -207,7 +207,7 @@ impl Component for Chapter {
             beside: look.logs.then(|| html! { <Logs ..logs /> }),
             stage: html! {
                 <Stage view={Picture(self.driver.view())} look={look.clone()} selection={self.free.selection}
-                    actions={is_free} picked={self.free.picked.clone()}
+                    summary={is_free.then(|| Picture(self.picture.clone()))} actions={is_free} picked={self.free.picked.clone()}
                     caps={Capabilities::SIMULATED} past=false {calm} menu=0 layout={self.layout.clone()}
                     move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()} large=true act={act.clone()} />
             },

@@ -1,15 +1,26 @@
-//! The whole run at a glance: a lane per node coloured by term, marks above, drag to scrub.
+//! The timeline: terms and elections as labelled periods, with the user's actions above them.
+
+mod nodes;
+mod periods;
+
+pub use nodes::NodeLanes;
 
 use crate::action::Action;
-use crate::lanes::{self, Stretch, use_scrub};
+use crate::lanes::use_scrub;
+use crate::look::cut;
+use crate::palette::term_class;
+use crate::size::use_size;
 use crate::text::t;
-use raftwerk_core::trace::Role;
-use raftwerk_sim::{BranchInfo, Landmark, LandmarkKind, Span, Timeline as Data};
-use raftwerk_wire::view::NodeCondition;
+use periods::{Period, Phase, periods};
+use raftwerk_sim::{Action as SimAction, Landmark, LandmarkKind, Op, Timeline};
 use std::rc::Rc;
 use yew::prelude::*;
 
-/// The time at the right edge: grows in steps, so that the picture does not creep.
+/// The approximate width of a character in a label, and of a mark without one (CSS pixels).
+const LETTER: f64 = 6.4;
+const DOT: f64 = 8.0;
+
+/// The time at the right edge. It grows in steps, so that the timeline does not creep.
 #[must_use]
 pub fn horizon(end: u64) -> u64 {
     let mut horizon = 1_000_000_u64;
@@ -19,24 +30,22 @@ pub fn horizon(end: u64) -> u64 {
     horizon
 }
 
-/// Props of [`TimelineBar`].
 #[derive(Properties, PartialEq)]
 pub struct TimelineProps {
-    /// The run.
-    pub data: Rc<Data>,
-    /// Other branches.
-    pub branches: Rc<Vec<BranchInfo>>,
-    /// The branch shown.
-    pub branch: usize,
-    /// The moment shown, as of a moment ago.
+    /// The run, with its marks in time order.
+    pub data: Rc<Timeline>,
+    /// The time shown, as of the last snapshot.
     pub now: u64,
-    /// The playhead; moved by the frame loop.
+    /// Whether nothing is recorded after the playhead.
+    pub at_end: bool,
+    /// The playhead, which the frame loop moves.
     pub playhead: NodeRef,
-    /// What to do.
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
     pub act: Callback<Action>,
 }
 
-/// The timeline.
+/// Dragging on it seeks.
 #[function_component]
 pub fn TimelineBar(props: &TimelineProps) -> Html {
     let data = &props.data;
@@ -44,32 +53,23 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
     let scrub = use_scrub(
         props
             .act
-            .reform(move |part: f64| Action::SeekTime((part * horizon as f64) as u64)),
+            .reform(move |at: f64| Action::SeekTime((at * horizon as f64) as u64)),
     );
-    let label = t!(
-        "time.timeline",
-        nodes = data.lanes.len(),
-        marks = data.marks.len(),
-        seconds = format!("{:.1}", data.end_time as f64 / 1e6)
-    );
+    let (width, _) = use_size(&scrub.bar);
+    let seconds = format!("{:.1}", data.end_time as f64 / 1e6);
     html! {
-        <div class="timeline" style={format!("--count:{}", data.lanes.len().max(1))}>
-            { lanes::names(data.lanes.iter().map(|lane| lane.node)) }
-            <div class="lanes" ref={scrub.bar} role="slider" tabindex="0" aria-label={label}
-                aria-valuemin="0" aria-valuemax={(horizon / 1_000).to_string()}
-                aria-valuenow={(props.now / 1_000).to_string()}
-                aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
-                onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.act)}
-                onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
-                <Drawing data={data.clone()} act={props.act.clone()} />
-                <div class="playhead" ref={props.playhead.clone()} />
-            </div>
-            { branches(props) }
+        <div id="timeline" class={props.at_end.then_some("at-end")} ref={scrub.bar} role="slider" tabindex="0"
+            aria-label={t!("time.timeline", seconds)} aria-valuemin="0" aria-valuemax={(horizon / 1_000).to_string()}
+            aria-valuenow={(props.now / 1_000).to_string()} aria-valuetext={format!("{:.3} s", props.now as f64 / 1e6)}
+            onpointerdown={scrub.down} onpointermove={scrub.moved} onkeydown={keys(&props.act)}
+            onpointerup={scrub.stop.clone()} onpointercancel={scrub.stop}>
+            <Track data={data.clone()} {width} at_end={props.at_end} lang={props.lang} act={&props.act} />
+            <div class="playhead" ref={&props.playhead} />
         </div>
     }
 }
 
-/// Arrows on the timeline go through time; elsewhere they go from node to node.
+/// Arrow keys move through time while the timeline has the focus.
 fn keys(act: &Callback<Action>) -> Callback<KeyboardEvent> {
     let act = act.clone();
     Callback::from(move |event: KeyboardEvent| {
@@ -86,91 +86,102 @@ fn keys(act: &Callback<Action>) -> Callback<KeyboardEvent> {
     })
 }
 
-/// Props of [`Drawing`].
 #[derive(Properties, PartialEq)]
-struct DrawingProps {
-    data: Rc<Data>,
+struct TrackProps {
+    data: Rc<Timeline>,
+    width: f64,
+    at_end: bool,
+    lang: &'static str,
     act: Callback<Action>,
 }
 
-/// Lanes and marks: drawn again only when the run has grown.
+/// The periods and marks, which are only rendered again when the run has grown.
 #[function_component]
-fn Drawing(props: &DrawingProps) -> Html {
+fn Track(props: &TrackProps) -> Html {
     let data = &props.data;
-    let horizon = horizon(data.end_time);
-    let rows = data.lanes.iter().map(|lane| {
-        let all = lane.spans.iter().map(|span| stretch(span, horizon));
-        (lane.node, all.collect())
-    });
+    let x = |time: u64| props.width * time as f64 / horizon(data.end_time) as f64;
+    let periods = periods(&data.lanes);
+    let period = |(at, Period { from, phase }): (usize, &Period)| {
+        let (left, next) = (x(*from), periods.get(at + 1));
+        let width = x(next.map_or(data.end_time, |next| next.from)) - left;
+        // The playhead runs ahead of this render. It covers the part of the last period that is still to come.
+        let drawn = if next.is_none() && props.at_end {
+            props.width - left
+        } else {
+            width
+        };
+        let (term, labels) = labels(*phase);
+        let label = labels.iter().find(|label| text_width(label) + 10.0 < width);
+        (drawn >= 1.0).then(|| html! {
+            <span class={classes!("period", term_class(term))} title={labels[0].clone()}
+                style={format!("left:{left:.1}px;width:{:.1}px", (drawn - 2.0).max(1.0))}>{ label.cloned() }</span>
+        })
+    };
+    let marks = Vec::from_iter(
+        data.marks
+            .iter()
+            .filter(|mark| !matches!(mark.kind, LandmarkKind::Commit | LandmarkKind::Leader)),
+    );
+    let mark = |(at, mark): (usize, &&Landmark)| {
+        let left = x(mark.time);
+        let room = marks
+            .get(at + 1)
+            .map_or(props.width + DOT, |next| x(next.time))
+            - left;
+        let label = action_label(mark).filter(|label| text_width(label) + 2.0 * DOT < room);
+        let (position, act) = (mark.position, props.act.clone());
+        let seek = move |event: PointerEvent| {
+            event.stop_propagation();
+            act.emit(Action::Seek(position));
+        };
+        let class = classes!(
+            "event",
+            (mark.kind == LandmarkKind::Violation).then_some("violation")
+        );
+        (room >= DOT / 2.0 || mark.kind == LandmarkKind::Violation).then(|| html! {
+            <span {class} style={format!("left:{left:.1}px")} title={cut(&mark.text, 200)} onpointerdown={seek} translate="no">{ label }</span>
+        })
+    };
     html! { <>
-        { lanes::drawing(rows) }
-        <div class="marks">{ marks(data, horizon, &props.act) }</div>
+        <div>{ for periods.iter().enumerate().filter_map(period) }</div>
+        <div>{ for marks.iter().enumerate().filter_map(mark) }</div>
     </> }
 }
 
-fn stretch(span: &Span, horizon: u64) -> Stretch {
-    let at = |time: u64| time as f64 / horizon as f64;
-    let state = match (span.condition, span.role) {
-        (NodeCondition::Crashed, _) => "crashed",
-        (NodeCondition::Frozen, _) => "frozen",
-        (_, Role::Leader) => "leader",
-        (_, Role::Candidate | Role::PreCandidate) => "candidate",
-        _ => "follower",
-    };
-    Stretch {
-        place: (at(span.from), at(span.to)),
-        state,
-        term: span.term,
-    }
+fn text_width(text: &str) -> f64 {
+    LETTER * text.chars().count() as f64
 }
 
-fn marks(data: &Data, horizon: u64, act: &Callback<Action>) -> Html {
-    let at = |mark: &Landmark| mark.time as f64 / horizon as f64;
-    let mut row = lanes::Row::default();
-    let mut shown = Vec::new();
-    for mark in &data.marks {
-        if !row.has_room(mark.kind, at(mark), mark.kind == LandmarkKind::Commit) {
-            continue;
+/// The term that colors a period, and its labels from longest to shortest.
+fn labels(phase: Phase) -> (u64, Vec<String>) {
+    match phase {
+        Phase::NoLeader => (0, vec![t!("timeline.no_leader").to_string()]),
+        Phase::Election => (0, vec![t!("timeline.election").to_string()]),
+        Phase::Led { term, leader } => {
+            let short = t!("common.term_short", term);
+            (
+                term,
+                vec![
+                    t!("timeline.term", term, leader),
+                    format!("{short}: S{leader}"),
+                    short,
+                ],
+            )
         }
-        let kind = match mark.kind {
-            LandmarkKind::Commit => "commit",
-            LandmarkKind::Fault => "fault",
-            LandmarkKind::Violation => "violation",
-            LandmarkKind::Leader => "leads",
-        };
-        let position = mark.position;
-        let go = act.reform(move |_| Action::Seek(position));
-        let title = format!("{:.3} s: {}", mark.time as f64 / 1e6, mark.text);
-        shown.push(lanes::mark(position, kind, at(mark), title, go));
     }
-    html! { <>{ for shown }</> }
 }
 
-fn branches(props: &TimelineProps) -> Html {
-    if props.branches.len() < 2 {
-        return html! {};
-    }
-    let one = |info: &BranchInfo| {
-        let id = info.id;
-        let name = match info.parent {
-            None => "main".to_string(),
-            Some(_) => t!(
-                "time.branch-from",
-                id,
-                time = format!("{:.3}", info.fork_time as f64 / 1e6)
-            ),
-        };
-        html! { <option value={id.to_string()} selected={id == props.branch}>{ name }</option> }
-    };
-    let onchange = props.act.reform(|event: Event| {
-        let select = event.target_unchecked_into::<web_sys::HtmlSelectElement>();
-        Action::Branch(select.value().parse().unwrap_or(0))
-    });
-    html! {
-        <label class="branches"><span class="visually-hidden">{ t!("time.branch") }</span>
-            <select id="branch" {onchange}>{ for props.branches.iter().map(one) }</select>
-        </label>
-    }
+fn action_label(mark: &Landmark) -> Option<String> {
+    Some(match mark.what.as_ref()? {
+        SimAction::Ask {
+            op: op @ Op::Get { .. },
+            ..
+        } => t!("glyph.read", key = cut(&op.label(), 10)),
+        SimAction::Ask { op, .. } => cut(&op.label(), 12),
+        SimAction::Partition(_) => t!("timeline.partition").to_string(),
+        SimAction::Heal => t!("timeline.heal").to_string(),
+        _ => mark.text.clone(),
+    })
 }
 
 #[cfg(test)]

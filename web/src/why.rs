@@ -5,6 +5,7 @@ use crate::action::{Action, Selection};
 use crate::events::{sentence, when};
 use crate::live;
 use crate::panel::PanelProps;
+use crate::replicas::nodes_of;
 use crate::text::t;
 use raftwerk_core::trace::Cause;
 use raftwerk_sim::{Action as SimAction, Landmark};
@@ -65,6 +66,18 @@ pub fn Why(props: &PanelProps) -> Html {
     }
 }
 
+#[derive(Properties, PartialEq)]
+pub struct CausesProps {
+    pub event: EventView,
+    pub panel: PanelProps,
+}
+
+/// Only the chain of causes of one event.
+#[function_component]
+pub fn Causes(props: &CausesProps) -> Html {
+    chain(&props.panel, &props.event, &use_state(|| None))
+}
+
 /// The node that the panel is about, if any.
 fn subject(props: &PanelProps) -> Option<u64> {
     match props.selection {
@@ -92,11 +105,9 @@ fn newest(props: &PanelProps) -> Option<EventView> {
 
 /// The last fault after a step, of the selected node if there is one. No node reports a fault.
 fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
-    let name = subject(props).map(|node| format!("S{node}"));
-    let concerns = |fault: &&Landmark| {
-        let mut words = fault.text.split(|letter: char| !letter.is_alphanumeric());
-        name.as_ref()
-            .is_none_or(|name| words.any(|word| word == name))
+    let concerns = |fault: &&Landmark| match (subject(props), fault.what.clone()) {
+        (Some(node), Some(mut action)) => nodes_of(&mut action).iter().any(|id| **id == node),
+        (node, _) => node.is_none(),
     };
     let fault = props.faults.iter().rfind(concerns);
     fault.filter(|fault| fault.position > step)

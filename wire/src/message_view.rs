@@ -11,7 +11,7 @@ impl MessageView {
     /// What is drawn of a message in flight: everything but its fields.
     #[must_use]
     pub fn outline(message: &Message) -> MessageView {
-        let (mut accepted, mut entries) = (None, 0);
+        let (mut accepted, mut entries, mut match_index) = (None, 0, None);
         match &message.body {
             Body::PreVoteReply { granted, .. } | Body::VoteReply { granted } => {
                 accepted = Some(*granted);
@@ -19,6 +19,9 @@ impl MessageView {
             Body::Append { entries: list, .. } => entries = list.len(),
             Body::AppendReply { result, .. } => {
                 accepted = Some(matches!(result, AppendResult::Accepted { .. }));
+                if let AppendResult::Accepted { durable, .. } = result {
+                    match_index = Some(durable.0);
+                }
             }
             Body::ReadIndexReply { index, .. } => accepted = Some(index.is_some()),
             _ => {}
@@ -29,8 +32,20 @@ impl MessageView {
             reply: message.body.is_reply(),
             accepted,
             entries,
-            fields: Vec::new(),
+            match_index,
+            ..MessageView::default()
         }
+    }
+
+    /// Adds the last entry that `message` carries, which takes decoding it.
+    #[must_use]
+    pub fn with_last_entry(mut self, message: &Message) -> MessageView {
+        if let Body::Append { entries, .. } = &message.body {
+            self.last_entry = entries
+                .last()
+                .map(|entry| Box::new(EntryView::briefly(entry)));
+        }
+        self
     }
 }
 

@@ -32,5 +32,6 @@ pub use node::{
 };
 pub use settings::{LinkQuality, RunSettings, Timeouts, ms};
 pub use state::{
-    EntryView, ItemView, LogView, SHOWN_CHARS, SHOWN_ENTRIES, SHOWN_KEYS, StoreView, show_bytes,
+    CommandView, EntryView, ItemView, LogView, SHOWN_CHARS, SHOWN_ENTRIES, SHOWN_KEYS, StoreView,
+    show_bytes,
 };

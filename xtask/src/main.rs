@@ -57,7 +57,7 @@ Build and test commands for Raftwerk
                                one more quickly, into dist-dev/
   cargo xtask site [URL]       build the static playground into target/site; given the site's URL,
                                shared links get a preview image
-  cargo xtask pictures         regenerate the README animation and the link preview image
+  cargo xtask pictures         regenerate the README animation, link preview and screenshots
   cargo xtask size [--json]    print the size of the release web UI
   cargo xtask bench NAME [--quick | --debug] [--json] [--program FILE] [--baseline FILE]
                                run a benchmark and, unless --quick, update the benchmarks page;

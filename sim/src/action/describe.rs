@@ -2,7 +2,19 @@
 
 use super::{Action, Op};
 use crate::text::t;
+use raftwerk_wire::view::{CommandView, show_bytes};
 use std::fmt;
+
+impl Op {
+    /// The label of its log entry, such as `x=1`, or the key of a read.
+    #[must_use]
+    pub fn label(&self) -> String {
+        match self.command().as_ref().and_then(CommandView::of) {
+            Some(CommandView::Write(label)) => label,
+            _ => show_bytes(self.key().as_bytes()),
+        }
+    }
+}
 
 impl fmt::Display for Op {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -2,8 +2,9 @@
 
 use super::branch::Branch;
 use super::{History, Simulation};
+use crate::action::Action;
 use crate::setup::Setup;
-use crate::timeline::{Landmark, Timeline};
+use crate::timeline::{Landmark, LandmarkKind, Timeline};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
@@ -63,6 +64,25 @@ impl History {
             all.extend(here.into_iter().map(|position| (position, time(position))));
         }
         all
+    }
+
+    /// The last `count` client requests up to a position, oldest first.
+    #[must_use]
+    pub fn requests(&self, until: u64, count: usize) -> Vec<Landmark> {
+        let actions = self
+            .line()
+            .flat_map(|(branch, last)| branch.actions.range(..last.min(until)).rev());
+        let requests = actions.filter(|(_, (_, action))| matches!(action, Action::Ask { .. }));
+        let landmark = |(position, (time, action)): (&u64, &(u64, Action))| Landmark {
+            time: *time,
+            position: position + 1,
+            kind: LandmarkKind::Request,
+            text: action.to_string(),
+            what: Some(action.clone()),
+        };
+        let mut requests = Vec::from_iter(requests.take(count).map(landmark));
+        requests.reverse();
+        requests
     }
 
     /// The ID of the last trace event on this branch, for [`History::event`].
@@ -223,6 +243,12 @@ impl<S: Simulation> History<S> {
         let mut faults = timeline.faults_until(here, count);
         faults.reverse();
         faults
+    }
+
+    /// The last commands that leaders appended on this branch, including overwritten ones.
+    #[must_use]
+    pub fn recent_writes(&self) -> Vec<EntryView> {
+        self.branches[self.current].timeline.writes.entries()
     }
 
     /// Approximate memory use in bytes.

@@ -30,6 +30,6 @@ pub enum Detail {
     Internals,
     /// The logs.
     Logs,
-    /// No-op and session entries, which are faded rather than removed.
+    /// Has no effect. Lesson files written for 0.4.0 use it.
     Housekeeping,
 }

@@ -59,6 +59,11 @@ impl Writes {
         self.0.drain(..self.0.len().saturating_sub(MAX_WRITES));
     }
 
+    /// The recorded entries, oldest first.
+    pub fn entries(&self) -> Vec<EntryView> {
+        Vec::from_iter(self.0.iter().map(|write| EntryView::briefly(&write.entry)))
+    }
+
     /// Forgets what happened after `position`.
     pub fn truncate(&mut self, position: u64) {
         self.0.retain(|write| write.appended <= position);

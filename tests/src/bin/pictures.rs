@@ -1,34 +1,68 @@
-//! Films a write, a crash, a partition and a heal in the playground, for the README, and takes the preview picture of
-//! shared links. `cargo xtask pictures` runs it.
+//! Records the README's animation, and takes the link preview and the manual's screenshots.
+//! `cargo xtask pictures` runs it.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Viewport, dist, root};
+use raftwerk_tests::{
+    Browser, FileServer, Raftwerk, Viewport, binary, dist, free_port, root, until_true,
+};
 use serde_json::json;
 use std::io::Write;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-const LESSON: &str = "?lesson=leader-crash&view=present";
 const FRAMES_A_SECOND: usize = 20;
 /// How long each result stays on screen.
-const SECONDS_AT_A_STOP: usize = 1;
+const SECONDS_AT_A_STOP: usize = 2;
 /// A step that takes longer is stuck.
 const MOST_FRAMES: usize = 30 * FRAMES_A_SECOND;
 
 /// The buttons to press, each with the condition that ends its step.
-const STEPS: [(&str, &str); 7] = [
+type Steps = [(&'static str, &'static str)];
+
+const ANIMATION: &Steps = &[
     ("write", "holding('x=1') === 5"),
-    ("crash", "count('.node.leader') === 1"),
+    (
+        "crash",
+        "count('.node.leader') === 1 && !count('.cell.pending')",
+    ),
     ("partition", "count('.node.caught') === 1"),
-    ("cut-off", "count('.node.leader') === 2"),
-    ("write", "holding('x=2') === 3"),
-    ("heal", "holding('x=2') === 4"),
-    ("read", "count('.result[data-outcome=ok]') === 1"),
+    ("cut-off", "count('.island') && !count('.sliding')"),
+    (
+        "write",
+        "count('.node.leader') === 2 && count('.cell.conflict')",
+    ),
+    (
+        "heal",
+        "!count('.cell.pending') && count('.node.leader') === 1",
+    ),
+];
+const TWO_LEADERS: &Steps = &[
+    ("write", "holding('x=1') === 5"),
+    ("partition", "count('.node.caught')"),
+    ("cut-off", "count('.island') && !count('.sliding')"),
+    (
+        "write",
+        "count('.cell.conflict') && count('.cell.t2.committed') === 3",
+    ),
+    ("write", "count('.cell.t2.pending') === 2"),
 ];
 const QUERIES: &str = "const count = css => document.querySelectorAll(css).length,
-    holding = value => [...document.querySelectorAll('.node .value')]
-        .filter(node => node.textContent === value).length;";
+    holding = value => [...document.querySelectorAll('.log-state')]
+        .filter(state => state.textContent === value).length;";
 
-/// The page's time passes only when `advance` is called, so the film is smooth on any machine.
+/// The contents of the real cluster. A repeated key gets a history.
+const KEYS: [(&str, &str); 6] = [
+    ("config", r#"{"replicas": 2, "log": "info"}"#),
+    ("config", r#"{"replicas": 3, "log": "info"}"#),
+    ("features/dark-mode", "on"),
+    ("jobs/nightly", "02:00"),
+    ("services/web-1", "10.0.0.11:8080"),
+    ("services/web-2", "10.0.0.12:8080"),
+];
+/// How long the load runs before the leader is killed.
+const LOAD_TIME: Duration = Duration::from_secs(12);
+
+/// The page's time passes only when `advance` is called, so the animation is smooth on any machine.
 const CLOCK: &str = "let now = 0, waiting = [];
     performance.now = () => now;
     window.requestAnimationFrame = frame => waiting.push(frame);
@@ -37,45 +71,118 @@ const CLOCK: &str = "let now = 0, waiting = [];
         waiting.splice(0).forEach(frame => frame(now));
     };";
 
-/// Hides unused controls and marks the last button pressed. Transitions would run by the real clock.
-const STYLE: &str = "document.head.appendChild(document.createElement('style')).textContent =
-    `.lesson :is(.head, .ask, .row), .topbar, footer, .suggestion { display: none !important }
-    * { transition: none !important }
-    .action-bar button { background: var(--paper) !important; color: var(--ink) !important; outline: none }
-    .action-bar button[data-pressed] { background: var(--leader) !important }`";
+/// Transitions and animations would run by the real clock.
+const STILL: &str = "* { transition: none !important; animation: none !important } .ghost { display: none !important }";
+/// Leaves the stage, the logs and the feed.
+const BARE: &str =
+    ".topbar, footer, .rule-sets, .tab-rows, .ask-why, .advice { display: none !important }
+    .workspace .tab-rows + .pane { border: 0 }";
+/// Marks the last button pressed, instead of the suggested one.
+const PRESSED: &str = ".action-bar button { background: var(--paper) !important; color: var(--ink) !important; outline: none }
+    .action-bar button[data-pressed] { background: var(--ink) !important; color: var(--paper) !important }";
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    film(&open(&(server.url() + "?mode=playground"), 960, 540).await?).await?;
-    let preview = open(&(server.url() + LESSON), 1200, 630).await?;
-    preview.screenshot(&root().join("static/social.png")).await
+    let playground = server.url() + "?mode=playground";
+    record(&open(&playground, (1120, 600), &[BARE, PRESSED]).await?).await?;
+    for (path, size, styles) in [
+        ("static/social.png", (1200, 630), &[BARE][..]),
+        ("docs/images/playground.png", (1280, 800), &[]),
+    ] {
+        let browser = open(&playground, size, styles).await?;
+        perform(&browser, TWO_LEADERS, async |_| Ok(())).await?;
+        browser.screenshot(&root().join(path)).await?;
+    }
+    let lesson = open(&(server.url() + "?lesson=two-leaders"), (1280, 800), &[]).await?;
+    let two_leaders = "if (document.querySelector('.cell.conflict') && !document.querySelector('#lesson-skip, .sliding')) return true; \
+        if (!document.querySelector('.cell.conflict, .sliding')) document.querySelector('#lesson-do, #lesson-on')?.click()";
+    lesson
+        .wait_for(&format!("advance(200); {two_leaders}"))
+        .await?;
+    save(lesson, "lesson").await?;
+    let ranges = open(&(server.url() + "?ranges"), (1280, 720), &[]).await?;
+    ranges
+        .wait_for("advance(500); return document.querySelectorAll('td .is-leader').length > 2")
+        .await?;
+    save(ranges, "ranges").await?;
+    live().await
 }
 
-/// Opens the UI and waits for its first button.
-async fn open(url: &str, width: u32, height: u32) -> Result<Browser> {
-    let browser = Browser::open(Viewport {
+async fn save(browser: Browser, name: &str) -> Result<()> {
+    browser
+        .screenshot(&root().join(format!("docs/images/{name}.png")))
+        .await
+}
+
+/// Takes the screenshots of a real cluster.
+async fn live() -> Result<()> {
+    let port = free_port()?.to_string();
+    let _cluster = Raftwerk::start(&[
+        "play",
+        "--no-open",
+        "--nodes",
+        "5",
+        "--port",
+        &port,
+        "--data",
+        "{dir}/data",
+    ])?;
+    let url = format!("http://127.0.0.1:{port}");
+    for (key, value) in KEYS {
+        let mut put = Command::new(binary()?);
+        put.args(["put", key, value, "--endpoint", &url]);
+        until_true("a write", async || Ok(put.output()?.status.success())).await?;
+    }
+    let browser = Browser::open(desktop((1280, 860))).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.find("#health[data-state=well]").await?;
+    browser.click("#load").await?;
+    browser.click("#confirm").await?;
+    tokio::time::sleep(LOAD_TIME).await;
+    browser.click("#kill").await?;
+    browser.find("#drill[data-state=kept]").await?;
+    browser
+        .screenshot(&root().join("docs/images/console.png"))
+        .await?;
+    browser.resize(desktop((1280, 720))).await?;
+    for link in ["#tab-data", "[data-key='config']"] {
+        browser.click(link).await?;
+    }
+    browser.find("#data-versions li").await?;
+    save(browser, "data").await
+}
+
+fn desktop((width, height): (u32, u32)) -> Viewport {
+    Viewport {
         width,
         height,
         mobile: false,
-    })
-    .await?;
+    }
+}
+
+/// Opens the UI with a stopped clock and additional styles.
+async fn open(url: &str, size: (u32, u32), styles: &[&str]) -> Result<Browser> {
+    let browser = Browser::open(desktop(size)).await?;
     let clock = json!({ "source": CLOCK });
     browser
         .devtools("Page.addScriptToEvaluateOnNewDocument", clock)
         .await?;
     browser.goto(url).await?;
-    browser.script(STYLE).await?;
+    let css = json!([&[STILL], styles].concat().join("\n"));
     browser
-        .wait_for(
-            "advance(50); return !!document.querySelector('#lesson-do, #lesson-on, .action-bar')",
-        )
+        .script(&format!(
+            "document.head.appendChild(document.createElement('style')).textContent = {css}"
+        ))
+        .await?;
+    browser
+        .wait_for("advance(50); return !!document.querySelector('.node.leader, #lesson, #ranges')")
         .await?;
     Ok(browser)
 }
 
-/// Performs the steps, and gives each frame to ffmpeg.
-async fn film(browser: &Browser) -> Result<()> {
+/// Performs the animation's steps, and gives each frame to ffmpeg.
+async fn record(browser: &Browser) -> Result<()> {
     // One palette for all frames, without dithering, keeps the file small.
     let filter =
         "mpdecimate=hi=1:lo=1:frac=0,split[a][b];[a]palettegen=96[p];[b][p]paletteuse=dither=none";
@@ -89,18 +196,38 @@ async fn film(browser: &Browser) -> Result<()> {
         .spawn()
         .context("cannot start ffmpeg")?;
     let mut frames = ffmpeg.stdin.take().context("no pipe to ffmpeg")?;
+    perform(browser, ANIMATION, async |is_last| {
+        let copies = if is_last {
+            SECONDS_AT_A_STOP * FRAMES_A_SECOND
+        } else {
+            1
+        };
+        Ok(frames.write_all(&browser.client.screenshot().await?.repeat(copies))?)
+    })
+    .await?;
+    drop(frames);
+    ensure!(ffmpeg.wait()?.success(), "ffmpeg failed");
+    Ok(())
+}
+
+/// Performs steps frame by frame. `on_frame` is told whether a frame ends its step.
+async fn perform(
+    browser: &Browser,
+    steps: &Steps,
+    mut on_frame: impl AsyncFnMut(bool) -> Result<()>,
+) -> Result<()> {
     // Three times the default speed keeps the animation short.
     for _ in 0..5 {
         browser.press("=").await?;
     }
     let advance = format!("advance({})", 1000 / FRAMES_A_SECOND);
-    for (action, condition) in STEPS {
+    for (action, condition) in steps {
         let press = format!(
             "document.querySelector('[data-action={action}]').click(); \
              document.querySelector('[data-pressed]')?.removeAttribute('data-pressed')"
         );
         browser.script(&press).await?;
-        let label = if action == "cut-off" {
+        let label = if *action == "cut-off" {
             "partition"
         } else {
             action
@@ -112,19 +239,15 @@ async fn film(browser: &Browser) -> Result<()> {
         for count in 0.. {
             ensure!(count < MOST_FRAMES, "{action} never led to {condition}");
             browser.script(&advance).await?;
-            let frame = browser.client.screenshot().await?;
-            frames.write_all(&frame)?;
-            if browser
-                .script(&format!("{QUERIES} return {condition}"))
+            let is_last = browser
+                .script(&format!("{QUERIES} return !!({condition})"))
                 .await?
-                == true
-            {
-                frames.write_all(&frame.repeat(SECONDS_AT_A_STOP * FRAMES_A_SECOND))?;
+                == true;
+            on_frame(is_last).await?;
+            if is_last {
                 break;
             }
         }
     }
-    drop(frames);
-    ensure!(ffmpeg.wait()?.success(), "ffmpeg failed");
     Ok(())
 }

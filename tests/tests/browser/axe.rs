@@ -16,7 +16,8 @@ const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').m
 /// How to come to each state of the playground from the one before.
 const STATES: [(&str, &str); 18] = [
     ("the actions of a node", "key('1'); key('Enter')"),
-    ("the panels", "key('Escape'); click('#details')"),
+    ("Figure 2", "key('Escape'); click('#tab-figure2')"),
+    ("the inspector", "click('#tab-node')"),
     ("a node", "key('1')"),
     ("a crashed node", "key('x')"),
     (
@@ -24,20 +25,22 @@ const STATES: [(&str, &str); 18] = [
         "key('Escape'); document.querySelectorAll('[id^=knobs-] > summary').forEach(one => one.click())",
     ),
     ("clients", "key('w'); document.activeElement.blur()"),
-    ("values", "click('[data-values=true]')"),
     ("events", "click('#tab-events')"),
     ("checks", "click('#tab-checks')"),
     ("space-time", "key('s')"),
     ("settings", "click('#settings-open')"),
     ("share", "click('#share-open')"),
-    ("export", "click('#share-open'); click('#export > summary')"),
-    ("help", "click('#export > summary'); click('#help')"),
+    (
+        "speed",
+        "click('#share-open'); click('#speed-menu summary')",
+    ),
+    ("help", "click('#speed-menu summary'); key('?')"),
     ("partition", "key('Escape'); key('p')"),
     ("present", "key('Escape'); key('f')"),
     ("the end of it", "key('Escape')"),
     (
         "a cut in the default view",
-        "click('#details'); key('2'); key('i')",
+        "click('#tab-feed'); key('2'); key('i')",
     ),
 ];
 
@@ -151,7 +154,7 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
             .await?;
         inspector.browser.press("Space").await?;
         for (state, deed) in STATES {
-            let settled = "return new Promise(done => setTimeout(() => done(true), 50))";
+            let settled = "return new Promise(done => setTimeout(() => done(true), 600))";
             let script = format!("{dos} {deed}; {settled}");
             inspector.browser.script(&script).await?;
             inspector.look(&format!("{theme}, {state}")).await?;

@@ -111,12 +111,12 @@ async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result
     let browser = open(&url, Viewport::PHONE).await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.find(".node .crown").await?;
-    browser.find(".node:not(.leader) .unit").await?;
+    browser.wait_for_text(".situation h2", "leads term").await?;
     play.process().signal(Signal::STOP)?;
     let silent = async {
         browser.wait_for_text("#health", "no contact").await?;
         browser.wait_for_text("#live-status", "0 of 3").await?;
-        let unknown = "return document.getElementById('leader').textContent === 'Leader unknown' \
+        let unknown = "return document.querySelector('.situation h2').textContent === 'Leader unknown' \
             && !document.querySelector('.node .crown')";
         browser.wait_for(unknown).await
     };
@@ -322,7 +322,7 @@ async fn a_production_console_has_no_demo_controls() -> Result<()> {
     browser.wait_for_text("#curve-store .axis", "2:00").await?;
     browser.click(".node .body").await?;
     browser.find("#inspector").await?;
-    let demo = "return [...document.querySelectorAll('.action-bar, .card, #drill, #to-poll, #tab-clients, \
+    let demo = "return [...document.querySelectorAll('.action-bar, .menu, #drill, #to-poll, #tab-clients, \
         #inspector .actions button')].map(one => one.textContent)";
     let demo = browser.script(demo).await?;
     ensure!(demo == json!([]), "{demo}");

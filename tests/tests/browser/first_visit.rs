@@ -59,23 +59,22 @@ impl Visitor {
 
     /// The steps that follow the write. `value` is how the stage shows the result of the read.
     async fn break_and_read(&mut self, value: &str) -> Result<()> {
-        self.sees("=1 \u{2192} committed").await?;
+        self.sees("Client wrote").await?;
         self.press("Crash").await?;
         self.sees("crashed").await?;
         self.sees("is down.").await?;
         self.browser.find(LEADER).await?;
         self.press("Partition").await?;
         self.press("Cut off").await?;
-        self.sees("no majority").await?;
-        self.sees("Network partitioned.").await?;
+        self.browser.find(".island.quorum").await?;
+        self.browser.find(".island:not(.quorum)").await?;
         self.press("Heal").await?;
         self.browser.wait_for(HEALED).await?;
-        self.sees("Network healed.").await?;
         self.sees("Read the value back").await?;
         self.press("Read").await?;
         self.sees(value).await?;
-        self.tap(".node.crashed .body").await?;
-        self.press("Restart").await?;
+        self.browser.find(".stage:not(.sliding)").await?;
+        self.tap(".node.crashed .restart").await?;
         self.browser
             .wait_for("return document.querySelectorAll('.node.up').length === 5")
             .await?;
@@ -88,14 +87,17 @@ async fn playground(viewport: Viewport) -> Result<()> {
     let mut visitor = Visitor::arrive(&server.url(), viewport, "Playground").await?;
     let layout = "const area = css => (e => e.offsetWidth * e.offsetHeight)(document.querySelector(css)); \
         const controls = [...document.querySelectorAll('a, button, input, select, summary, [tabindex]')] \
-            .filter(one => one.checkVisibility() && !one.matches('.node, .log-name')); \
+            .filter(one => one.checkVisibility() && !one.matches('.node, .log-name, .feed *, .edge *, .tools *')); \
         return [controls.length, (area('.app .stage') + area('.app .logs')) / area('body')]";
     let (controls, share): (u32, f64) =
         serde_json::from_value(visitor.browser.script(layout).await?)?;
-    ensure!(controls <= 25, "{controls} controls besides the nodes");
-    ensure!(share >= 0.6, "stage and logs fill {share} of the window");
+    ensure!(
+        controls <= 32,
+        "{controls} controls besides the nodes and the feed"
+    );
+    ensure!(share >= 0.55, "stage and logs fill {share} of the window");
     visitor.press("Write").await?;
-    visitor.break_and_read("get x \u{2192} x=1").await
+    visitor.break_and_read("read x=1").await
 }
 
 async fn arrive_live(viewport: Viewport) -> Result<(Raftwerk, String, Visitor)> {
@@ -113,16 +115,14 @@ async fn live(viewport: Viewport) -> Result<()> {
     let (_play, url, mut visitor) = arrive_live(viewport).await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor
-        .break_and_read("get raftwerk-demo \u{2192} 1")
-        .await?;
+    visitor.break_and_read("read raftwerk-demo=1").await?;
     ensure!(crate::late::cli(&url, &["get", "raftwerk-demo"])? == "1");
     // The next visitor writes a different value, or reading it back would prove nothing.
     visitor.browser.goto(&format!("{url}/?mode=live")).await?;
     visitor.browser.wait_for_text("main", "healthy").await?;
     visitor.press("Write").await?;
     visitor.press("Unlock and continue").await?;
-    visitor.sees("put raftwerk-demo=2").await
+    visitor.sees("raftwerk-demo=2").await
 }
 
 #[tokio::test]
@@ -178,6 +178,7 @@ async fn a_swipe_partitions_and_a_tap_on_the_cut_heals() -> Result<()> {
         .await?;
     browser.find("[data-group='34']").await?;
     visitor.sees("pre-vote").await?;
+    browser.find(".stage:not(.sliding)").await?;
     visitor.tap(".divide").await?;
     browser.wait_for(HEALED).await.map(drop)
 }
@@ -191,11 +192,11 @@ async fn panels_open_for_a_released_link_and_stay_open_on_request() -> Result<()
     browser
         .goto(&format!("{playground}&select=S1#run={run}"))
         .await?;
-    browser.wait_for_text("#hash", "60bad0c19f48743e").await?;
+    browser.find("#hash[data-hash='60bad0c19f48743e']").await?;
     browser.wait_for_text("#inspector", "S1").await?;
     browser.goto(&playground).await?;
-    browser.find(".overview").await?;
-    visitor.press("Details").await?;
+    browser.find(".feed").await?;
+    visitor.press("Inspect").await?;
     browser.goto(&playground).await?;
     browser.find("#inspector").await.map(drop)
 }
@@ -209,7 +210,32 @@ async fn figure_2_opens_beside_the_stage_and_is_remembered() -> Result<()> {
         .browser
         .goto(&(server.url() + "?mode=playground"))
         .await?;
-    visitor.browser.find(".overview .figure2").await?;
+    visitor.browser.find(".side-card .figure2").await?;
     visitor.press("Write").await?;
     visitor.sees("committed").await
+}
+
+#[tokio::test]
+async fn the_feed_tells_a_write_and_back_and_step_move_by_one_event() -> Result<()> {
+    let server = FileServer::start(&dist())?;
+    let visitor = Visitor::arrive(&server.url(), Viewport::DESK, "Playground").await?;
+    let browser = &visitor.browser;
+    visitor.press("Write").await?;
+    for sentence in ["sends x=1", "appends x=1", "commits x=1", "x=1 is written"] {
+        browser.wait_for_text(".feed", sentence).await?;
+    }
+    let appended = "const line = [...document.querySelectorAll('.feed .sentence')] \
+        .find(line => line.textContent.includes('appends x=1')); line.click()";
+    browser.script(appended).await?;
+    browser
+        .wait_for_text(".feed .newest", "appends x=1")
+        .await?;
+    visitor.press("Step").await?;
+    browser.wait_for_text(".feed .newest", "stores x=1").await?;
+    visitor.press("Back").await?;
+    browser
+        .wait_for_text(".feed .newest", "appends x=1")
+        .await?;
+    browser.click(".feed .newest .ask-why").await?;
+    browser.find(".feed .reason.open .chain").await.map(drop)
 }

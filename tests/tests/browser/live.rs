@@ -418,11 +418,12 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
     browser
         .script("document.getElementById('tab-logs')?.click()")
         .await?;
-    let long = "return document.querySelector('.commit-line')?.dataset.committed > 1000";
+    let long = "return document.querySelector('.log-row .commit-index')?.dataset.commit > 1000";
     browser.wait_for(long).await?;
-    // A word is whole if nothing else lies on its first and on its last letter. Only every fifth index
-    // has a label, so how many are in sight depends on where the log ends.
-    let whole = "const all = [...document.querySelectorAll('.log-ruler .tick, .log-ruler .committed')]; \
+    // A word is whole if nothing else lies on its first and on its last letter.
+    let whole = "const frame = document.querySelector('.log-frame').getBoundingClientRect(), \
+        all = [...document.querySelectorAll('.log-ruler .tick')].filter(tick => tick.textContent \
+            && tick.getBoundingClientRect().left >= frame.left && tick.getBoundingClientRect().right <= frame.right); \
         all[0]?.scrollIntoView({block: 'nearest'}); \
         return all.length > 1 && all.every(word => { \
             const range = document.createRange(); range.selectNodeContents(word); \

@@ -14,6 +14,7 @@ mod knobs;
 mod lessons;
 mod link;
 mod look;
+mod overlap;
 mod present;
 mod ranges;
 mod released;
@@ -22,7 +23,7 @@ mod rules;
 mod signs;
 mod spacetime;
 mod stage;
-mod visit;
+pub mod visit;
 
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Viewport, artifact, until_true};
@@ -109,9 +110,9 @@ async fn a_partition_by_mouse() -> Result<()> {
     browser.press("Space").await?;
     // A lasso around the upper node alone.
     let (x, y) = browser.middle("[data-role][data-node='1']").await?;
-    let corner = |dx: f64, dy: f64| (x + dx, (y + dy).max(52.0));
+    let corner = |dx: f64, dy: f64| (x + dx, y + dy);
     let around = [
-        corner(-95.0, -60.0),
+        corner(-95.0, -62.0),
         corner(95.0, -60.0),
         corner(95.0, 75.0),
         corner(-95.0, 75.0),
@@ -171,7 +172,7 @@ async fn a_phone_shows_everything_without_scrolling_sideways() -> Result<()> {
         .script("return document.documentElement.scrollWidth")
         .await?;
     ensure!(wide == 390, "the page is {wide} px wide");
-    let seen = "return ['play', 'back', 'forward', 'speed'].every(id => { \
+    let seen = "return ['play', 'prev', 'next', 'timeline', 'speed-menu'].every(id => { \
         const r = document.getElementById(id).getBoundingClientRect(); \
         return r.width > 0 && r.left >= 0 && r.right <= 390 && r.bottom <= innerHeight; })";
     ensure!(

@@ -51,7 +51,7 @@ async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
     browser.click("#workbench").await?;
     let kept = "navigator.clipboard.writeText = async line => { window.copied = line }";
     browser.script(kept).await?;
-    browser.click("#export > summary").await?;
+    browser.click("#share-open").await?;
     browser.click("#export-embed").await?;
     let line = browser.wait_for("return window.copied").await?;
     let line = line.as_str().context("embed code")?;

@@ -1,5 +1,6 @@
 //! The front door: the story, the top bar, and who is shown which page.
 
+use crate::playground::visit::choose_language;
 use anyhow::{Result, ensure};
 use raftwerk_tests::{
     Browser, FileServer, Flaw, Raftwerk, Viewport, artifact, cluster, dist, free_port, until_true,
@@ -22,7 +23,7 @@ const CONTROLS: &str = "return [...document.querySelectorAll('a, button, input, 
     .filter(one => one.getBoundingClientRect().top < innerHeight).length";
 
 /// Every page is in the top bar, whole.
-const BAR: &str = "return ['story-open', 'lessons-open', 'rules-open', 'mode-playground', 'mode-live']\
+const BAR: &str = "return ['story-open', 'lessons-open', 'challenges-open', 'mode-playground', 'mode-live']\
     .map(id => document.getElementById(id).getBoundingClientRect())\
     .every(box => box.width > 0 && box.left >= 0 && box.right <= innerWidth) \
     && document.documentElement.scrollWidth <= document.documentElement.clientWidth";
@@ -80,7 +81,7 @@ async fn the_text_is_there_before_the_program() -> Result<()> {
     browser.goto(&server.url()).await?;
     browser.wait_for_text("#story", "set of rules").await?;
     browser.wait_for_text("#story", "Delete one line").await?;
-    browser.wait_for_text("#boot nav", "Lessons").await?;
+    browser.wait_for_text("#boot nav", "Learn").await?;
     holds(&browser, "return window.raftwerk === undefined").await?;
     browser.click("#write-your-own a").await?;
     browser.wait_for_text("body > pre", "--starter").await?;
@@ -129,10 +130,12 @@ async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Resul
         browser.resize(viewport).await?;
         for (door, shows, query) in [
             ("#lessons-open", "#lessons", "?lessons"),
-            ("[data-lesson='one-write']", ".reader .log-row", ""),
-            ("#workbench", "#tab-events", "?mode=playground"),
+            ("[data-lesson='one-write']", ".lesson-view .log-row", ""),
+            ("#workbench", ".playground", "?mode=playground"),
+            ("#challenges-open", "#challenges", "?challenges"),
+            ("#lessons-open", "#lessons", "?lessons"),
             ("#rules-open", "[data-rule]", "?break"),
-            ("#mode-playground", ".overview", "?mode=playground"),
+            ("#mode-playground", ".playground", "?mode=playground"),
             ("#story-open", "[data-chapter] .lesson", ""),
         ] {
             browser.click(door).await?;
@@ -145,7 +148,7 @@ async fn the_first_screen_has_few_controls_and_every_page_has_the_bar() -> Resul
         ensure!(controls.as_u64().is_some_and(|n| n <= 10), "{controls}");
     }
     browser.script("history.back()").await?;
-    browser.find(".overview").await?;
+    browser.find(".playground").await?;
     browser.must_be_quiet().await
 }
 
@@ -193,9 +196,9 @@ async fn who_comes_back_gets_the_page_used_last() -> Result<()> {
     again(&browser, "").await?;
     browser.wait_for_text("#lesson h2", "step by step").await?;
     browser.click("#mode-playground").await?;
-    browser.find(".overview").await?;
+    browser.find(".playground").await?;
     again(&browser, "?from=elsewhere").await?;
-    browser.find(".overview").await?;
+    browser.find(".playground").await?;
     holds(&browser, "return !story.checkVisibility()").await?;
     browser.click("#story-open").await?;
     shows_story(&browser).await?;
@@ -247,7 +250,8 @@ async fn a_lesson_on_a_phone_shows_its_logs_and_ends_in_its_rule() -> Result<()>
         .wait_for_text("#lesson-break", "Now break this rule")
         .await?;
     browser.click("#lesson-break").await?;
-    browser.find("#rules-open[aria-current]").await?;
+    browser.find("#lessons-open[aria-current]").await?;
+    browser.find("#lesson .source").await?;
     browser.must_be_quiet().await
 }
 
@@ -280,7 +284,7 @@ async fn a_german_browser_gets_the_story_and_lessons_wholly_in_german() -> Resul
         let found = words.find(|word| english.split(' ').any(|english| english == *word));
         ensure!(found.is_none(), "{found:?} in {all}");
     }
-    browser.click("#language").await?;
+    choose_language(&browser, "en").await?;
     browser.wait_for_text("#lesson .said", "Remember: ").await?;
     browser.click("#story-open").await?;
     browser
@@ -302,8 +306,8 @@ async fn on_a_phone_a_figure_stays_whole_after_a_wrong_answer_and_its_logs_are_c
     browser.wait_for(&format!("{figure} {answer}")).await?;
     let whole = "return box('.board').top >= 0 && box('.row button').bottom <= innerHeight";
     browser.wait_for(&format!("{figure} {whole}")).await?;
-    let centred = "const right = innerWidth - box('[data-entry=\"3\"]').right; \
-        return Math.abs(box('.log-row b').left - right) < 16";
+    let centred = "const right = innerWidth - box('.log-table').right; \
+        return Math.abs(box('.log-name').left - right) < 16";
     browser.wait_for(&format!("{figure} {centred}")).await?;
     browser
         .screenshot(&artifact("story-wrong-answer.png"))
@@ -324,9 +328,7 @@ async fn a_chapter_steps_back_and_ends_in_free_play() -> Result<()> {
     browser.find(&part(".node.crashed")).await?;
     browser.find(&part(".node.leader")).await?;
     browser.tap(&part("[data-action=read]")).await?;
-    browser
-        .wait_for_text(&part(".result"), "get x \u{2192} x=1")
-        .await?;
+    browser.wait_for_text(&part(".client"), "read x=1").await?;
     browser.tap(&part(".free button:last-of-type")).await?;
     browser.find(&part(".lesson[data-standing=going]")).await?;
     browser.must_be_quiet().await
@@ -362,7 +364,7 @@ async fn every_stop_and_free_play_fit_a_low_screen() -> Result<()> {
         )
         .await?;
         if language == "de" {
-            browser.click("#language").await?;
+            choose_language(&browser, "de").await?;
         }
         browser.find(&format!("html[lang={language}]")).await?;
         browser.click("#delete-line").await?;

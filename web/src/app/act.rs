@@ -1,7 +1,7 @@
 //! Carrying out actions, on the playground's history or on the live cluster.
 
 use super::views::View;
-use super::{App, Room, Tab};
+use super::{App, Tab};
 use crate::action::{Action, Course, Faults, Selection};
 use crate::driver::Undo;
 use crate::live::Arrival;
@@ -70,12 +70,10 @@ impl App {
             Action::Unlock(false) => self.lock.engage(),
             Action::Confirm => self.confirm(ctx),
             Action::StartLoad => crate::console::drill::start_load(),
-            Action::Details(open) => self.set_details(open),
-            Action::Figure2(open) => self.panels.set_figure2(open),
+            Action::Inspect => self.open_tab(Tab::Inspect),
             Action::Place { node, at } => Rc::make_mut(&mut self.stage.layout).put(node, at),
             Action::Ring => self.stage.layout = Rc::default(),
             Action::MoveTool(on) => self.stage.move_tool = on,
-            Action::Values(on) => self.stage.values = Some(on),
             Action::Theme(theme) => self.prefs.set_theme(theme),
             Action::Letters(on) => {
                 self.prefs.set_letters(on);
@@ -88,7 +86,10 @@ impl App {
             Action::Group(name) => self.show_group(ctx, name),
             Action::Show(screen) => self.show(ctx, screen),
             Action::Export(what) => self.export(ctx, what),
-            Action::ShowHelp(on) => self.overlays.help = on,
+            Action::ShowHelp(on) => {
+                self.overlays.close_popovers();
+                self.overlays.help = on;
+            }
             Action::Pick(nodes) => {
                 self.stage.picked = nodes.filter(|_| self.faults() != Faults::None)
             }
@@ -133,18 +134,16 @@ impl App {
     }
 
     pub(super) fn select(&mut self, selection: Selection) {
-        if matches!(selection, Selection::Entry { .. }) {
-            self.need_details();
-        }
         self.stage.selection = selection;
         self.overlays.close_popovers();
         self.choose_message();
-        if self.prefs.room != Room::Wide || self.current_view() == View::Console {
-            match selection {
-                Selection::Nothing => {}
-                Selection::Client(_) => self.panels.tab = Tab::Kv,
-                _ => self.panels.tab = Tab::Node,
-            }
+        // Nodes, links and messages have a menu on the stage.
+        match selection {
+            Selection::Nothing => {}
+            Selection::Client(_) => self.open_tab(Tab::Clients),
+            Selection::Entry { .. } => self.open_tab(Tab::Inspect),
+            _ if self.current_view() == View::Console => self.open_tab(Tab::Inspect),
+            _ => {}
         }
     }
 
@@ -169,15 +168,16 @@ impl App {
                 let stays =
                     self.router.page == Page::Workbench && !self.router.ranges && self.teaches();
                 self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
-                (self.stage.selection, self.stage.values) = (Selection::Nothing, None);
+                self.stage.selection = Selection::Nothing;
                 (self.overlays.toast, self.stage.layout) = (None, Rc::default());
             }
             Course::Leave if self.router.page == Page::Figure => {
-                let lesson = self.lesson_view();
-                return match lesson.and_then(|lesson| crate::challenges::find(&lesson.id)) {
-                    Some(_) => self.visit(ctx, Page::Challenges),
-                    None => self.visit(ctx, Page::Lessons),
+                let index = if self.in_challenge() {
+                    Page::Challenges
+                } else {
+                    Page::Lessons
                 };
+                return self.visit(ctx, index);
             }
             _ => {}
         }

@@ -1,32 +1,31 @@
-//! Snapshots of the cluster for rendering: the stage's after each event, the panels' a few times a second.
+//! Snapshots of the cluster for rendering: the stage's after each event, and a complete one whenever
+//! something visible changes, but at least a few times a second.
 
+use crate::cluster::Cluster;
 use crate::driver::real_now;
 use crate::frame::Shared;
 use crate::live::bar::Reel;
+use crate::narration::{self, Line, Sources};
 use crate::{hooks, replicas, timeline};
 use raftwerk_sim::{BranchInfo, Landmark, Timeline};
-use raftwerk_wire::explain::explain;
-use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
+use raftwerk_wire::view::{ClientView, ClusterView, EventView, NodeCard};
 use std::rc::Rc;
 use yew::AttrValue;
 
-/// Minimum time between panel updates during playback. All intervals are in milliseconds.
-const PANEL_INTERVAL: f64 = 160.0;
+/// The time between snapshots during playback. All intervals are in milliseconds.
+const SNAPSHOT_INTERVAL: f64 = 160.0;
+/// The same while the logs or the headline would contradict the stage.
+const URGENT_INTERVAL: f64 = 40.0;
 /// The same for reports: every second batch. Under load, each batch replaces every log cell.
 const REPORT_INTERVAL: f64 = 340.0;
 const TIMELINE_INTERVAL: f64 = 500.0;
 const ANNOUNCE_INTERVAL: f64 = 1_000.0;
-const LISTED_FAULTS: usize = 60;
+const LISTED_ACTIONS: usize = 60;
+const TIMELINE_REQUESTS: usize = 200;
 
-/// Indexes into [`Feed::panes`].
-pub const LEFT: usize = 0;
-pub const LOGS: usize = 1;
-pub const RIGHT: usize = 2;
-const PANES: usize = 3;
-
-/// The data of one panel. Lists are ordered newest last.
+/// The data of the panels. Lists are ordered newest last.
 #[derive(Clone, Default)]
-pub struct Pane {
+pub struct Snapshot {
     pub view: Rc<ClusterView>,
     pub events: Rc<Vec<EventView>>,
     pub faults: Rc<Vec<Landmark>>,
@@ -37,9 +36,9 @@ pub struct Feed {
     /// The stage's view as of the last event.
     pub view: Rc<ClusterView>,
     /// The latest complete snapshot.
-    pub slow: Pane,
-    /// Copies of `slow`, updated one per frame.
-    pub panes: [Pane; PANES],
+    pub slow: Snapshot,
+    /// The narration as of `slow`, newest first.
+    pub lines: Rc<Vec<Line>>,
     pub timeline: Rc<Timeline>,
     pub reel: Rc<Reel>,
     pub branches: Rc<Vec<BranchInfo>>,
@@ -48,12 +47,9 @@ pub struct Feed {
     pub position: (u64, u64),
     /// The text for screen readers.
     pub announce: AttrValue,
-    /// How many `panes` are up to date.
-    caught_up: usize,
     slow_at: f64,
     timeline_at: f64,
-    /// The last announced event, and when it was announced.
-    announced: (u64, f64),
+    announced_at: f64,
 }
 
 impl Feed {
@@ -62,98 +58,111 @@ impl Feed {
         (self.slow_at, self.timeline_at) = (f64::MIN, f64::MIN);
     }
 
-    /// Updates the stage. During playback, updates at most one other part, to keep frames short.
     pub fn refresh(&mut self, shared: &mut Shared) {
-        self.update(shared);
-        let stale = shared
+        let (replicas, cluster, now) = (replicas::shown(), shared.cluster(), real_now());
+        self.view = replicas.view(cluster.stage_view());
+        let roles_changed = !same_roles(&self.view, &self.slow.view);
+        let interval = match cluster.capabilities().reported {
+            _ if !cluster.is_running() => 0.0,
+            true if roles_changed => 0.0,
+            true => REPORT_INTERVAL,
+            false if roles_changed || !same_progress(&self.view, &self.slow.view) => {
+                URGENT_INTERVAL
+            }
+            false => SNAPSHOT_INTERVAL,
+        };
+        if now - self.slow_at >= interval {
+            let is_due =
+                interval == 0.0 || roles_changed || now - self.timeline_at >= TIMELINE_INTERVAL;
+            self.snapshot(shared, now);
+            self.update_timeline(shared, now, is_due);
+        }
+        // The snapshot must catch up even if no further event arrives.
+        let is_stale = shared
             .simulation()
             .is_some_and(|driver| self.position.0 != driver.status().position.0);
-        // Finish the remaining work even if no further event arrives.
-        shared.wake = match (self.caught_up < PANES, stale) {
-            (true, _) => 0.0,
-            (false, true) => self.slow_at + PANEL_INTERVAL,
-            (false, false) => f64::INFINITY,
+        shared.wake = if is_stale {
+            self.slow_at + interval
+        } else {
+            f64::INFINITY
         };
     }
 
-    fn update(&mut self, shared: &mut Shared) {
-        let (replicas, cluster, now) = (replicas::shown(), shared.cluster(), real_now());
-        self.view = replicas.view(cluster.stage_view());
-        let reported = cluster.capabilities().reported;
-        // The header must not contradict the stage after a fault.
-        let is_outdated = reported && !same_health(&self.view, &self.slow.view);
-        let all = !cluster.is_running() || self.slow_at < 0.0 || is_outdated;
-        if !all && self.caught_up < PANES {
-            self.panes[self.caught_up] = self.slow.clone();
-            self.caught_up += 1;
-            return;
-        }
-        let timeline_due = all || now - self.timeline_at >= TIMELINE_INTERVAL;
-        if let Some(driver) = shared.simulation().filter(|_| timeline_due) {
-            self.timeline_at = now;
-            self.timeline = Rc::new(replicas.timeline(driver.timeline()));
-            self.branches = Rc::new(driver.branches());
-            shared.horizon = timeline::horizon(self.timeline.end_time);
-            shared.touch();
-            if !all {
-                return;
-            }
-        }
-        let interval = if reported {
-            REPORT_INTERVAL
-        } else {
-            PANEL_INTERVAL
-        };
-        if !all && now - self.slow_at < interval {
-            return;
-        }
-        if let Some(live) = &shared.live
-            && (timeline_due || live.age() != self.reel.age)
+    fn update_timeline(&mut self, shared: &mut Shared, now: f64, is_due: bool) {
+        let replicas = replicas::shown();
+        if let Some(live) = shared
+            .live
+            .as_ref()
+            .filter(|live| is_due || live.age() != self.reel.age)
         {
             self.timeline_at = now;
             self.reel = Rc::new(replicas.reel(live.reel()));
-        }
-        self.snapshot(shared, now);
-        // The console has only one panel, so staggering would waste three renders.
-        if all || reported {
-            self.panes.fill(self.slow.clone());
-            self.caught_up = PANES;
+        } else if let Some(driver) = shared.simulation().filter(|_| is_due) {
+            self.timeline_at = now;
+            let mut timeline = driver.timeline();
+            timeline
+                .marks
+                .extend(driver.requests(u64::MAX, TIMELINE_REQUESTS));
+            timeline.marks.sort_by_key(|mark| mark.position);
+            self.timeline = Rc::new(replicas.timeline(timeline));
+            self.branches = Rc::new(driver.branches());
+            shared.horizon = timeline::horizon(self.timeline.end_time);
+            shared.touch();
         }
     }
 
     fn snapshot(&mut self, shared: &Shared, now: f64) {
         let (cluster, replicas) = (shared.cluster(), replicas::shown());
-        (self.slow_at, self.caught_up) = (now, 0);
-        self.slow = Pane {
+        self.slow_at = now;
+        self.slow = Snapshot {
             view: replicas.view(Rc::new(cluster.full_view())),
             events: Rc::new(replicas.events(cluster.listed_events())),
-            faults: Rc::new(replicas.marks(cluster.recent_faults(LISTED_FAULTS))),
+            faults: Rc::new(replicas.marks(cluster.recent_faults(LISTED_ACTIONS))),
         };
+        let (mut actions, mut writes) = (self.slow.faults.to_vec(), Vec::new());
         if let Some(driver) = shared.simulation() {
             self.position = driver.status().position;
             self.hash = hooks::hex(driver.hash()).into();
+            actions.extend(replicas.marks(driver.requests(self.position.0, LISTED_ACTIONS)));
+            writes = driver.recent_writes();
         }
-        let (id, at) = self.announced;
-        if let Some(newest) = self
-            .slow
-            .events
-            .iter()
-            .rfind(|event| cluster.is_notable(event))
-            && newest.id != id
-            && now - at >= ANNOUNCE_INTERVAL
+        let lines = narration::narrate(&Sources {
+            view: &self.slow.view,
+            events: &self.slow.events,
+            actions: &actions,
+            writes: &writes,
+            is_notable: &|event| cluster.is_notable(event),
+            position_at: &|time| Cluster::position_at(cluster, time),
+        });
+        if let Some(newest) = lines
+            .first()
+            .filter(|line| line.text != self.announce.as_str())
+            && now - self.announced_at >= ANNOUNCE_INTERVAL
         {
-            self.announced = (newest.id, now);
-            self.announce = explain(&newest.event).what.into();
+            (self.announce, self.announced_at) = (newest.text.clone().into(), now);
+        }
+        if lines != *self.lines {
+            self.lines = Rc::new(lines);
         }
     }
 }
 
-fn same_health(one: &ClusterView, other: &ClusterView) -> bool {
-    let state = |card: &NodeCard| (card.condition, card.view.as_ref().map(|node| node.role));
-    one.cuts.is_empty() == other.cuts.is_empty()
+fn same_roles(one: &ClusterView, other: &ClusterView) -> bool {
+    let role = |card: &NodeCard| (card.condition, card.view.as_ref().map(|node| node.role));
+    one.cuts == other.cuts && one.nodes.iter().map(role).eq(other.nodes.iter().map(role))
+}
+
+fn same_progress(one: &ClusterView, other: &ClusterView) -> bool {
+    let log = |card: &NodeCard| {
+        card.view
+            .as_ref()
+            .map(|node| (node.term, node.commit, node.log.last, node.log.last_term))
+    };
+    let waits = |client: &ClientView| client.current.is_some();
+    one.nodes.iter().map(log).eq(other.nodes.iter().map(log))
         && one
-            .nodes
+            .clients
             .iter()
-            .map(state)
-            .eq(other.nodes.iter().map(state))
+            .map(waits)
+            .eq(other.clients.iter().map(waits))
 }

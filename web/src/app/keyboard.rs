@@ -1,14 +1,13 @@
 //! From key presses to actions, unless they belong to a field, a button or a dialog.
 
 use super::views::View;
-use super::{App, Room, Tab, panels};
+use super::{App, Tab, panels};
 use crate::action::{Action, Course, Faults, LivePage, Selection};
 use crate::keys::read::{Place, Wish, read};
 use crate::keys::{self, page};
 use crate::text::t;
 use wasm_bindgen::{JsCast, prelude::Closure};
 
-use crate::panes::{self, Pane};
 use crate::stage::partition;
 use raftwerk_sim::scenario::LessonStatus;
 use web_sys::KeyboardEvent;
@@ -71,12 +70,6 @@ impl App {
     }
 
     fn grant(&mut self, ctx: &Context<Self>, wish: Wish) {
-        if matches!(
-            wish,
-            Wish::Ask(_) | Wish::ReadMode | Wish::Panel | Wish::Arrange
-        ) {
-            self.need_details();
-        }
         match wish {
             Wish::Act(actions) => {
                 for action in actions {
@@ -98,7 +91,9 @@ impl App {
             Wish::Push(right, down) => self.stage.pushed = (self.stage.pushed.0 + 1, right, down),
             Wish::Arrange => self.stage.move_tool = !self.stage.move_tool,
             // There is no form where the page is drawn for an audience.
-            Wish::Ask(_) | Wish::ReadMode if self.is_large() => {
+            Wish::Ask(_) | Wish::ReadMode
+                if matches!(self.current_view(), View::Figure | View::Check) =>
+            {
                 self.say(ctx, t!("app.requests-elsewhere").to_string(), None);
             }
             Wish::Ask(_) if self.ask_ranges() => {}
@@ -109,19 +104,14 @@ impl App {
                 self.say(ctx, t!("kv.no-clients").to_string(), None);
             }
             Wish::Ask(op) => {
-                panes::reveal(self.tabs_are_in());
-                self.panels.tab = Tab::Kv;
+                self.open_tab(Tab::Clients);
                 self.panels.ask = Some((op, "#kv-key"));
             }
             Wish::ReadMode => {
-                panes::reveal(self.tabs_are_in());
-                self.panels.tab = Tab::Kv;
+                self.open_tab(Tab::Clients);
                 self.panels.ask = Some(("get", "#kv-read"));
             }
-            Wish::Panel => {
-                panes::reveal(self.tabs_are_in());
-                self.panels.tab = self.next_tab();
-            }
+            Wish::Panel => self.open_tab(self.next_tab()),
             Wish::Lesson(false) => {
                 let course = self.next_page();
                 self.perform(ctx, Action::Lesson(course));
@@ -145,21 +135,11 @@ impl App {
         }
     }
 
-    /// Where the panels are that have tabs.
-    pub(super) fn tabs_are_in(&self) -> Pane {
-        match self.prefs.room {
-            Room::Wide => Pane::Left,
-            _ => Pane::Right,
-        }
-    }
-
     /// The panel after the one that is shown.
     fn next_tab(&self) -> Tab {
-        let tabs = match self.prefs.room {
-            _ if self.current_view() == View::Console => self.console_tabs(),
-            Room::Wide => panels::BESIDE,
-            Room::Medium => panels::WITHOUT_LOGS,
-            Room::Low | Room::Narrow => panels::ALL,
+        let tabs = match self.current_view() {
+            View::Console => self.console_tabs(),
+            _ => panels::TABS,
         };
         let here = tabs
             .iter()

@@ -1,9 +1,6 @@
-//! The panels and their tabs, and which of them are open.
+//! The tabs of the side card, and their panels.
 
-use super::feed::{Pane, RIGHT};
-use super::views::View;
 use super::{App, Msg};
-use crate::action::Selection;
 use crate::checks::Checks;
 use crate::events::Events;
 use crate::figure2::Figure2Panel;
@@ -12,213 +9,188 @@ use crate::keys::{self, Does};
 use crate::kv_panel::KvPanel;
 use crate::logs::Logs;
 use crate::media::storage;
-use crate::page::Page;
+use crate::narration::NarrationFeed;
 use crate::panel::PanelProps;
-use crate::screen::Screen;
+use crate::panes::{self, Pane};
 use crate::text::t;
 use gloo_timers::callback::Timeout;
 use wasm_bindgen::JsCast;
 use yew::prelude::*;
 
-/// What there is a tab for beside the stage.
-pub const BESIDE: &[Tab] = &[Tab::Kv, Tab::Events, Tab::Checks, Tab::Figure2];
-/// What there is a tab for where the logs have a place of their own.
-pub const WITHOUT_LOGS: &[Tab] = &[
-    Tab::Node,
-    Tab::Events,
-    Tab::Kv,
-    Tab::Checks,
-    Tab::Time,
+/// The side card's tabs. Those from [`ADVANCED`] on are in a second row.
+pub const TABS: &[Tab] = &[
+    Tab::Feed,
     Tab::Figure2,
-];
-/// What there is a tab for where the sheet is all the room that is left.
-pub const ALL: &[Tab] = &[
-    Tab::Node,
-    Tab::Logs,
-    Tab::Events,
-    Tab::Kv,
+    Tab::Inspect,
     Tab::Checks,
+    Tab::Clients,
+    Tab::Events,
     Tab::Time,
-    Tab::Figure2,
 ];
+const ADVANCED: usize = 4;
+const STORED_TAB: &str = "raftwerk-tab";
 
-/// The panel shown where there is no room for all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tab {
-    /// What is selected.
-    Node,
-    /// The logs side by side.
-    Logs,
-    /// What happened.
-    Events,
-    /// Clients and keys.
-    Kv,
-    /// Invariants.
-    Checks,
-    /// The space-time diagram.
-    Time,
-    /// The rules of the paper.
+    /// The narration.
+    Feed,
     Figure2,
+    /// The selection.
+    Inspect,
+    Checks,
+    Clients,
+    /// Every trace event.
+    Events,
+    /// Node lanes and the space-time diagram.
+    Time,
+    /// Only Live has a tab for the logs.
+    Logs,
 }
 
 impl Tab {
     fn id(self) -> &'static str {
         match self {
-            Tab::Node => "tab-node",
-            Tab::Logs => "tab-logs",
-            Tab::Events => "tab-events",
-            Tab::Kv => "tab-clients",
-            Tab::Checks => "tab-checks",
-            Tab::Time => "tab-time",
+            Tab::Feed => "tab-feed",
             Tab::Figure2 => "tab-figure2",
+            Tab::Inspect => "tab-node",
+            Tab::Checks => "tab-checks",
+            Tab::Clients => "tab-clients",
+            Tab::Events => "tab-events",
+            Tab::Time => "tab-time",
+            Tab::Logs => "tab-logs",
         }
     }
 
-    /// What it is called.
-    #[must_use]
-    pub fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
-            Tab::Node => t!("panel.node"),
-            Tab::Logs => t!("panel.logs"),
-            Tab::Events => t!("panel.events"),
-            Tab::Kv => t!("panel.clients"),
-            Tab::Checks => t!("panel.checks"),
-            Tab::Time => t!("panel.time"),
+            Tab::Feed => t!("panel.feed"),
             Tab::Figure2 => t!("figure2.title"),
+            Tab::Inspect => t!("panel.inspect"),
+            Tab::Checks => t!("panel.checks"),
+            Tab::Clients => t!("panel.clients"),
+            Tab::Events => t!("panel.events"),
+            Tab::Time => t!("panel.time"),
+            Tab::Logs => t!("panel.logs"),
         }
+    }
+
+    /// The tab that was open at the end of the last visit.
+    pub fn stored() -> Tab {
+        let id = storage().and_then(|storage| storage.get_item(STORED_TAB).ok()?);
+        let stored = TABS.iter().find(|tab| Some(tab.id()) == id.as_deref());
+        stored.copied().unwrap_or(Tab::Feed)
     }
 }
 
-const DETAILS_KEY: &str = "raftwerk-details";
-const FIGURE2_KEY: &str = "raftwerk-figure2";
-
 pub struct Panels {
-    /// Whether the playground shows its panels.
-    pub details: bool,
     pub tab: Tab,
-    /// Whether the space-time diagram is open, where it has no tab.
-    pub spacetime: bool,
-    /// Whether Figure 2 is open, where it has no tab.
-    figure2: bool,
-    /// The height of the sheet on phones, from 0 to 2.
-    pub sheet: u8,
+    /// Whether to scroll the side card into view after the next render.
+    pub reveal: bool,
     /// The client operation to select and the field to focus after the next render.
     pub ask: Option<(&'static str, &'static str)>,
 }
 
 impl Panels {
-    /// Restores the panels of the last visit.
     pub fn load() -> Panels {
-        let was_open = |key| {
-            storage()
-                .and_then(|storage| storage.get_item(key).ok()?)
-                .is_some_and(|open| open == "true")
-        };
         Panels {
-            details: was_open(DETAILS_KEY),
-            tab: Tab::Node,
-            spacetime: false,
-            figure2: was_open(FIGURE2_KEY),
-            sheet: 1,
+            tab: Tab::stored(),
+            reveal: false,
             ask: None,
         }
     }
 
-    pub fn set_figure2(&mut self, open: bool) {
-        self.figure2 = open;
-        remember(FIGURE2_KEY, open);
-    }
-}
-
-fn remember(key: &str, open: bool) {
-    if let Some(storage) = storage() {
-        let _ = storage.set_item(key, &open.to_string());
+    /// Call after each render.
+    pub fn rendered(&mut self) {
+        // On a phone, most of the side card is below the fold.
+        if std::mem::take(&mut self.reveal)
+            && let Some(card) = find(".side-card")
+        {
+            card.scroll_into_view_with_bool(false);
+        }
+        if let Some((op, field)) = self.ask.take() {
+            ask(op, field);
+        }
     }
 }
 
 impl App {
-    /// Whether the panels are open. `None` in views that always have them.
-    pub(super) fn details(&self) -> Option<bool> {
-        let optional = self.caps().replay && !self.router.ranges && !self.teaches();
-        optional.then_some(self.panels.details)
-    }
-
-    pub(super) fn is_overview(&self) -> bool {
-        self.current_view() == View::Overview
-    }
-
-    pub(super) fn set_details(&mut self, open: bool) {
-        self.panels.details = open;
-        if !open {
-            (self.stage.selection, self.stage.move_tool) = (Selection::Nothing, false);
-        }
-        remember(DETAILS_KEY, open);
-    }
-
-    /// Opens the panels because the user asked for something in them.
-    pub(super) fn need_details(&mut self) {
-        if self.is_overview() {
-            self.set_details(true);
+    /// Opens a tab because the user asked for it, or for something in it.
+    pub(super) fn open_tab(&mut self, tab: Tab) {
+        panes::reveal(Pane::Right);
+        (self.panels.tab, self.panels.reveal) = (tab, true);
+        if let Some(storage) = storage().filter(|_| self.caps().replay) {
+            let _ = storage.set_item(STORED_TAB, tab.id());
         }
     }
 
-    /// Whether Figure 2 is open. `None` in views that have a tab for it, or no room.
-    pub(super) fn figure2_toggle(&self) -> Option<bool> {
-        let in_lesson = self.router.page == Page::Figure
-            && self.router.screen == Screen::Desk
-            && !self.router.ranges;
-        (in_lesson || self.is_overview()).then_some(self.panels.figure2)
-    }
-
-    pub(super) fn figure2_aside(&self) -> Html {
-        html! {
-            if self.figure2_toggle() == Some(true) {
-                <aside class="paper-rules" aria-label={Tab::Figure2.name()}>
-                    <div class="pane" tabindex="0">{ self.pane(Tab::Figure2, RIGHT) }</div>
-                </aside>
-            }
-        }
-    }
-
-    /// A row of tabs and the panel of the chosen one, else of the first.
-    pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab], place: usize) -> Html {
-        let chosen = tabs.iter().find(|tab| **tab == self.panels.tab);
-        let shown = *chosen.unwrap_or(&tabs[0]);
-        let one = |tab: &Tab| {
-            let tab = *tab;
-            html! {
-                <button role="tab" id={tab.id()}
-                    aria-selected={(tab == shown).to_string()} title={keys::tip(t!("panel.next"), Does::Panel)}
-                    onclick={ctx.link().callback(move |_: MouseEvent| Msg::Tab(tab))}>
-                    { tab.name() }</button>
-            }
-        };
+    /// The side card of a simulated run.
+    pub(super) fn side_tabs(&self, ctx: &Context<Self>) -> Html {
+        let (basic, advanced) = TABS.split_at(ADVANCED);
+        let (shown, open) = (
+            self.panels.tab,
+            ctx.link().callback(|_| Msg::Tab(TABS[ADVANCED])),
+        );
+        let is_advanced = advanced.contains(&shown);
         html! { <>
-            <div class="tabs" role="tablist">{ for tabs.iter().map(one) }</div>
-            <div class="pane" role="tabpanel" tabindex="0" aria-label={shown.name()}>
-                { self.pane(shown, place) }</div>
+            <div class="tab-rows">
+                <div class="segments" role="tablist">
+                    { for basic.iter().map(|tab| self.tab(ctx, *tab, shown)) }
+                    <button role="tab" id="tab-more" aria-selected={is_advanced.to_string()} onclick={open}>{ t!("panel.more") }</button>
+                </div>
+                if is_advanced {
+                    <div class="tabs" role="tablist">{ for advanced.iter().map(|tab| self.tab(ctx, *tab, shown)) }</div>
+                }
+            </div>
+            { self.tab_panel(shown) }
         </> }
     }
 
-    pub fn pane(&self, tab: Tab, place: usize) -> Html {
-        let props = self.props(&self.feed.panes[place]);
-        match tab {
-            Tab::Node => html! { <Inspector ..props /> },
-            Tab::Logs => html! { <Logs ..props /> },
-            Tab::Events => html! { <Events ..props /> },
-            Tab::Kv => html! { <KvPanel ..props /> },
-            Tab::Checks => html! { <Checks ..props /> },
-            Tab::Figure2 => html! { <Figure2Panel ..props /> },
-            Tab::Time => self.spacetime(false),
+    /// A row of tabs, and the panel of the open one or else the first.
+    pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab]) -> Html {
+        let shown = *tabs
+            .iter()
+            .find(|tab| **tab == self.panels.tab)
+            .unwrap_or(&tabs[0]);
+        html! { <>
+            <div class="tabs" role="tablist">{ for tabs.iter().map(|tab| self.tab(ctx, *tab, shown)) }</div>
+            { self.tab_panel(shown) }
+        </> }
+    }
+
+    fn tab(&self, ctx: &Context<Self>, tab: Tab, shown: Tab) -> Html {
+        let is_violated = tab == Tab::Checks && self.feed.slow.view.violation.is_some();
+        html! {
+            <button role="tab" id={tab.id()} class={is_violated.then_some("violated")} aria-selected={(tab == shown).to_string()}
+                title={keys::tip(t!("panel.next"), Does::Panel)} onclick={ctx.link().callback(move |_| Msg::Tab(tab))}>
+                { tab.name() }</button>
         }
     }
 
-    /// What a panel gets: a picture taken a few times a second while time runs.
-    pub fn props(&self, pane: &Pane) -> PanelProps {
+    fn tab_panel(&self, tab: Tab) -> Html {
+        html! { <div class="pane" role="tabpanel" tabindex="0" aria-label={tab.name()}>{ self.pane(tab) }</div> }
+    }
+
+    pub fn pane(&self, tab: Tab) -> Html {
+        let props = self.props();
+        match tab {
+            Tab::Feed => html! { <NarrationFeed lines={self.feed.lines.clone()} panel={props} /> },
+            Tab::Figure2 => html! { <Figure2Panel ..props /> },
+            Tab::Inspect => html! { <Inspector ..props /> },
+            Tab::Checks => html! { <Checks ..props /> },
+            Tab::Clients => html! { <KvPanel ..props /> },
+            Tab::Events => html! { <Events ..props /> },
+            Tab::Time => self.time_pane(),
+            Tab::Logs => html! { <Logs ..props /> },
+        }
+    }
+
+    /// The props of a panel, from the latest snapshot.
+    pub fn props(&self) -> PanelProps {
+        let snapshot = &self.feed.slow;
         PanelProps {
-            view: pane.view.clone(),
-            events: pane.events.clone(),
-            faults: pane.faults.clone(),
+            view: snapshot.view.clone(),
+            events: snapshot.events.clone(),
+            faults: snapshot.faults.clone(),
             selection: self.stage.selection,
             caps: self.caps(),
             unlocked: self.lock.unlocked,
@@ -234,11 +206,16 @@ impl App {
     }
 }
 
+fn find(selector: &str) -> Option<web_sys::Element> {
+    web_sys::window()?
+        .document()?
+        .query_selector(selector)
+        .ok()?
+}
+
 /// Gives the focus to the first element that matches.
 pub fn focus(selector: &str) {
-    let found = web_sys::window()
-        .and_then(|window| window.document())
-        .and_then(|document| document.query_selector(selector).ok().flatten());
+    let found = find(selector);
     match found.map(JsCast::dyn_into::<web_sys::SvgElement>) {
         Some(Ok(shape)) => {
             let _ = shape.focus();
@@ -253,7 +230,7 @@ pub fn focus(selector: &str) {
 }
 
 /// Chooses an operation in the form of the clients and puts the cursor on one of its fields.
-pub fn ask(op: &str, field: &'static str) {
+fn ask(op: &str, field: &'static str) {
     let document = web_sys::window().and_then(|window| window.document());
     let select = document.and_then(|document| document.get_element_by_id("kv-op"));
     if let Some(Ok(select)) = select.map(JsCast::dyn_into::<web_sys::HtmlSelectElement>) {

@@ -1,38 +1,63 @@
-//! The parts that several views share: top bar, notice, lesson text and playback controls.
+//! The parts that several views share: header, notice, lesson text and playback controls.
 
 use super::App;
+use super::views::View;
+use crate::action::Action;
 use crate::host;
 use crate::lessons::LessonStrip;
 use crate::live::bar::LiveBar;
+use crate::page::Page;
 use crate::panes::{Edge, Pane};
 use crate::picture::Picture;
-use crate::text;
+use crate::settings::{RunSettings, Settings};
+use crate::text::{self, t};
 use crate::timeline::TimelineBar;
-use crate::topbar::{LiveLine, TopBar};
-use crate::transport::Transport;
-
+use crate::topbar::{LiveStatus, TopBar};
+use crate::transport::{self, Labels, SpeedMenu};
 use std::rc::Rc;
 use yew::prelude::*;
 
 impl App {
+    /// The header with its popovers.
     pub(super) fn top(&self) -> Html {
         let (shared, wires) = (self.shared.borrow(), &self.wires);
-        let setup = shared.driver.history().setup();
-        let run = (setup.nodes, setup.seed, setup.clients);
-        let lies = setup.disk.lies > 0;
-        let lesson = self.lesson_view();
-        let lesson = lesson.is_some_and(|lesson| crate::rules::about(&lesson.id).is_none());
-        let autopilot = setup.autopilot.map(|policy| policy.target);
+        let current = match self.router.page {
+            Page::Workbench => Action::Mode(self.mode()),
+            Page::Figure if self.in_challenge() => Action::Visit(Page::Challenges),
+            Page::Figure | Page::Rules => Action::Visit(Page::Lessons),
+            page => Action::Visit(page),
+        };
+        let view = || Picture(self.feed.slow.view.clone());
+        let live = shared
+            .live
+            .as_ref()
+            .map(|live| LiveStatus::of(live, view(), self.lock.unlocked));
         html! { <>
-            <TopBar view={Picture(self.feed.slow.view.clone())} mode={self.mode()} figure2={self.figure2_toggle()} connection={shared.live.clone()} unlocked={self.lock.unlocked}
-                host={self.host} details={self.details()}
-                live={shared.live.as_ref().map(LiveLine::of).unwrap_or_default()} {run} {lies} {autopilot} switches={setup.switches} sharing={self.overlays.sharing}
-                theme={self.prefs.theme} calm={self.prefs.calm} on_calm={wires.calm.clone()}
-                settings={self.overlays.settings} page={self.router.page} {lesson} lang={text::language()} ranges={self.router.ranges} letters={self.prefs.letters}
-                on_settings={wires.settings.clone()} on_checks={wires.checks.clone()}
-                act={wires.act.clone()} />
+            <TopBar {current} host={self.host} {live} sharing={self.overlays.sharing} settings={self.overlays.settings}
+                lang={text::language()} on_settings={&wires.settings} act={&wires.act} />
+            { self.sharing() }
+            if self.overlays.settings { { self.settings() } }
             if self.overlays.news { { host::line(self.host, &wires.act, &wires.news_read) } }
         </> }
+    }
+
+    fn settings(&self) -> Html {
+        let (shared, wires) = (self.shared.borrow(), &self.wires);
+        let setup = shared.driver.history().setup();
+        let run = (self.caps().replay && !self.router.ranges).then(|| RunSettings {
+            size: (setup.nodes, setup.seed, setup.clients),
+            // A lesson's rules are part of the lesson, and may hide a challenge's bug.
+            switches: (self.current_view() == View::Playground).then_some(setup.switches),
+            lies: setup.disk.lies > 0,
+            autopilot: setup.autopilot.map(|policy| policy.target),
+        });
+        let controls = (self.prefs.narrow && self.current_view() == View::Playground)
+            .then(|| self.playground_controls());
+        html! {
+            <Settings {run} controls={controls.unwrap_or_default()} theme={self.prefs.theme} calm={self.prefs.calm}
+                letters={self.prefs.letters} lang={(!self.caps().reported).then(text::language)} has_help={self.router.page.has_run()}
+                on_calm={&wires.calm} close={wires.settings.reform(|()| false)} act={&wires.act} />
+        }
     }
 
     /// What there is to say: a remark about this moment of a run; or about the live source, instead of
@@ -76,24 +101,30 @@ impl App {
         }
     }
 
+    /// The contents of the footer.
     pub(super) fn time(&self) -> Html {
-        let act = &self.wires.act;
-        let shared = self.shared.borrow();
-        let (status, dials) = (shared.playback().status(), &shared.dials);
+        let (shared, act, lang) = (self.shared.borrow(), &self.wires.act, text::language());
         if !self.caps().replay {
             return html! { <>
                 <Edge pane={Pane::Time} />
                 <LiveBar reel={self.feed.reel.clone()} letters={self.prefs.letters} act={act.clone()} />
             </> };
         }
+        let (status, dials, position) = (
+            shared.playback().status(),
+            &shared.dials,
+            self.feed.position,
+        );
         html! { <>
-            <Edge pane={Pane::Time} />
-            <TimelineBar data={self.feed.timeline.clone()} branches={self.feed.branches.clone()}
-                branch={status.branch} now={self.feed.slow.view.now} playhead={dials.playhead.clone()} act={act.clone()} />
-            <Transport playing={self.playing()} notch={status.notch}
-                position={self.feed.position} letters={self.prefs.letters}
-                quiet_skip={(!self.router.ranges).then_some(status.quiet_skip)} hash={self.feed.hash.clone()}
-                clock={dials.clock.clone()} skip={dials.skip.clone()} lang={text::language()} act={act.clone()} />
+            { transport::buttons(act, self.playing(), &Labels::of_run(self.playing())) }
+            <TimelineBar data={self.feed.timeline.clone()} now={self.feed.slow.view.now} at_end={position.0 == position.1}
+                playhead={&dials.playhead} {lang} {act} />
+            <SpeedMenu notch={status.notch} quiet_skip={(!self.router.ranges).then_some(status.quiet_skip)} {position}
+                hash={&self.feed.hash} branches={self.feed.branches.clone()} branch={status.branch}
+                clock={&dials.clock} skip={&dials.skip} letters={self.prefs.letters} {lang} {act} />
+            if self.current_view() == View::Lesson {
+                <button id="workbench" onclick={act.reform(|_| Action::Visit(Page::Workbench))}>{ t!("bar.workbench") }</button>
+            }
         </> }
     }
 }

@@ -4,7 +4,7 @@
 //! *Back* leads to this one as it was left.
 
 use super::overlays::Toast;
-use super::{App, Msg};
+use super::{App, Msg, Tab};
 use crate::action::{Action, Mode, Selection};
 use crate::address::{self, Place, Start};
 use crate::export::save;
@@ -34,10 +34,9 @@ impl App {
             time: shared.cluster().link_time(),
             layout: (*self.stage.layout).clone(),
             // A link with a selection opens the inspector.
-            selection: if self.is_overview() {
-                Selection::Nothing
-            } else {
-                self.stage.selection
+            selection: match (self.panels.tab, self.stage.selection) {
+                (Tab::Feed, _) => Selection::Nothing,
+                (_, selection) => selection,
             },
             ranges: self.router.ranges.then(|| match shared.live {
                 Some(_) => Link::start(""),
@@ -125,7 +124,9 @@ impl App {
         self.overlays.toast = said.or(missing).map(Toast::sticky);
         self.jumped();
         let known = self.caps().reported || address::is_known(place.selection, &self.feed.view);
-        self.panels.details |= self.is_overview() && place.selection != Selection::Nothing;
+        if known && place.selection != Selection::Nothing {
+            self.panels.tab = Tab::Inspect;
+        }
         self.select(if known {
             place.selection
         } else {
@@ -254,7 +255,7 @@ impl App {
         html! {
             <Share link={fits.then(|| AttrValue::from(link))} remark={remark.to_string()}
                 moment={format!("{:.3} s", driver.playhead() / 1e6)} caps={self.caps()}
-                recorded={self.is_recorded()} ranges={self.router.ranges}
+                recorded={self.is_recorded()} ranges={self.router.ranges} has_run={self.router.page.has_run()}
                 act={self.wires.act.clone()} on_file={self.wires.file.clone()} />
         }
     }

@@ -53,7 +53,7 @@ impl Router {
         }
         // Makes scrolling keys work at once, and keeps Tab from restarting in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
-            super::focus("main.sheet, .app.reader .lesson h2");
+            super::focus("main.sheet, .lesson-view .lesson h2");
         }
     }
 }
@@ -91,7 +91,7 @@ impl App {
         self.panels.tab = if live.is_some() {
             Tab::Events
         } else {
-            Tab::Node
+            Tab::stored()
         };
         (self.console.data, self.stage.selection) = (false, Selection::Nothing);
         self.lock.engage();
@@ -168,9 +168,12 @@ impl App {
         self.lesson_view().is_some()
     }
 
-    /// Whether stage and logs are drawn large, without panels.
+    /// Whether a lesson or a caption leads the page, so that it has no action bar or toasts of its own.
     pub(super) fn is_large(&self) -> bool {
-        matches!(self.current_view(), View::Figure | View::Check)
+        matches!(
+            self.current_view(),
+            View::Figure | View::Lesson | View::Check
+        )
     }
 
     /// Remembers the page for the next visit. Readers of an article have not visited.

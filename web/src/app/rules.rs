@@ -29,7 +29,7 @@ impl App {
         if told && self.is_large() {
             return html! {};
         }
-        html! { <><Banner ..self.props(&self.feed.slow) />{ self.switched_off(told) }</> }
+        html! { <><Banner ..self.props() />{ self.switched_off(told) }</> }
     }
 
     fn switched_off(&self, told: bool) -> Html {

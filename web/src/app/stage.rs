@@ -1,7 +1,7 @@
 //! The state of the stage, which every view of a single Raft group shares.
 
-use super::App;
 use super::views::View;
+use super::{App, Tab};
 use crate::action::Selection;
 use crate::look::Look;
 use crate::picture::Picture;
@@ -16,8 +16,6 @@ pub struct StageState {
     pub layout: Rc<Layout>,
     /// Whether dragging moves nodes instead of partitioning them.
     pub move_tool: bool,
-    /// The user's choice between values and terms, which overrides a lesson's.
-    pub values: Option<bool>,
     /// The number of keyboard nudges of the selected node, and the direction of the last one.
     pub pushed: (u32, i8, i8),
     /// Incremented to open the selection's menu.
@@ -35,39 +33,40 @@ impl App {
     }
 
     pub(super) fn stage(&self) -> Html {
+        let view = self.current_view();
+        // A lesson's own text takes the place of the headline and the action bar.
+        let is_free = matches!(view, View::Playground | View::Console) || self.in_challenge();
+        let summary = is_free.then(|| Picture(self.feed.slow.view.clone()));
+        let has_controls = view == View::Playground && !self.teaches() && !self.prefs.narrow;
         html! {
-            <Stage view={Picture(self.feed.view.clone())} look={self.look()} selection={self.stage.selection}
+            <Stage view={Picture(self.feed.view.clone())} {summary} look={self.look()} selection={self.stage.selection}
+                toolbar={html! { if has_controls { { self.playground_controls() } } }}
                 caps={self.caps()} past={self.is_past()} calm={self.prefs.calm} menu={self.stage.menu}
                 layout={self.stage.layout.clone()} move_tool={self.stage.move_tool} pushed={self.stage.pushed}
-                layer={self.shared.borrow().layer.clone()} large={self.is_large()}
-                actions={self.in_challenge() || !self.is_large()} faults={self.faults()} picked={self.stage.picked.clone()}
-                act={self.wires.act.clone()} />
+                layer={self.shared.borrow().layer.clone()} large={matches!(view, View::Figure | View::Check)}
+                actions={is_free} faults={self.faults()} picked={self.stage.picked.clone()} act={&self.wires.act} />
         }
     }
 
-    /// The lesson's look, or the default. A real cluster has too many values to draw.
+    /// The lesson's display options, or the default. Opening the inspector adds details.
     pub(super) fn look(&self) -> Look {
-        if self.current_view() == View::Check {
-            return Look {
-                details: false,
-                timers: false,
-                clients: false,
-                faint: false,
-                ..Look::default()
-            };
-        }
-        if self.caps().reported {
-            return Look::default();
-        }
-        let lesson = self.lesson_view();
-        let playground = || Look {
-            values: true,
-            details: !self.is_overview(),
+        let basic = Look {
+            details: false,
             ..Look::default()
         };
-        let look = lesson.as_ref().map_or_else(playground, Look::of_lesson);
+        let look = match self.current_view() {
+            View::Check => {
+                return Look {
+                    timers: false,
+                    clients: false,
+                    ..basic
+                };
+            }
+            View::Console => Look::default(),
+            _ => self.lesson_view().as_ref().map_or(basic, Look::of_lesson),
+        };
         Look {
-            values: self.stage.values.unwrap_or(look.values),
+            details: look.details || self.panels.tab == Tab::Inspect && !look.is_lesson,
             ..look
         }
     }

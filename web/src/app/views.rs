@@ -2,16 +2,14 @@
 
 mod check;
 mod console;
-mod details;
 mod figure;
-mod overview;
 mod ranges;
 mod reading;
+mod workspace;
 
 pub use console::ConsoleState;
 
-use super::feed::LOGS;
-use super::{App, Room};
+use super::App;
 use crate::logs::Logs;
 use crate::page::Page;
 use crate::panel::PanelProps;
@@ -22,11 +20,12 @@ use yew::prelude::*;
 pub enum View {
     Reading,
     Check,
+    /// A presentation or an embed.
     Figure,
+    Lesson,
     Ranges,
     Console,
-    Overview,
-    Details,
+    Playground,
 }
 
 impl App {
@@ -35,13 +34,11 @@ impl App {
             _ if self.router.loading => View::Check,
             _ if !self.router.page.has_run() => View::Reading,
             Some(live) if live.caption().is_some() => View::Check,
-            _ if self.router.screen != Screen::Desk || self.router.page == Page::Figure => {
-                View::Figure
-            }
+            _ if self.router.screen != Screen::Desk => View::Figure,
+            _ if self.router.page == Page::Figure => View::Lesson,
             _ if self.router.ranges => View::Ranges,
             Some(_) => View::Console,
-            None if self.details() == Some(false) => View::Overview,
-            None => View::Details,
+            None => View::Playground,
         }
     }
 
@@ -52,20 +49,18 @@ impl App {
             View::Figure => self.figure_view(ctx),
             View::Ranges => self.ranges_view(ctx),
             View::Console => self.console_view(ctx),
-            View::Overview => self.overview(ctx),
-            View::Details => self.details_view(ctx),
+            View::Lesson | View::Playground => self.workspace_view(ctx),
         }
     }
 
     /// Wraps a view in the top bar and the overlays. `scope` is the root class of its style sheet.
     fn frame(&self, ctx: &Context<Self>, scope: Classes, content: Html) -> Html {
-        let narrow = (self.prefs.room == Room::Narrow).then_some("narrow");
+        let narrow = self.prefs.narrow.then_some("narrow");
         let past = self.is_past() && self.current_view() != View::Check;
         html! {
             <div class={classes!("app", scope, narrow, past.then_some("is-past"))}>
                 <div class="page" inert={self.has_dialog()}>
                     { self.top() }
-                    { self.sharing() }
                     { content }
                 </div>
                 { self.above(ctx) }
@@ -76,7 +71,7 @@ impl App {
     fn large_logs(&self) -> Html {
         let props = PanelProps {
             large: true,
-            ..self.props(&self.feed.panes[LOGS])
+            ..self.props()
         };
         html! { <Logs ..props /> }
     }

@@ -17,8 +17,6 @@ pub struct Wires {
     pub calm: Callback<bool>,
     /// The settings are to open or close.
     pub settings: Callback<bool>,
-    /// Opens the list of checks.
-    pub checks: Callback<()>,
     /// Closes the line about the real nodes.
     pub news_read: Callback<()>,
     /// A file was read.
@@ -35,7 +33,6 @@ impl Wires {
             act: link.callback(Msg::Act),
             calm: link.callback(Msg::Calm),
             settings: link.callback(Msg::Settings),
-            checks: link.callback(|()| Msg::Tab(super::Tab::Checks)),
             news_read: link.callback(|()| Msg::NewsRead),
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {

@@ -72,6 +72,10 @@ impl Cluster for Live {
         self.event(id)
     }
 
+    fn position_at(&self, time: u64) -> u64 {
+        time
+    }
+
     fn is_notable(&self, event: &EventView) -> bool {
         event.event.kind.is_landmark() && !is_routine(&event.event.kind)
     }

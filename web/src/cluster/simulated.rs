@@ -7,10 +7,10 @@ use crate::live::Arrival;
 use crate::replicas::{self, Replicas};
 use crate::text::t;
 use raftwerk_sim::{Action as SimAction, BranchInfo, Landmark, Timeline};
-use raftwerk_wire::view::{ClusterView, EventView};
+use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 use std::rc::Rc;
 
-const LISTED_EVENTS: usize = 240;
+const LISTED_EVENTS: usize = 400;
 
 /// A [`Driver`] of any model, as the frame loop and the playback controls use it.
 pub trait Playback: Cluster {
@@ -21,6 +21,10 @@ pub trait Playback: Cluster {
     fn timeline(&self) -> Timeline;
     fn branches(&self) -> Vec<BranchInfo>;
     fn replicas(&self) -> Replicas;
+    /// The last `limit` client requests up to a position, oldest first.
+    fn requests(&self, until: u64, limit: usize) -> Vec<Landmark>;
+    /// The last writes, including those that were overwritten.
+    fn recent_writes(&self) -> Vec<EntryView>;
 }
 
 /// The state of the playback controls.
@@ -67,6 +71,14 @@ impl<M: Model> Playback for Driver<M> {
 
     fn replicas(&self) -> Replicas {
         self.replicas.clone()
+    }
+
+    fn requests(&self, until: u64, limit: usize) -> Vec<Landmark> {
+        M::requests(self, until, limit)
+    }
+
+    fn recent_writes(&self) -> Vec<EntryView> {
+        self.history().recent_writes()
     }
 }
 
@@ -127,8 +139,13 @@ impl<M: Model> Cluster for Driver<M> {
         self.history().event(id)
     }
 
+    fn position_at(&self, time: u64) -> u64 {
+        let history = self.history();
+        history.position_of_time(time).min(history.position())
+    }
+
     fn is_notable(&self, event: &EventView) -> bool {
-        event.event.kind.is_landmark()
+        crate::narration::is_narrated(&event.event.kind)
     }
 
     fn intervene(&mut self, what: &SimAction) -> Result<Option<Undo>, String> {

@@ -5,7 +5,7 @@ use crate::settings::preset;
 use crate::text::t;
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::{Lesson, Pace};
-use raftwerk_sim::{Action as SimAction, Claim, History, Setup, World};
+use raftwerk_sim::{Action as SimAction, Claim, History, Landmark, Setup, World};
 use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 
 /// Bounds the search for a first leader.
@@ -39,10 +39,15 @@ impl Model for Group {
     }
 
     fn next_landmark(driver: &mut Driver) -> bool {
-        match driver.model.lesson {
-            Some(_) => driver.step_until(Driver::at_landmark),
-            None => driver.history.next_landmark(),
-        }
+        driver.step_forward()
+    }
+
+    fn previous_landmark(driver: &mut Driver) -> bool {
+        driver.step_back()
+    }
+
+    fn requests(driver: &Driver, until: u64, limit: usize) -> Vec<Landmark> {
+        driver.history.requests(until, limit)
     }
 
     fn stage_view(driver: &mut Driver) -> ClusterView {

@@ -23,7 +23,7 @@ impl<M: Model> Driver<M> {
 
     /// To the previous interesting event.
     pub fn previous_landmark(&mut self) -> bool {
-        let moved = self.history.previous_landmark();
+        let moved = M::previous_landmark(self);
         self.settle();
         moved
     }

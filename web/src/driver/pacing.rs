@@ -8,8 +8,6 @@ use raftwerk_wire::view::NodeCondition;
 
 /// Quiet time runs this much faster.
 const QUIET_FACTOR: f64 = 20.0;
-/// How many of the newest events are looked at for a landmark after one step.
-const CALM_LOOK: usize = 8;
 
 impl Driver {
     /// Plays a frame that lasts `left` simulated microseconds at the normal pace.
@@ -41,7 +39,7 @@ impl Driver {
         let mut pace = self.one(until);
         while pace == Pace::Played {
             played = true;
-            if self.at_landmark() || real_now() - begun > BUDGET {
+            if self.is_at_narrated_event() || real_now() - begun > BUDGET {
                 break;
             }
             pace = self.one(until);
@@ -58,15 +56,6 @@ impl Driver {
         self.stop_at_violation();
         self.settle();
         played || pace == Pace::Stop
-    }
-
-    /// Whether the last event is an interesting one.
-    pub(super) fn at_landmark(&self) -> bool {
-        let position = self.history.position();
-        let newest = self.history.recent_events(CALM_LOOK);
-        newest
-            .iter()
-            .any(|e| e.step == position && e.event.kind.is_landmark())
     }
 
     /// Stops the clock at the event at which a check fails for the first time. A lesson has stops of its

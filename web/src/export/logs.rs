@@ -1,40 +1,34 @@
-//! The logs as a drawing: what the panel shows, without a part that is out of sight.
+//! The logs as SVG, including the columns that are scrolled out of sight.
 
 use super::picture::escape;
-use crate::look::{Look, command, cut};
-use crate::palette::is_hatched;
-use raftwerk_wire::view::{ClusterView, NodeCondition, NodeView};
+use crate::logs::entry::{self, CommittedLog, Status};
+use crate::look::{Look, cut};
+use crate::text::t;
+use raftwerk_wire::view::{ClusterView, EntryView, NodeCondition};
 use std::fmt::Write;
 
-/// From one row to the next; height of a cell, and the gap between two.
-const ROW: f64 = 30.0;
-const CELL: f64 = 22.0;
-const GAP: f64 = 4.0;
-/// Width of a cell with a command, and the characters that fit.
-const WIDE: f64 = 62.0;
-const COMMAND: usize = 8;
-/// Width of the names.
-const NAME: f64 = 40.0;
-/// Most positions drawn; the newest stay.
-const MOST: u64 = 60;
+/// The width and height of a cell, and the gap between cells.
+const CELL: (f64, f64) = (56.0, 36.0);
+const GAP: f64 = 8.0;
+const NAMES_WIDTH: f64 = 44.0;
+const RULER_HEIGHT: f64 = 20.0;
+const MAX_LABEL_CHARS: usize = 7;
+/// Only the newest columns are drawn.
+const MAX_COLUMNS: u64 = 60;
 
-/// Colours as the style sheet has them.
+/// The current theme's colors.
 #[derive(Clone, Debug, Default)]
 pub struct Colours {
-    /// Letters and edges.
     pub ink: String,
-    /// Less important letters.
     pub soft: String,
-    /// The ground.
     pub paper: String,
-    /// The fill of a value.
-    pub value: String,
-    /// Of no term and of each hue: the fill and the ink on it.
+    pub danger: String,
+    /// The fill and the text color for term 0, and then for each hue.
     pub terms: Vec<(String, String)>,
 }
 
 impl Colours {
-    /// Fill of a term, and the ink on it.
+    /// The fill of a term, and the color of text on it.
     #[must_use]
     pub fn of(&self, term: u64) -> (&str, &str) {
         let hues = self.terms.len().saturating_sub(1).max(1) as u64;
@@ -44,7 +38,7 @@ impl Colours {
     }
 }
 
-/// Draws all logs from a height on; returns the width and height that they take.
+/// Draws the logs below `top`. Returns their width and height.
 pub fn draw(
     out: &mut String,
     view: &ClusterView,
@@ -54,159 +48,113 @@ pub fn draw(
 ) -> (f64, f64) {
     let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
     let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
-    let begins = nodes().filter(|node| !node.log.entries.is_empty());
-    let first = begins.map(|node| node.log.first_shown).min().unwrap_or(1);
-    let first = first.max((last + 1).saturating_sub(MOST));
-    let cell = width(look);
-    let x = |index: u64| NAME + (index - first) as f64 * (cell + GAP);
-    let ink = &colours.ink;
+    let starts = nodes().filter(|node| !node.log.entries.is_empty());
+    let first = starts.map(|node| node.log.first_shown).min().unwrap_or(1);
+    let first = first.max((last + 1).saturating_sub(MAX_COLUMNS));
+    let x = |index: u64| NAMES_WIDTH + (index - first) as f64 * (CELL.0 + GAP);
     for index in first..=last {
-        let middle = x(index) + cell / 2.0;
-        // Writing to a String cannot fail.
-        let _ = write!(
+        text(
             out,
-            r#"<text x="{middle}" y="{:.0}" font-size="11" text-anchor="middle" fill="{}">{index}</text>"#,
-            top + 12.0,
-            colours.soft
+            (x(index) + CELL.0 / 2.0, top + 12.0),
+            11,
+            &colours.soft,
+            &index.to_string(),
         );
     }
+    let committed = CommittedLog::of(view);
     for (row, card) in view.nodes.iter().enumerate() {
-        let y = top + 18.0 + row as f64 * ROW;
-        let _ = write!(
-            out,
-            r#"<text x="8" y="{:.0}" font-size="13" font-weight="600" fill="{ink}">S{}</text>"#,
-            y + 16.0,
-            card.id
-        );
-        let Some(node) = &card.view else { continue };
+        let y = top + RULER_HEIGHT + row as f64 * (CELL.1 + GAP);
         let runs = card.condition != NodeCondition::Crashed;
-        let _ = write!(out, r#"<g opacity="{}">"#, if runs { "1" } else { "0.55" });
-        entries(out, node, look, colours, runs, |index| {
-            (index >= first).then(|| (x(index), y))
-        });
-        out.push_str("</g>");
-    }
-    let height = 18.0 + view.nodes.len() as f64 * ROW;
-    if view.committed >= first && look.commits {
-        let line = x(view.committed) + cell + 2.0;
-        let _ = write!(
+        let _ = write!(out, r#"<g opacity="{}">"#, if runs { "1" } else { "0.5" });
+        text(
             out,
-            r#"<path d="M{line} {:.0}V{:.0}" stroke="{ink}" stroke-width="2"/>"#,
-            top + 14.0,
-            top + height
+            (NAMES_WIDTH / 2.0, y + 23.0),
+            14,
+            &colours.ink,
+            &format!("S{}", card.id),
         );
-    }
-    (x(last + 1) + 8.0, height + 8.0)
-}
-
-fn width(look: &Look) -> f64 {
-    if look.values { WIDE } else { CELL }
-}
-
-fn entries(
-    out: &mut String,
-    node: &NodeView,
-    look: &Look,
-    colours: &Colours,
-    runs: bool,
-    place: impl Fn(u64) -> Option<(f64, f64)>,
-) {
-    for entry in &node.log.entries {
-        let Some((x, y)) = place(entry.index) else {
-            continue;
-        };
-        let (cell, ink) = (width(look), colours.ink.as_str());
-        let ((fill, on), text) = match command(entry) {
-            _ if !look.values => (colours.of(entry.term), entry.term.to_string()),
-            Some(text) => ((colours.value.as_str(), ink), cut(text, COMMAND)),
-            None => (colours.of(0), String::new()),
-        };
-        let known = runs && entry.index <= node.commit;
-        let edge = if known {
-            format!(r#"stroke="{}" stroke-width="1.75""#, colours.ink)
-        } else {
-            format!(
-                r#"stroke="{}" stroke-width="1.5" stroke-dasharray="4 3""#,
-                colours.soft
-            )
-        };
-        // As on the page, an entry that changes the members is round.
-        let rx = if entry.kind == "members" { 11 } else { 4 };
-        let _ = write!(
-            out,
-            r#"<rect x="{x}" y="{y}" width="{cell}" height="{CELL}" rx="{rx}" fill="{fill}" {edge}/>"#
-        );
-        if is_hatched(entry.term) && !look.values {
+        for (entry, status) in committed
+            .statuses(card, look)
+            .filter(|(entry, _)| entry.index >= first)
+        {
+            cell(out, (x(entry.index), y), entry, status, colours);
+        }
+        let commit = card.view.as_ref().map(|node| node.commit);
+        if let Some(commit) = commit.filter(|commit| runs && look.commits && commit + 1 >= first) {
+            let (left, ink) = (x(commit + 1) - GAP / 2.0, &colours.ink);
             let _ = write!(
                 out,
-                r##"<rect x="{x}" y="{y}" width="{CELL}" height="{CELL}" rx="{rx}" fill="url(#diagonal)"/>"##
+                r#"<path d="M{left} {}v{}" stroke="{ink}" stroke-width="3"/>"#,
+                y - 2.0,
+                CELL.1 + 4.0
             );
         }
-        let _ = write!(
-            out,
-            r#"<text x="{}" y="{}" font-size="12" font-weight="600" text-anchor="middle" fill="{on}">"#,
-            x + cell / 2.0,
-            y + 15.5,
-        );
-        escape(out, &text);
-        out.push_str("</text>");
+        out.push_str("</g>");
     }
+    (
+        x(last + 1) + GAP,
+        RULER_HEIGHT + view.nodes.len() as f64 * (CELL.1 + GAP),
+    )
+}
+
+fn cell(
+    out: &mut String,
+    (x, y): (f64, f64),
+    entry: &EntryView,
+    status: Status,
+    colours: &Colours,
+) {
+    let ((width, height), (hue, on_hue)) = (CELL, colours.of(entry.term));
+    let pending = r#" fill-opacity="0.14" stroke-dasharray="5 3""#;
+    let (stroke, style, ink) = match status {
+        Status::Committed => (hue, "", on_hue),
+        Status::Pending => (hue, pending, colours.ink.as_str()),
+        Status::Conflicting => (colours.danger.as_str(), pending, colours.ink.as_str()),
+    };
+    let _ = write!(
+        out,
+        r#"<rect x="{x}" y="{y}" width="{width}" height="{height}" rx="7" fill="{hue}" stroke="{stroke}" stroke-width="2"{style}/>"#
+    );
+    text(
+        out,
+        (x + width / 2.0, y + 16.0),
+        13,
+        ink,
+        &cut(entry::label(entry), MAX_LABEL_CHARS),
+    );
+    text(
+        out,
+        (x + width / 2.0, y + 29.0),
+        10,
+        ink,
+        &t!("node.term", term = entry.term),
+    );
+}
+
+fn text(out: &mut String, (x, y): (f64, f64), size: u32, fill: &str, text: &str) {
+    let _ = write!(
+        out,
+        r#"<text x="{x}" y="{y}" font-size="{size}" text-anchor="middle" fill="{fill}">"#
+    );
+    escape(out, text);
+    out.push_str("</text>");
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_wire::view::{EntryView, NodeCard};
+    use crate::logs::entry::tests::node;
 
     #[test]
-    fn every_log_has_a_row_with_its_terms() {
-        let card = |id: u64, terms: &[u64]| {
-            let mut node = NodeView {
-                id,
-                commit: 1,
-                ..NodeView::default()
-            };
-            node.log.last = terms.len() as u64;
-            node.log.first_shown = 1;
-            node.log.entries = (1..)
-                .zip(terms)
-                .map(|(index, term)| EntryView {
-                    index,
-                    term: *term,
-                    kind: "command".into(),
-                    text: String::new(),
-                })
-                .collect();
-            NodeCard {
-                id,
-                condition: NodeCondition::Up,
-                view: Some(node),
-                age: 0,
-                last_event: None,
-            }
-        };
+    fn every_log_has_a_row_with_its_commit_index() {
         let view = ClusterView {
-            nodes: vec![card(1, &[1, 1, 7]), card(2, &[1])],
-            committed: 1,
+            nodes: vec![node(1, 1, &[1, 1, 7]), node(2, 1, &[1])],
             ..ClusterView::default()
         };
-        let terms = vec![("#fff".to_string(), "#000".to_string()); 7];
-        let colours = Colours {
-            terms,
-            ..Colours::default()
-        };
         let mut out = String::new();
-        let (width, height) = draw(&mut out, &view, &Look::default(), &colours, 0.0);
-        assert_eq!(
-            out.matches("rx=\"4\"").count(),
-            5,
-            "four entries, one of them hatched"
-        );
-        assert_eq!(
-            out.matches("stroke-dasharray").count(),
-            2,
-            "known committed are two"
-        );
-        assert!(width > 100.0 && height > 70.0);
+        draw(&mut out, &view, &Look::default(), &Colours::default(), 0.0);
+        assert_eq!(out.matches("<rect").count(), 4);
+        assert_eq!(out.matches("stroke-dasharray").count(), 2);
+        assert_eq!(out.matches("<path").count(), 2);
     }
 }

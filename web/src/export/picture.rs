@@ -6,7 +6,6 @@
 
 use super::logs::{self, Colours};
 use crate::look::Look;
-use crate::stage::patterns;
 use raftwerk_wire::view::ClusterView;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
@@ -48,9 +47,6 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
     let colours = colours(&window, &document)?;
     let mut body = String::new();
     let mut top = words(&mut body, caption, stage.width(), &colours.ink);
-    if let Some(patterns) = document.get_element_by_id(patterns::ID) {
-        inside(&mut body, &window, &patterns, false);
-    }
     let drawings = board.query_selector_all(":scope > svg").ok()?;
     for at in 0..drawings.length() {
         let Some(Ok(drawing)) = drawings.item(at).map(JsCast::dyn_into::<Element>) else {
@@ -63,7 +59,7 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
             stage.width(),
             stage.height()
         );
-        inside(&mut body, &window, &drawing, false);
+        inside(&mut body, &window, &drawing);
         body.push_str("</svg>");
     }
     let clients = document.query_selector_all(".client").ok()?;
@@ -77,7 +73,7 @@ pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
             );
         }
     }
-    top += stage.height() + if clients.length() > 0 { 44.0 } else { 8.0 };
+    top += stage.height() + 12.0;
     let (wide, high) = logs::draw(&mut body, view, look, &colours, top);
     let (width, height) = (wide.max(stage.width()), top + high);
     let svg = format!(
@@ -104,9 +100,8 @@ pub fn colours(window: &Window, document: &Document) -> Option<Colours> {
         probe.set_class_name(&format!("t{hue}"));
         terms.push((read("--hue"), read("--on-hue")));
     }
-    probe.set_class_name("tone-value");
     let colours = Colours {
-        value: read("--hue"),
+        danger: read("--danger"),
         ink: read("--ink"),
         soft: read("--soft"),
         paper: read("--paper"),
@@ -147,7 +142,7 @@ fn client(out: &mut String, pill: &HtmlElement, (left, top): (f64, f64), colours
     let (x, y, width) = (rect.left() - left, rect.top() - top, rect.width());
     let _ = write!(
         out,
-        r#"<rect x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{:.1}" rx="14" fill="none" stroke="{}"/>"#,
+        r#"<rect x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{:.1}" rx="10" fill="none" stroke="{}"/>"#,
         rect.height(),
         colours.soft
     );
@@ -168,7 +163,7 @@ fn client(out: &mut String, pill: &HtmlElement, (left, top): (f64, f64), colours
 }
 
 /// Everything in an element, in order.
-fn inside(out: &mut String, window: &Window, element: &Element, hidden: bool) {
+fn inside(out: &mut String, window: &Window, element: &Element) {
     let children = element.child_nodes();
     for at in 0..children.length() {
         let Some(child) = children.item(at) else {
@@ -177,24 +172,23 @@ fn inside(out: &mut String, window: &Window, element: &Element, hidden: bool) {
         if child.node_type() == Node::TEXT_NODE {
             escape(out, &child.text_content().unwrap_or_default());
         } else if let Ok(child) = child.dyn_into::<Element>() {
-            draw(out, window, &child, hidden);
+            draw(out, window, &child);
         }
     }
 }
 
-/// An element with what the style sheet gives it. What stands in `defs` is hidden, but used.
-fn draw(out: &mut String, window: &Window, element: &Element, hidden: bool) {
+/// An element with what the style sheet gives it.
+fn draw(out: &mut String, window: &Window, element: &Element) {
     let Ok(Some(style)) = window.get_computed_style(element) else {
         return;
     };
-    let get = |name: &str| style.get_property_value(name).unwrap_or_default();
+    let get = |name: &str| portable_color(style.get_property_value(name).unwrap_or_default());
     let name = element.tag_name();
-    let hidden = hidden || name == "defs";
     let gone = || {
         let at = element.get_attribute("transform").unwrap_or_default();
         get("display") == "none" || get("opacity") == "0" || at.starts_with(PARKED)
     };
-    if name == "title" || !hidden && gone() {
+    if name == "title" || gone() {
         return;
     }
     if !SHAPES.contains(&name.as_str()) {
@@ -203,13 +197,13 @@ fn draw(out: &mut String, window: &Window, element: &Element, hidden: bool) {
             attribute(out, "opacity", &get("opacity"));
         }
         out.push('>');
-        inside(out, window, element, hidden);
+        inside(out, window, element);
         let _ = write!(out, "</{name}>");
         return;
     }
     let (fill, stroke) = (get("fill"), get("stroke"));
     let is_seen = |paint: &str| !matches!(paint, "none" | "rgba(0, 0, 0, 0)" | "transparent");
-    if !hidden && get("visibility") == "hidden" || !is_seen(&fill) && !is_seen(&stroke) {
+    if get("visibility") == "hidden" || !is_seen(&fill) && !is_seen(&stroke) {
         return;
     }
     // Few programs know `paint-order`, so a halo is a shape of its own below the other.
@@ -239,9 +233,20 @@ fn draw(out: &mut String, window: &Window, element: &Element, hidden: bool) {
             }
         }
         out.push('>');
-        inside(out, window, element, hidden);
+        inside(out, window, element);
         let _ = write!(out, "</{name}>");
     }
+}
+
+/// Converts a mixed color, which browsers report as `color(srgb 1 0.5 0)`, to a form that every SVG
+/// viewer knows. Other values are unchanged.
+fn portable_color(value: String) -> String {
+    let channels = value
+        .strip_prefix("color(srgb ")
+        .and_then(|rest| rest.strip_suffix(')'));
+    let channel = |text: &str| Some(format!("{:.0}", text.parse::<f64>().ok()? * 255.0));
+    let rgb: Option<Vec<String>> = channels.and_then(|all| all.split(' ').map(channel).collect());
+    rgb.map_or(value, |rgb| format!("rgb({})", rgb.join(", ")))
 }
 
 /// The beginning of a tag, with the attributes that say where and what it is.
@@ -265,7 +270,6 @@ fn open(out: &mut String, element: &Element, name: &str) {
 
 fn attribute(out: &mut String, name: &str, value: &str) {
     let _ = write!(out, " {name}=\"");
-    // The browser puts the names of patterns in quotation marks.
     escape(out, &value.replace('"', ""));
     out.push('"');
 }

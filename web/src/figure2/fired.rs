@@ -52,7 +52,26 @@ pub fn latest(view: &ClusterView, events: &[EventView], node: Option<u64>) -> Ve
     }))
 }
 
-fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -> Option<Mark> {
+/// Every rule that fired, newest first, optionally on one node only.
+pub fn history(
+    events: &[EventView],
+    node: Option<u64>,
+) -> impl Iterator<Item = (&EventView, Mark)> {
+    let wanted = events
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(move |(_, view)| node.is_none_or(|node| node == view.event.node.0));
+    wanted.filter_map(|(at, view)| {
+        // With pre-vote, a timeout does not make the node a candidate.
+        let next = events.get(at + 1).map(|next| &next.event.kind);
+        let is_pre_vote = matches!(next, Some(Kind::StartedPreVote { .. }));
+        Some((view, mark(view, &events[..at]).filter(|_| !is_pre_vote)?))
+    })
+}
+
+/// The rule that an event applied, given the events before it.
+pub fn mark(EventView { event, cause, .. }: &EventView, earlier: &[EventView]) -> Option<Mark> {
     let (node, term) = (event.node, event.term);
     let what = || explain(event).what;
     let compared = || explain(event).compared.unwrap_or_default();

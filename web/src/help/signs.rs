@@ -1,93 +1,110 @@
-//! The key to the picture: each sign, drawn with the classes of the real one, and what it means.
+//! The legend. Nodes, messages and entries are drawn by the code that draws them on the stage.
 
-use crate::stage::node::CROWN;
-use crate::stage::shapes;
+use crate::logs::entry::{self, Status};
+use crate::stage::glyph::{Glyph, Shape};
+use crate::stage::links::{BLOCKED, CROSS};
+use crate::stage::node::{self, NodeModel};
 use crate::text::t;
-use raftwerk_wire::view::MessageView;
+use raftwerk_core::trace::Role;
+use raftwerk_wire::view::{CommandView, EntryView, NodeCondition};
 use yew::prelude::*;
 
-/// How a sign is drawn.
-enum Sign {
-    /// A node with these classes, and shapes on it.
-    Node(&'static str, &'static str),
-    /// A message of a kind, with so many entries; `true`: a reply.
-    Message(&'static str, usize, bool),
-    /// A link with these classes, and shapes on it.
-    Link(&'static str, &'static str),
-    /// Other shapes of the stage.
-    Shapes(&'static str),
-    /// Something in the logs, with its classes and its text.
-    Cell(&'static str, &'static str),
-}
-
-use Sign::{Cell, Link, Message, Node, Shapes};
-
-#[rustfmt::skip]
-const SIGNS: &[(Sign, &str)] = &[
-    (Node("t2", r#"<text class="term" y="4">2</text>"#), "sign.follower"),
-    (Node("tone-value", r#"<text class="value" y="3" font-size="9">x=1</text>"#), "sign.value"),
-    (Node("t1 leader", ""), "sign.leader"),
-    (Node("t3 candidate", ""), "sign.candidate"),
-    (Shapes(r#"<g class="votes"><circle class="dot yes" cx="-12" r="4"/><circle class="dot" r="4"/><path class="bar" d="M-2.4 0H2.4"/><circle class="dot" cx="12" r="4"/></g>"#), "sign.votes"),
-    (Node("t2", r#"<circle class="track" r="14"/><path class="ring" d="M0-14A14 14 0 1 1-10 10"/>"#), "sign.timer"),
-    (Node("tone-dead crashed", r#"<path class="x" d="M-4-4 4 4M4-4-4 4"/>"#), "sign.crashed_node"),
-    (Shapes(r#"<g class="node t2"><rect class="body" x="-11" y="-11" width="22" height="22" rx="4"/></g>"#), "sign.learner"),
-    (Node("outside", ""), "node.not_member"),
-    (Shapes(r#"<g class="confirms"><circle r="9"/><path d="M-4 .4-1.2 3.4 4.2-3"/></g>"#), "sign.configured"),
-    (Shapes(r#"<g class="hull quorum"><path d="M-9-10H9a10 10 0 0 1 0 20H-9a10 10 0 0 1 0-20Z"/></g>"#), "sign.group"),
-    (Message("Vote", 0, false), "sign.vote"),
-    (Message("Append", 2, false), "sign.append"),
-    (Message("Put", 0, false), "sign.client_request"),
-    (Message("AppendReply", 0, true), "sign.response"),
-    (Link("", ""), "sign.link"),
-    (Link("slow", ""), "sign.slow_link"),
-    (Link("lossy", ""), "sign.lossy_link"),
-    (Link("cut", r#"<path class="scissors" d="M-3.5-6 1.5 6M-1.5-6 3.5 6"/>"#), "sign.direction_cut"),
-    (Link("clogged", r#"<rect class="plug" x="-2.5" y="-9" width="5" height="18"/>"#), "sign.direction_clogged"),
-    (Cell("cell t2", "2"), "sign.committed"),
-    (Cell("cell t2 open", "2"), "sign.not_known_be_committed"),
-    (Cell("cell t2 faint", "2"), "sign.housekeeping"),
-    (Cell("cell t2 members", "2"), "sign.membership_change"),
-    (Cell("snapshot t2", ""), "sign.snapshot"),
-];
-
-/// Every sign with its meaning, for a list of definitions.
+/// Every symbol with its meaning, for a definition list.
 pub fn all() -> Html {
-    let one = |(sign, meaning): &(Sign, &'static str)| {
-        // The markup is ours alone.
-        let drawn = Html::from_html_unchecked(markup(sign).into());
-        html! { <><dt><span class="sign" role="img" aria-label={t!("help.symbol")}>{ drawn }</span></dt><dd>{ t!(meaning) }</dd></> }
+    let node = |role: Role, edit: fn(&mut NodeModel)| {
+        let mut model = NodeModel {
+            id: 1,
+            term: 2,
+            role: Some(role),
+            ..NodeModel::default()
+        };
+        edit(&mut model);
+        drawing(
+            html! { <g class={node::class(&model)} transform="scale(.6)">{ node::shape(&model, 26.0) }</g> },
+        )
     };
-    SIGNS.iter().map(one).collect()
+    let signs = [
+        (node(Role::Leader, |_| {}), t!("sign.leader")),
+        (
+            node(Role::Follower, |node| node.has_timer = true),
+            t!("sign.follower"),
+        ),
+        (
+            node(Role::Candidate, |node| node.votes = Some((1, 3))),
+            t!("sign.candidate"),
+        ),
+        (
+            node(Role::Follower, |node| {
+                (node.role, node.condition) = (None, NodeCondition::Crashed)
+            }),
+            t!("sign.crashed_node"),
+        ),
+        (
+            node(Role::Follower, |node| node.is_learner = true),
+            t!("sign.learner"),
+        ),
+        (
+            node(Role::Follower, |node| node.is_outside = true),
+            t!("node.not_member"),
+        ),
+        (
+            node(Role::Follower, |node| node.confirms = true),
+            t!("sign.configured"),
+        ),
+        (message(Shape::Entry, "x=1"), t!("sign.append")),
+        (message(Shape::Dot, ""), t!("sign.heartbeat")),
+        (
+            message(Shape::Response(Some(true)), ""),
+            t!("sign.response"),
+        ),
+        (link("slow", ""), t!("sign.slow_link")),
+        (link("lossy", ""), t!("sign.lossy_link")),
+        (link("cut", BLOCKED), t!("sign.direction_cut")),
+        (link("cut both", CROSS), t!("stage.cut_both_ways")),
+        (link("clogged", ""), t!("sign.direction_clogged")),
+        (cell(Status::Committed), t!("sign.committed")),
+        (cell(Status::Pending), t!("sign.not_known_be_committed")),
+        (cell(Status::Conflicting), t!("sign.conflict")),
+    ];
+    let row = |(symbol, meaning): (Html, &str)| {
+        html! { <><dt><span class="sign" role="img" aria-label={t!("help.symbol")}>{ symbol }</span></dt><dd>{ meaning }</dd></> }
+    };
+    signs.into_iter().map(row).collect()
 }
 
-fn markup(sign: &Sign) -> String {
-    let shapes = match *sign {
-        Node(class, _) if class.ends_with("leader") => format!(
-            r#"<g class="node {class}" transform="translate(0 3) scale(.7)"><circle class="double" r="15"/><circle class="body" r="12"/><path class="crown" d="{CROWN}" transform="translate(0 -18)"/></g>"#
-        ),
-        Node(class, more) => {
-            format!(r#"<g class="node {class}"><circle class="body" r="11"/>{more}</g>"#)
-        }
-        Message(kind, entries, reply) => {
-            let content = MessageView {
-                kind: kind.to_string(),
-                term: 0,
-                reply,
-                accepted: Some(true),
-                entries,
-                fields: Vec::new(),
-            };
-            let shapes = shapes::markup(&content, false, false, 2.0);
-            format!(r#"<g class="flight t2">{shapes}</g>"#)
-        }
-        Link(class, more) => {
-            format!(r#"<g class="link {class}"><path class="line" d="M-20 0H20"/>{more}</g>"#)
-        }
-        Shapes(shapes) => shapes.to_string(),
-        Cell(class, text) => {
-            return format!(r#"<span class="log-grid"><span class="{class}">{text}</span></span>"#);
-        }
+fn drawing(shapes: Html) -> Html {
+    html! { <svg viewBox="-26 -16 52 32">{ shapes }</svg> }
+}
+
+fn message(shape: Shape, label: &str) -> Html {
+    let glyph = Glyph {
+        shape,
+        label: label.to_string(),
+        term: 2,
     };
-    format!(r#"<svg viewBox="-22 -14 44 28">{shapes}</svg>"#)
+    let markup = format!(
+        r#"<svg viewBox="-26 -16 52 32"><g class="flight t2">{}</g></svg>"#,
+        glyph.markup()
+    );
+    Html::from_html_unchecked(markup.into())
+}
+
+fn link(class: &'static str, mark: &'static str) -> Html {
+    drawing(html! {
+        <g class={classes!("link", "used", class)}>
+            <path class="line" d="M-24 0H24" />
+            if !mark.is_empty() { <path class="break" d={mark} /> }
+            if class == "clogged" { <rect class="plug" x="-2.5" y="-10" width="5" height="20" rx="1.5" /> }
+        </g>
+    })
+}
+
+fn cell(status: Status) -> Html {
+    let entry = EntryView {
+        term: 2,
+        kind: "command".to_string(),
+        command: Some(CommandView::Write("x=1".to_string())),
+        ..EntryView::default()
+    };
+    html! { <span class={entry::class(&entry, status)}>{ entry::contents(&entry, false) }</span> }
 }

@@ -7,7 +7,7 @@ use crate::message::{self, Message};
 use crate::palette::term_class;
 use crate::panel::{PanelProps, client_link, coarse, moment, node_link, span};
 use crate::stage::geometry::Way;
-use crate::stage::{offers, shapes};
+use crate::stage::offers;
 use crate::text::t;
 use raftwerk_sim::Action as I;
 use yew::prelude::*;
@@ -33,7 +33,7 @@ pub fn pane(props: &PanelProps, id: u64) -> Html {
                 <span class={classes!("badge", "small", term_class(content.term))}>
                     { content.term }</span>
             }
-            <h2>{ shapes::title(content) }</h2>
+            <h2>{ flight.title() }</h2>
             <span>{ ends(props, flight.way) }</span>
         </div>
         <dl class="facts wide">

@@ -4,7 +4,7 @@ use super::finish;
 use crate::action::{Action, Course};
 use crate::challenges::{self, ChallengeStrip};
 use crate::course::after;
-use crate::look::Look;
+use crate::look::{Look, emphasize_names};
 use crate::picture::Picture;
 use crate::rules;
 use crate::text::t;
@@ -80,7 +80,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
             </div>
             <div class="telling">
                 <p class={classes!("said", faded.then_some("faded"))} role="status">
-                    { props.look.sentence(text, &props.view) }</p>
+                    { emphasize_names(text) }</p>
                 { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
                 if let (true, Some(question)) = (lesson.here, &lesson.question) {
                     { ask(props, question) }
@@ -143,13 +143,13 @@ fn ask(props: &StripProps, question: &Question) -> Html {
     };
     html! {
         <div class="ask" role="group" aria-label={question.text.clone()}>
-            <b>{ props.look.sentence(&question.text, &props.view) }</b>
+            <b>{ emphasize_names(&question.text) }</b>
             { for question.choices.iter().enumerate().map(choice) }
             if question.chosen.is_some() && question.right.is_none() {
                 <span class="soft">{ t!("lesson.pending") }</span>
             }
             if let Some(why) = &question.why {
-                <p class="why">{ props.look.sentence(why, &props.view) }</p>
+                <p class="why">{ emphasize_names(why) }</p>
             }
         </div>
     }

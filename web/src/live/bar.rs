@@ -72,6 +72,7 @@ fn controls(props: &LiveBarProps) -> Html {
     html! {
         <div class="transport live" role="group" aria-label="Live">
             { transport::buttons(&props.act, props.reel.runs, &words) }
+            { transport::seek_buttons(&props.act, &words) }
             <div class="moment" id="live-moment" data-live={live.to_string()}>
                 <span class="live-dot" data-on={(live && props.reel.age.is_none()).to_string()} />
                 { moment(&props.reel) }

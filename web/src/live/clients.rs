@@ -65,6 +65,7 @@ impl Book {
         };
         let view = OperationView {
             text: op.to_string(),
+            label: op.label(),
             node,
             mode,
             started: now,
@@ -179,11 +180,8 @@ impl Operation {
     fn flight(&self, client: u64, sent: u64, reply: bool) -> ClientFlight {
         let content = MessageView {
             kind: self.kind.to_string(),
-            term: 0,
-            reply: false,
-            accepted: None,
-            entries: 0,
             fields: vec![("request".to_string(), self.view.text.clone())],
+            ..MessageView::default()
         };
         ClientFlight {
             // No node has the number 0, so no message of a node has the same name.

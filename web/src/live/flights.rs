@@ -196,7 +196,7 @@ mod tests {
             reply: false,
             accepted: None,
             entries,
-            fields: Vec::new(),
+            ..MessageView::default()
         }
     }
 

@@ -210,7 +210,7 @@ fn messages_fly_between_the_two_reports() {
         reply: false,
         accepted: None,
         entries: 0,
-        fields: Vec::new(),
+        ..MessageView::default()
     };
     fold.report(
         100,

@@ -34,6 +34,7 @@ fn says(term: u64, role: Role, entries: u64) -> ReportKind {
         term,
         kind: "command".into(),
         text: format!("put key-{index}={term}"),
+        command: None,
     };
     view.log.entries = (entries..entries + 64).map(entry).collect();
     ReportKind::View(Box::new(view))

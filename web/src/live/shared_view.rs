@@ -152,6 +152,7 @@ mod tests {
             term: 1,
             kind: "command".into(),
             text: "put x=1".into(),
+            command: None,
         };
         view.log.entries = (1..=count).map(entry).collect();
         view

@@ -69,7 +69,7 @@ fn reveal(scroller: &web_sys::Element, node: u64, index: u64) {
         cell.get_bounding_client_rect(),
         scroller.get_bounding_client_rect(),
     );
-    let left = frame.left() + super::extent::NAME + 8.0;
+    let left = frame.left() + 8.0;
     let by = if cell.left() < left {
         cell.left() - left
     } else if cell.right() > frame.right() - 8.0 {
@@ -83,35 +83,11 @@ fn reveal(scroller: &web_sys::Element, node: u64, index: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition, NodeView};
+    use crate::logs::entry::tests::node;
 
     fn view() -> ClusterView {
-        let card = |id: u64, last: u64| {
-            let mut node = NodeView {
-                id,
-                ..NodeView::default()
-            };
-            node.log.last = last;
-            node.log.first_shown = 1;
-            node.log.entries = (1..=last)
-                .map(|index| EntryView {
-                    index,
-                    term: 1,
-                    kind: String::new(),
-                    text: String::new(),
-                })
-                .collect();
-            let condition = NodeCondition::Up;
-            NodeCard {
-                id,
-                condition,
-                view: Some(node),
-                age: 0,
-                last_event: None,
-            }
-        };
         ClusterView {
-            nodes: vec![card(1, 5), card(2, 3)],
+            nodes: vec![node(1, 0, &[1; 5]), node(2, 0, &[1; 3])],
             ..ClusterView::default()
         }
     }

@@ -37,12 +37,12 @@ impl Look {
     fn of_file(file: &File, read: usize) -> Look {
         let shows = |detail| !file.show.hide.contains(&detail);
         Look {
-            values: file.show.key.is_some(),
+            values: file.show.key.is_some() && !(shows(Detail::Logs) && shows(Detail::Terms)),
             terms: shows(Detail::Terms) && read >= file.show.terms_from,
             timers: shows(Detail::Timers),
             commits: shows(Detail::Commits),
             details: shows(Detail::Internals),
-            faint: !shows(Detail::Housekeeping),
+            is_lesson: true,
             logs: shows(Detail::Logs),
             suggestions: file.challenge.is_none() && file.broken.is_none(),
             votes: file.show.votes,
@@ -73,6 +73,6 @@ mod tests {
     #[test]
     fn the_figures_of_the_paper_show_terms_and_no_clients() {
         let figure = look("figure-7", 1);
-        assert!(!figure.values && !figure.faint && !figure.clients);
+        assert!(!figure.values && !figure.clients);
     }
 }

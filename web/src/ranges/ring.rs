@@ -1,6 +1,5 @@
 //! The key space as a ring with its letters, and inside it the nodes, each a small copy with the arcs
-//! that it holds. A range has no colour: gold is a leader, violet a value, and every other hue a
-//! term.
+//! that it holds. A range has no color of its own: its replicas have the color of its term.
 
 use super::{Board, Owner, name_of};
 use crate::action::{Action, Selection};
@@ -182,7 +181,13 @@ impl Board {
 
     fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
         let ((x, y), radius) = (self.place(node)?, self.node_radius());
-        let held = |arc: &Arc| Some(arc.path(radius, self.scene.part(arc.owner, node)?.class()));
+        let held = |arc: &Arc| {
+            let (part, color) = (
+                self.scene.part(arc.owner, node)?,
+                self.scene.color(arc.owner),
+            );
+            Some(arc.path(radius, &format!("{} {color}", part.class())))
+        };
         let down = (!self.scene.answers(node)).then_some("down");
         let chosen = (self.selection == Selection::Node(node)).then_some("chosen");
         Some(html! {

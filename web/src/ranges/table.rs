@@ -29,7 +29,7 @@ impl Board {
                     <tbody>{ for owners.map(|owner| self.row(owner)) }</tbody>
                 </table>
                 { for self.hand_over() }
-                <p class="signs-of-parts soft" aria-hidden="true">
+                <p class="signs-of-parts soft t0" aria-hidden="true">
                     { for [Part::Leads, Part::Follows, Part::Learns, Part::Leaves].map(sign) }</p>
             </div>
         }
@@ -49,7 +49,7 @@ impl Board {
         let title = t!("ranges.show-group");
         html! {
             <tr key={owner.map_or(0, |range| range.group)} data-row={name.to_string()}
-                class={self.is_written(owner).then_some("written")}>
+                class={classes!(scene.color(owner), self.is_written(owner).then_some("written"))}>
                 <th scope="row">
                     <button data-range={name.to_string()} {title}
                         onclick={self.click(Action::Group(name.to_string()))}>{ name }</button>
@@ -77,8 +77,9 @@ impl Board {
             }
             None => t!("ranges.other-keys").to_string(),
         }];
-        if scene.leader(owner).is_none() {
-            facts.push(t!("ranges.no-leader").to_string());
+        match (scene.leader(owner), scene.term(owner)) {
+            (None, _) => facts.push(t!("ranges.no-leader").to_string()),
+            (_, term) => facts.extend(term.map(|term| t!("node.term", term))),
         }
         let report = owner.and_then(|range| scene.view.report(range.group));
         if let Some(measured) = scene.figures.iter().find(|it| it.name == name_of(owner)) {
@@ -97,8 +98,8 @@ impl Board {
 fn replica(part: Part, label: Option<&'static str>) -> Html {
     html! {
         <svg class={classes!("replica", part.class())} viewBox="-12 -12 24 24" role="img" aria-label={label}>
-            <circle r={if part == Part::Leads { "11" } else { "7" }} />
-            if part == Part::Leads { <path d={CROWN} transform="translate(0 1) scale(0.52)" /> }
+            <circle r={if part == Part::Leads { "11" } else { "8" }} />
+            if part == Part::Leads { <path d={CROWN} transform="translate(0 .6) scale(0.56)" /> }
         </svg>
     }
 }

@@ -2,14 +2,13 @@
 //!
 //! It is a canvas, because thousands of elements would be too slow. Routine is drawn in one stroke.
 
+use super::glyphs;
 use super::scene::{Arrow, MARGIN, Scene};
 use super::search::Hit;
 use super::thing::Thing;
 use crate::export::{Colours, colours};
 use crate::message::Message;
-use crate::palette::is_hatched;
 use crate::panel::span;
-use crate::stage::shapes;
 use crate::text::t;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::{LandmarkKind, Span};
@@ -205,15 +204,13 @@ impl Painter {
             span.condition,
             NodeCondition::Crashed | NodeCondition::Unknown
         );
-        if crashed || up && is_hatched(span.term) {
+        if crashed {
             // Strokes that stay where they are while the lane is scrolled.
             self.pen(&self.colours.soft, 1.0, 0.8);
             let mut y = top - (top + 20.0).rem_euclid(6.0);
             while y < bottom {
                 self.line((x - half, y + 5.0), (x + half, y));
-                if crashed {
-                    self.line((x - half, y), (x + half, y + 5.0));
-                }
+                self.line((x - half, y), (x + half, y + 5.0));
                 y += 6.0;
             }
             pen.stroke();
@@ -334,10 +331,10 @@ impl Painter {
         }
     }
 
-    /// The shape that a message has on the stage.
+    /// Marks a message with the shape of its kind.
     fn shape(&mut self, message: &Message<'_>, arrow: &Arrow) {
         let content = message.content;
-        let ((outline, letter), mark) = (shapes::outline(content), shapes::mark(content));
+        let ((outline, letter), mark) = (glyphs::outline(content), glyphs::mark(content));
         let part = if arrow.lost { 0.5 } else { 0.32 };
         let x = arrow.from.0 + (arrow.to.0 - arrow.from.0) * part;
         let y = arrow.from.1 + (arrow.to.1 - arrow.from.1) * part;
@@ -448,6 +445,7 @@ impl Painter {
                     pen.stroke();
                     continue;
                 }
+                LandmarkKind::Request => continue,
                 LandmarkKind::Commit => {
                     self.line((x, y - 4.0), (x + 4.0, y));
                     pen.line_to(x, y + 4.0);

@@ -1,147 +1,128 @@
-//! The clients below the ring: which node each one asks, what it waits for, how the last one ended.
+//! The clients below the nodes: what each is waiting for, or how its last operation ended.
 
+use super::geometry::Rect;
 use crate::action::{Action, Selection};
-use crate::long::shortened;
-use crate::look::{Look, Name};
+use crate::look::{Look, Name, cut};
 use crate::text::t;
 use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;
 
-/// With less room, a client shows its name only (CSS pixels).
-const WORDS: f64 = 96.0;
+/// Longer text does not fit. The Clients tab shows all of it.
+const MAX_CHARS: usize = 60;
+/// A narrower client has an abbreviated name (CSS pixels).
+const FULL_NAME_WIDTH: f64 = 200.0;
 
-/// Exactly what is drawn of a client, so that nothing else causes a redraw.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Face {
-    id: u64,
-    /// The leader it knows.
-    leader: Option<u64>,
-    /// `waits`, `idle`, or how the last operation ended.
-    outcome: String,
-    /// As much as a small button shows.
-    text: String,
-    /// All of it.
-    whole: String,
-    /// Whether the sentence names it.
-    named: bool,
-}
-
-/// What to draw of the clients in a picture.
+/// The clients that have done something, or else the first.
 #[must_use]
-pub fn faces(view: &ClusterView, look: &Look) -> Vec<Face> {
-    let face = |client: &ClientView| {
-        let (outcome, text, whole) = match (&client.current, client.done.last()) {
-            (Some(waiting), _) => (
-                "waits",
-                waits(waiting, view.now, look),
-                asked(waiting, look),
-            ),
-            (None, Some(last)) => {
-                let outcome = last.outcome.as_deref().unwrap_or("ok");
-                (outcome, ended(last, outcome, look), whole(last))
-            }
-            (None, None) => (
-                "idle",
-                t!("stage.idle").to_string(),
-                t!("stage.idle").to_string(),
-            ),
-        };
-        Face {
-            id: client.id,
-            leader: client.leader,
-            outcome: outcome.to_string(),
-            text,
-            whole,
-            named: look.names(&Name::Client(client.id)),
-        }
-    };
-    view.clients.iter().map(face).collect()
+pub fn visible(view: &ClusterView) -> Vec<u64> {
+    let is_active = |client: &&ClientView| client.current.is_some() || !client.done.is_empty();
+    let active = Vec::from_iter(
+        view.clients
+            .iter()
+            .filter(is_active)
+            .map(|client| client.id),
+    );
+    if active.is_empty() {
+        Vec::from_iter(view.clients.first().map(|client| client.id))
+    } else {
+        active
+    }
 }
 
-/// Props of [`Clients`].
+/// Exactly what is drawn of a client, so that nothing else causes a render.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClientModel {
+    id: u64,
+    rect: Rect,
+    /// `idle`, `waits`, `ok`, `failed` or `unknown`.
+    outcome: String,
+    status: String,
+    tooltip: String,
+    is_named: bool,
+}
+
+impl ClientModel {
+    #[must_use]
+    pub fn of(client: &ClientView, rect: Rect, look: &Look) -> ClientModel {
+        let (id, op) = (client.id, client.current.as_ref().or(client.done.last()));
+        let belief = match client.leader {
+            Some(leader) => t!("stage.believes_leads", id, leader),
+            None => t!("stage.knows_no_leader", id),
+        };
+        let tooltip = match op {
+            Some(OperationView {
+                text,
+                answer: Some(result),
+                ..
+            }) => format!("{text}: {result}. {belief}."),
+            Some(op) => format!("{}. {belief}.", op.text),
+            None => belief,
+        };
+        ClientModel {
+            id,
+            rect,
+            outcome: op
+                .map_or("idle", |op| op.outcome.as_deref().unwrap_or("waits"))
+                .to_string(),
+            status: op.map_or(t!("stage.idle").to_string(), |op| {
+                cut(&status(op), MAX_CHARS)
+            }),
+            tooltip: cut(&tooltip, 4 * MAX_CHARS),
+            is_named: look.names(&Name::Client(id)),
+        }
+    }
+}
+
+fn status(op: &OperationView) -> String {
+    let label = &op.label;
+    match (op.outcome.as_deref(), op.mode.is_some()) {
+        (None, false) => t!("client.writing", label),
+        (None, true) => t!("client.reading", label),
+        (Some("ok"), false) => t!("client.wrote", label),
+        (Some("ok"), true) => t!(
+            "client.read",
+            result = op.read.as_ref().or(op.answer.as_ref()).unwrap_or(label)
+        ),
+        (Some("unknown"), false) => t!("client.unknown", label),
+        (Some(_), false) => t!("client.failed", label),
+        (Some(_), true) => t!("client.read_failed", label),
+    }
+}
+
 #[derive(Properties, PartialEq)]
 pub struct ClientsProps {
-    /// The clients.
-    pub clients: Vec<Face>,
-    /// Room for each, in CSS pixels; requests leave from its middle.
-    pub width: f64,
-    /// What is selected.
+    pub clients: Vec<ClientModel>,
+    /// CSS pixels per unit of the drawing.
+    pub scale: f64,
     pub selection: Selection,
     /// The current language, so that changing it redraws the text.
     pub lang: &'static str,
-    /// What to do with a click.
     pub act: Callback<Action>,
 }
 
-/// One small button per client.
 #[function_component]
 pub fn Clients(props: &ClientsProps) -> Html {
-    html! {
-        <div class="clients" role="group" aria-label={t!("stage.clients")}
-            style={format!("--room:{:.1}px", props.width)}>
-            { for props.clients.iter().map(|client| one(props, client)) }
-        </div>
-    }
-}
-
-fn one(props: &ClientsProps, client: &Face) -> Html {
-    let selected = props.selection == Selection::Client(client.id);
-    let (act, id) = (props.act.clone(), client.id);
-    let onclick = Callback::from(move |_| act.emit(Action::Select(Selection::Client(id))));
-    let belief = match client.leader {
-        Some(leader) => t!("stage.believes_leads", id, leader),
-        None => t!("stage.knows_no_leader", id),
+    let client = |client: &ClientModel| {
+        let (id, rect) = (client.id, client.rect);
+        let is_selected = props.selection == Selection::Client(id);
+        let [left, top, width, height] =
+            [rect.x, rect.y, rect.width, rect.height].map(|it| it * props.scale);
+        let name = match (props.clients.len(), id) {
+            (1, 1) => t!("client.name").to_string(),
+            _ if rect.width >= FULL_NAME_WIDTH => format!("{} {id}", t!("client.name")),
+            _ => format!("C{id}"),
+        };
+        html! {
+            <button key={id} class={classes!("client", client.is_named.then_some("named"))}
+                style={format!("left:{left:.0}px;top:{top:.0}px;width:{width:.0}px;height:{height:.0}px")}
+                data-client={id.to_string()} data-outcome={client.outcome.clone()} title={client.tooltip.clone()}
+                aria-pressed={is_selected.to_string()}
+                onclick={props.act.reform(move |_| Action::Select(Selection::Client(id)))}>
+                <b>{ name }</b>{ " " }<span>{ &client.status }</span>
+            </button>
+        }
     };
-
-    let named = client.named.then_some("named");
     html! {
-        <button key={id} class={classes!("client", selected.then_some("selected"), named)}
-            data-client={id.to_string()} data-outcome={client.outcome.clone()} {onclick}
-            aria-pressed={selected.to_string()} title={format!("{}. {belief}.", client.whole)}>
-            <b>{ format!("C{id}") }</b>
-            if client.outcome == "waits" { <i class="spinner" aria-hidden="true" /> }
-            if props.width >= WORDS { <span>{ &client.text }</span> }
-        </button>
-    }
-}
-
-/// What was asked; beside values, a write is spelled as in the logs.
-fn asked(operation: &OperationView, look: &Look) -> String {
-    let short = operation.text.strip_prefix("put ").filter(|_| look.values);
-    short.unwrap_or(&operation.text).to_string()
-}
-
-/// What it waits for; in steps of 10 ms, because faster changes cannot be read.
-fn waits(operation: &OperationView, now: u64, look: &Look) -> String {
-    let (asked, node) = (asked(operation, look), operation.node);
-    if !look.details {
-        return t!("stage.client_waits", asked, node);
-    }
-    let ms = now.saturating_sub(operation.started) / 10_000 * 10;
-    format!("{asked} \u{2192} S{node}, {ms} ms")
-}
-
-/// What was written, or what a read found; how it went, if not well.
-fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
-    match (outcome, &operation.mode, &operation.answer) {
-        ("ok", Some(_), Some(found)) => {
-            // A plain picture has not explained revisions.
-            let plain = operation.read.as_ref().filter(|_| !look.details);
-            let found = plain.unwrap_or(found).clone();
-            shortened(&found).unwrap_or(found)
-        }
-        ("ok", ..) => format!("{} \u{2713}", asked(operation, look)),
-        ("unknown", ..) if !look.details => {
-            format!("{}: {}", asked(operation, look), t!("node.no_answer"))
-        }
-        ("unknown", ..) => format!("{}: {}", t!("common.unknown"), asked(operation, look)),
-        _ => format!("{}: {}", t!("stage.failed"), asked(operation, look)),
-    }
-}
-
-fn whole(operation: &OperationView) -> String {
-    match &operation.answer {
-        Some(text) => format!("{}: {text}", operation.text),
-        None => operation.text.clone(),
+        <div class="clients" role="group" aria-label={t!("stage.clients")}>{ for props.clients.iter().map(client) }</div>
     }
 }

@@ -1,45 +1,48 @@
-//! Where things stand on the stage: a ring of nodes, clients below it, and a bowed lane for each
-//! direction between two of them.
+//! Positions on the stage, as a pure function of its size and contents.
 //!
-//! Pure functions of the stage's size, of the nodes and clients, and of where a person has put
-//! nodes. A lane is a quadratic curve that lies to the right of travel, so the two directions never
-//! share a line.
+//! ```text
+//! +--island--+ > +------island------+
+//! | heading  | < |     heading      |      A whole network has no islands: its
+//! |  label   | > |      label       |      nodes share one ring.
+//! |   (S5)   | < |       (S1)       |
+//! |   (S4)   | > |   (S3)    (S2)   |
+//! |  label   | < |   label   label  |
+//! +----------+   +------------------+
+//!            [ clients ]
+//! ```
+//!
+//! Every label has reserved space. The layout is the one with the largest nodes in which nothing
+//! overlaps. If that would make the nodes too small, labels are shortened and then dropped.
 
-use super::captions::{self, Area, Caption};
-use super::lane::Lane;
 use super::layout::Layout;
-use std::f64::consts::PI;
+use std::f64::consts::{PI, TAU};
 
-/// How far the control point of a lane stands off the straight line, as a part of its length.
-const BOW: f64 = 0.12;
-/// The same between a client and a node: these lines are long, and only two share a way.
-const CLIENT_BOW: f64 = 0.05;
-/// From the middle of a node to where its lanes begin, beyond its radius.
-const CLEAR: f64 = 12.0;
-/// Parts of their size in which nodes are drawn where there is little room.
-const SMALLER: [f64; 3] = [0.9, 0.8, 0.7];
-/// Smaller nodes could not be read.
-const LEAST_NODE: f64 = 18.0;
-/// Widest room for one client in the dock.
-const CLIENT: f64 = 236.0;
+const MAX_RADIUS: u32 = 50;
+const MIN_RADIUS: f64 = 11.0;
+/// The widest shapes that a ring may take, as width over height. Rounder is preferred.
+const ASPECTS: [f64; 4] = [1.2, 1.7, 2.5, 6.0];
+/// The fraction by which nodes must grow to justify the next flatter ring.
+const FLATNESS_COST: f64 = 0.09;
+/// The distance between a node or label and the edge of its area.
+const PADDING: f64 = 6.0;
+const MAX_CLIENT_WIDTH: f64 = 250.0;
+/// A stage below this width or height uses smaller headings, gaps and clients.
+const COMPACT: (f64, f64) = (520.0, 280.0);
 
-/// A place on the stage, in CSS pixels.
+/// A position in CSS pixels.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
-    /// To the right.
     pub x: f64,
-    /// Downwards.
     pub y: f64,
 }
 
 impl Point {
-    /// How far it is from here to there.
     #[must_use]
     pub fn distance(self, to: Point) -> f64 {
         f64::hypot(to.x - self.x, to.y - self.y)
     }
 
-    /// This place moved by a multiple of a direction.
+    /// This point moved by a multiple of a direction.
     #[must_use]
     pub fn toward(self, direction: Point, by: f64) -> Point {
         Point {
@@ -48,426 +51,559 @@ impl Point {
         }
     }
 
-    /// Direction from here to there, of length one; zero when they are the same.
+    /// The unit vector to another point, or zero if they coincide.
     #[must_use]
     pub fn direction(self, to: Point) -> Point {
-        let (dx, dy) = (to.x - self.x, to.y - self.y);
-        let length = f64::hypot(dx, dy);
-        if length < 1e-9 {
-            return Point::default();
-        }
+        let length = self.distance(to).max(1e-9);
         Point {
-            x: dx / length,
-            y: dy / length,
+            x: (to.x - self.x) / length,
+            y: (to.y - self.y) / length,
+        }
+    }
+
+    fn lerp(self, to: Point, t: f64) -> Point {
+        Point {
+            x: self.x + (to.x - self.x) * t,
+            y: self.y + (to.y - self.y) * t,
         }
     }
 }
 
-/// The two ends of what travels.
+impl From<(f64, f64)> for Point {
+    fn from((x, y): (f64, f64)) -> Point {
+        Point { x, y }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Rect {
+    pub x: f64,
+    pub y: f64,
+    pub width: f64,
+    pub height: f64,
+}
+
+impl Rect {
+    #[must_use]
+    pub fn center(self) -> Point {
+        (self.x + self.width / 2.0, self.y + self.height / 2.0).into()
+    }
+
+    fn intersects(self, other: Rect) -> bool {
+        let (a, b) = (self.center(), other.center());
+        2.0 * (a.x - b.x).abs() < self.width + other.width
+            && 2.0 * (a.y - b.y).abs() < self.height + other.height
+    }
+
+    fn distance(self, to: Point) -> f64 {
+        let x = to.x.clamp(self.x, self.x + self.width);
+        let y = to.y.clamp(self.y, self.y + self.height);
+        to.distance(Point { x, y })
+    }
+}
+
+/// A straight path between the edges of two things.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Segment {
+    pub start: Point,
+    pub end: Point,
+}
+
+impl Segment {
+    /// The point at a fraction of the length.
+    #[must_use]
+    pub fn at(self, t: f64) -> Point {
+        self.start.lerp(self.end, t)
+    }
+
+    #[must_use]
+    pub fn length(self) -> f64 {
+        self.start.distance(self.end)
+    }
+
+    /// An SVG transform to the point at `t`, with the x axis along the segment.
+    #[must_use]
+    pub fn transform(self, t: f64) -> String {
+        let Point { x, y } = self.at(t);
+        let angle = f64::atan2(self.end.y - self.start.y, self.end.x - self.start.x);
+        format!("translate({x:.1} {y:.1}) rotate({:.0})", angle.to_degrees())
+    }
+
+    /// SVG path data from the start to the point at `t`.
+    #[must_use]
+    pub fn path(self, t: f64) -> String {
+        let (from, to) = (self.start, self.at(t));
+        format!("M{:.1} {:.1}L{:.1} {:.1}", from.x, from.y, to.x, to.y)
+    }
+}
+
+/// The sender and receiver of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Way {
-    /// Nowhere.
     #[default]
     None,
     /// From node to node.
     Link(u64, u64),
     /// From a client to a node.
     Request(u64, u64),
-    /// From a node back to a client.
+    /// From a node back to a client, as (client, node).
     Answer(u64, u64),
 }
 
-/// Where everything stands.
+/// How much room each node's label has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LabelSize {
+    /// For "follower, term 2".
+    #[default]
+    Full,
+    /// For "follower".
+    Short,
+    Hidden,
+}
+
+impl LabelSize {
+    #[must_use]
+    pub fn width(self) -> f64 {
+        match self {
+            LabelSize::Full => 164.0,
+            LabelSize::Short => 88.0,
+            LabelSize::Hidden => 0.0,
+        }
+    }
+
+    /// The height including the distance from the node.
+    #[must_use]
+    pub fn height(self) -> f64 {
+        match self {
+            LabelSize::Full => 26.0,
+            LabelSize::Short => 21.0,
+            LabelSize::Hidden => 0.0,
+        }
+    }
+
+    /// The smallest node radius, and the smallest gap between nodes, that go with this size.
+    fn minimums(self) -> (u32, f64) {
+        match self {
+            LabelSize::Full => (30, 56.0),
+            LabelSize::Short => (25, 40.0),
+            LabelSize::Hidden => (12, 18.0),
+        }
+    }
+}
+
+/// The position of a node.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Slot {
+    pub id: u64,
+    pub at: Point,
+    pub label_above: bool,
+}
+
+/// What the stage contains.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Contents {
+    pub nodes: Vec<u64>,
+    /// The sides of a partition. Empty if the network is whole.
+    pub islands: Vec<Vec<u64>>,
+    pub clients: Vec<u64>,
+    /// The width to keep free on the left of the clients.
+    pub dock_inset: f64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Geometry {
-    /// Width of the stage.
     pub width: f64,
-    /// Height of the stage.
     pub height: f64,
-    /// Middle of the ring.
-    pub center: Point,
-    /// Height of the ring, halved; its radius where there is room for a circle.
-    pub ring: f64,
-    /// Width of the ring, halved: more than its height on a flat stage.
-    pub wide: f64,
-    /// Radius of a node.
-    pub node: f64,
-    /// 1 on a stage of middling size; letters and messages grow with it.
-    pub scale: f64,
-    places: Vec<(u64, Point)>,
-    /// Width of the room of each client in the dock.
-    pub client: f64,
-    clients: Vec<(u64, Point)>,
-    /// Where the words of each node stand, in the order of `places`.
-    captions: Vec<Caption>,
+    /// The outer radius of a node, including its timer.
+    pub radius: f64,
+    pub labels: LabelSize,
+    pub slots: Vec<Slot>,
+    /// From left to right, each with its index in [`Contents::islands`].
+    pub islands: Vec<(usize, Rect)>,
+    pub clients: Vec<(u64, Rect)>,
 }
 
 impl Geometry {
-    /// Lays the members out on a ring, the first at the top, in order clockwise, and the clients
-    /// side by side below the stage. Members that were moved stand where they were put. Where words
-    /// would lie on each other, all nodes are drawn smaller. If that is not enough, a narrower ring
-    /// makes room beside them.
+    /// Lays out the stage. Nodes that the user has moved keep their position while the network is whole.
     #[must_use]
-    pub fn new(size: (f64, f64), members: &[u64], clients: &[u64], layout: &Layout) -> Geometry {
-        let mut best = Geometry::with(size, members, clients, layout, 1.0, 1.0);
-        let attempts = [1.0, 0.8, 0.6].map(|width| SMALLER.map(|part| (part, width)));
-        for (part, width_factor) in attempts.into_iter().flatten() {
-            if best.1 <= captions::SLIGHT {
-                break;
-            }
-            let other = Geometry::with(size, members, clients, layout, part, width_factor);
-            if other.1 < best.1 {
-                best = other;
-            }
-        }
-        best.0
-    }
-
-    /// The same where nodes have hardly any words beside them, and so need not shrink for them.
-    #[must_use]
-    pub fn with_few_words(
-        size: (f64, f64),
-        members: &[u64],
-        clients: &[u64],
-        layout: &Layout,
-    ) -> Geometry {
-        Geometry::with(size, members, clients, layout, SMALLER[0], 1.0).0
-    }
-
-    /// The same with nodes of this part of their size, and how much their words cover.
-    fn with(
-        (width, height): (f64, f64),
-        members: &[u64],
-        clients: &[u64],
-        layout: &Layout,
-        part: f64,
-        width_factor: f64,
-    ) -> (Geometry, f64) {
-        let least = width.min(height).max(1.0);
-        let count = members.len().max(1) as f64;
-        let spread = if members.len() < 2 { 0.0 } else { 1.0 };
-        let wish = 0.55 * 0.36 * least * f64::sin(PI / count);
-        let node = wish.clamp(20.0, 44.0).min((0.1 * least).max(20.0));
-        let node = (part * node).max(LEAST_NODE);
-        // Room for the crown above and two lines of text below a node.
-        let ring = spread * (0.36 * least).min(height / 2.0 - node - 40.0).max(40.0);
-        // Where the ring is so low that words below a node would reach the next one, or many stand on
-        // it, it is as wide as the stage lets it.
-        let flattest = match members.len() {
-            _ if ring < 2.6 * node => 3.0,
-            0..6 => 1.5,
-            _ => 2.4,
-        };
-        let wide = (width_factor * (0.38 * width - node)).clamp(ring, flattest * ring);
-        let center = Point {
-            x: width / 2.0,
-            y: height / 2.0 - 13.0,
-        };
-        let angles = spread_out(wide, ring, members.len());
-        let places = members
-            .iter()
-            .enumerate()
-            .map(|(i, id)| {
-                let angle = angles.get(i).copied().unwrap_or_default();
-                let at = Point {
-                    x: wide * angle.cos(),
-                    y: ring * angle.sin(),
-                };
-                (*id, center.toward(at, 1.0))
-            })
-            .collect();
-        let scale = (least / 520.0).clamp(0.8, 1.3);
+    pub fn new((width, height): (f64, f64), contents: &Contents, layout: &Layout) -> Geometry {
         let mut geometry = Geometry {
             width,
             height,
-            center,
-            ring,
-            wide,
-            node,
-            scale,
-            places,
-            client: ((width - 16.0) / clients.len().max(1) as f64).clamp(0.0, CLIENT),
-            clients: Vec::new(),
-            captions: Vec::new(),
+            ..Geometry::default()
         };
-        geometry.place_clients(clients);
-        geometry.move_nodes(layout);
-        let covered;
-        (geometry.captions, covered) = captions::place(&geometry);
-        (geometry, covered)
+        let dock = geometry.place_clients(contents);
+        let field = Rect {
+            width,
+            height: height - dock,
+            ..Rect::default()
+        };
+        geometry.place_nodes(&[(field, &contents.nodes[..])]);
+        if contents.islands.is_empty() {
+            geometry.apply(layout);
+        } else {
+            geometry.split(field, &contents.islands);
+        }
+        geometry
     }
 
-    fn place_clients(&mut self, clients: &[u64]) {
-        let half = (clients.len() as f64 - 1.0) / 2.0;
-        let place = |(i, id): (usize, &u64)| {
-            let x = self.width / 2.0 + (i as f64 - half) * self.client;
-            let y = self.height;
-            (*id, Point { x, y })
-        };
-        self.clients = clients.iter().enumerate().map(place).collect();
+    #[must_use]
+    pub fn is_compact(&self) -> bool {
+        self.width < COMPACT.0 || self.height < COMPACT.1
     }
 
-    fn move_nodes(&mut self, layout: &Layout) {
-        let (width, height, node) = (self.width, self.height, self.node);
-        for (id, point) in &mut self.places {
-            if let Some((x, y)) = layout.of(*id) {
-                *point = Point {
-                    x: within(x * width, node + 12.0, width - node - 12.0),
-                    y: within(y * height, node + 26.0, height - node - 46.0),
+    /// The height of an island's heading.
+    #[must_use]
+    pub fn heading(&self) -> f64 {
+        if self.is_compact() { 22.0 } else { 34.0 }
+    }
+
+    /// Returns the height that the clients take.
+    fn place_clients(&mut self, contents: &Contents) -> f64 {
+        if contents.clients.is_empty() {
+            return 0.0;
+        }
+        let (height, margin) = if self.is_compact() {
+            (28.0, 4.0)
+        } else {
+            (36.0, 10.0)
+        };
+        let (count, room) = (
+            contents.clients.len() as f64,
+            self.width - contents.dock_inset,
+        );
+        let pitch = (room / count).min(MAX_CLIENT_WIDTH);
+        let left = ((self.width - count * pitch) / 2.0).max(contents.dock_inset);
+        for (at, id) in contents.clients.iter().enumerate() {
+            let rect = Rect {
+                x: left + at as f64 * pitch + 2.0,
+                y: self.height - height,
+                width: (pitch - 4.0).max(0.0),
+                height,
+            };
+            self.clients.push((*id, rect));
+        }
+        height + margin
+    }
+
+    /// Moves the nodes from their ring into islands, each on the side where its nodes were.
+    fn split(&mut self, field: Rect, islands: &[Vec<u64>]) {
+        let mean_x = |nodes: &[u64]| {
+            let sum: f64 = nodes
+                .iter()
+                .filter_map(|id| self.place(*id))
+                .map(|at| at.x)
+                .sum();
+            (sum / nodes.len().max(1) as f64).round() as i64
+        };
+        let mut order = Vec::from_iter(0..islands.len());
+        order.sort_by_key(|at| (mean_x(&islands[*at]), islands[*at].len()));
+        let weight = |nodes: &Vec<u64>| match nodes.len() {
+            0..=2 => 1.0,
+            3 | 4 => 2.0,
+            _ => 2.7,
+        };
+        let gap = if self.is_compact() || islands.len() > 3 {
+            20.0
+        } else {
+            44.0
+        };
+        let room = field.width - gap * (islands.len() - 1) as f64;
+        let unit = room.max(0.0) / islands.iter().map(weight).sum::<f64>();
+        let (mut x, mut areas) = (0.0, Vec::new());
+        for at in order {
+            let width = unit * weight(&islands[at]);
+            let island = Rect { x, width, ..field };
+            let inner = Rect {
+                y: self.heading(),
+                height: field.height - self.heading() - 2.0,
+                ..island
+            };
+            self.islands.push((at, island));
+            areas.push((inner, &islands[at][..]));
+            x += width + gap;
+        }
+        self.place_nodes(&areas);
+    }
+
+    /// Puts each group on a ring in its area, with one node size and label size for all.
+    fn place_nodes(&mut self, areas: &[(Rect, &[u64])]) {
+        let arrange = |labels, radius, aspect| {
+            let rings = areas
+                .iter()
+                .map(|(area, nodes)| ring(*area, nodes, labels, radius, aspect));
+            rings.collect::<Vec<Vec<Slot>>>()
+        };
+        let best = |labels: LabelSize| {
+            let options = ASPECTS.iter().enumerate().filter_map(|(flatness, aspect)| {
+                let mut radii = (labels.minimums().0..=MAX_RADIUS).rev().map(f64::from);
+                let radius = radii.find(|radius| {
+                    let rings = arrange(labels, *radius, *aspect);
+                    rings
+                        .iter()
+                        .zip(areas)
+                        .all(|(ring, (area, _))| fits(ring, *area, labels, *radius))
+                })?;
+                Some((
+                    radius * (1.0 - FLATNESS_COST * flatness as f64),
+                    radius,
+                    *aspect,
+                ))
+            });
+            let (_, radius, aspect) = options.max_by(|a, b| a.0.total_cmp(&b.0))?;
+            Some((labels, radius, aspect))
+        };
+        let sizes = [LabelSize::Full, LabelSize::Short, LabelSize::Hidden];
+        let fallback = (LabelSize::Hidden, MIN_RADIUS, ASPECTS[3]);
+        let (labels, radius, aspect) = sizes.into_iter().find_map(best).unwrap_or(fallback);
+        let rings = arrange(labels, radius, aspect);
+        let mut slots = Vec::from_iter(rings.into_iter().flat_map(|ring| self.rotated(ring)));
+        slots.sort_by_key(|slot| slot.id);
+        (self.labels, self.radius, self.slots) = (labels, radius, slots);
+    }
+
+    /// Rotates the nodes around their ring so that they travel least from where they are now.
+    fn rotated(&self, ring: Vec<Slot>) -> Vec<Slot> {
+        let rotate = |by: usize| {
+            let ids = ring.iter().cycle().skip(by).map(|slot| slot.id);
+            Vec::from_iter(ring.iter().zip(ids).map(|(slot, id)| Slot { id, ..*slot }))
+        };
+        let travel = |slots: &Vec<Slot>| {
+            let distance = |slot: &Slot| Some(self.place(slot.id)?.distance(slot.at).powi(2));
+            slots.iter().filter_map(distance).sum::<f64>() as u64
+        };
+        (0..ring.len())
+            .map(rotate)
+            .min_by_key(travel)
+            .unwrap_or_default()
+    }
+
+    fn apply(&mut self, layout: &Layout) {
+        let within = |value: f64, margin: f64, size: f64| value.min(size - margin).max(margin);
+        for slot in &mut self.slots {
+            if let Some((x, y)) = layout.of(slot.id) {
+                slot.at = Point {
+                    x: within(x * self.width, self.radius + PADDING, self.width),
+                    y: within(y * self.height, self.radius + PADDING, self.height),
                 };
+                // Keeps the label on the stage.
+                slot.label_above = slot.at.y > self.radius + self.labels.height();
             }
         }
     }
 
-    /// A place as parts of width and height.
+    /// This layout with its nodes a fraction `t` of the way from their positions in `from`.
     #[must_use]
-    pub fn part(&self, place: Point) -> (f64, f64) {
+    pub fn blend(&self, from: &Geometry, t: f64) -> Geometry {
+        let mut blended = self.clone();
+        blended.radius = from.radius + (self.radius - from.radius) * t;
+        for slot in &mut blended.slots {
+            slot.at = from
+                .place(slot.id)
+                .map_or(slot.at, |start| start.lerp(slot.at, t));
+        }
+        blended
+    }
+
+    /// A point as fractions of the width and height.
+    #[must_use]
+    pub fn fraction(&self, point: Point) -> (f64, f64) {
         (
-            place.x / self.width.max(1.0),
-            place.y / self.height.max(1.0),
+            point.x / self.width.max(1.0),
+            point.y / self.height.max(1.0),
         )
     }
 
-    /// Where a node stands.
+    /// The center of a node.
     #[must_use]
     pub fn place(&self, node: u64) -> Option<Point> {
-        self.places
+        self.slots
             .iter()
-            .find(|(id, _)| *id == node)
-            .map(|(_, point)| *point)
+            .find(|slot| slot.id == node)
+            .map(|slot| slot.at)
     }
 
-    /// All nodes with their places, in order of the ring.
+    /// The x coordinates of the cuts between islands, from left to right.
+    pub fn cuts(&self) -> impl Iterator<Item = f64> {
+        let pairs = self.islands.windows(2);
+        pairs.map(|pair| (pair[0].1.x + pair[0].1.width).midpoint(pair[1].1.x))
+    }
+
+    /// The fraction of a segment at which it first crosses a cut between islands.
     #[must_use]
-    pub fn places(&self) -> &[(u64, Point)] {
-        &self.places
+    pub fn crossing(&self, segment: Segment) -> Option<f64> {
+        let fractions = self
+            .cuts()
+            .map(|x| (x - segment.start.x) / (segment.end.x - segment.start.x));
+        fractions
+            .filter(|t| (0.0..=1.0).contains(t))
+            .min_by(f64::total_cmp)
     }
 
-    /// Where the words of a node go: below it (0), left (-1) or right (1) of it.
+    /// The path of a message, from the edge of its sender to the edge of its receiver.
     #[must_use]
-    pub fn side(&self, node: u64) -> i8 {
-        let at = self.places.iter().position(|(id, _)| *id == node);
-        let caption = at.and_then(|at| self.captions.get(at));
-        caption.map_or(0, |caption| caption.side)
-    }
-
-    /// The room that the words of all nodes take.
-    pub fn captions(&self) -> impl Iterator<Item = Area> {
-        self.captions.iter().map(|caption| caption.area)
-    }
-
-    /// Where requests of a client leave the dock.
-    #[must_use]
-    pub fn client_place(&self, client: u64) -> Option<Point> {
-        let found = self.clients.iter().find(|(id, _)| *id == client);
-        found.map(|(_, point)| *point)
-    }
-
-    /// The lane of one direction, from the edge of one node to the edge of the other.
-    #[must_use]
-    pub fn lane(&self, from: u64, to: u64) -> Option<Lane> {
-        self.way(Way::Link(from, to))
-    }
-
-    /// The lane of something that travels.
-    #[must_use]
-    pub fn way(&self, way: Way) -> Option<Lane> {
-        let edge = self.node + CLEAR;
-        match way {
-            Way::None => None,
-            Way::Link(from, to) => Some(bowed(self.place(from)?, edge, self.place(to)?, edge, BOW)),
-            Way::Request(client, node) => {
-                let (dock, node) = (self.client_place(client)?, self.place(node)?);
-                Some(bowed(dock, 0.0, node, edge, CLIENT_BOW))
+    pub fn segment(&self, way: Way) -> Option<Segment> {
+        let edge = |node: Point, other: Point| node.toward(node.direction(other), self.radius);
+        let dock = |client: u64| {
+            let (_, rect) = self.clients.iter().find(|(id, _)| *id == client)?;
+            Some(Point::from((rect.center().x, rect.y)))
+        };
+        let (start, end) = match way {
+            Way::None => return None,
+            Way::Link(from, to) => {
+                let (from, to) = (self.place(from)?, self.place(to)?);
+                (edge(from, to), edge(to, from))
             }
-            Way::Answer(client, node) => {
-                let (dock, node) = (self.client_place(client)?, self.place(node)?);
-                Some(bowed(node, edge, dock, 0.0, CLIENT_BOW))
-            }
-        }
-    }
-
-    /// The straight line from a client to a node it believes to lead.
-    #[must_use]
-    pub fn belief(&self, client: u64, leader: u64) -> Option<(Point, Point)> {
-        let (dock, node) = (self.client_place(client)?, self.place(leader)?);
-        Some((dock, node.toward(node.direction(dock), self.node + CLEAR)))
+            Way::Request(client, node) => (dock(client)?, edge(self.place(node)?, dock(client)?)),
+            Way::Answer(client, node) => (edge(self.place(node)?, dock(client)?), dock(client)?),
+        };
+        Some(Segment { start, end })
     }
 }
 
-/// Angles on an ellipse at which so many nodes stand, the first at the top. A few look best at equal
-/// angles; many need equal ways from one to the next, or those at the flat ends would touch.
-fn spread_out(wide: f64, high: f64, count: usize) -> Vec<f64> {
-    const STEPS: usize = 90;
-    let angle = |part: f64| 2.0 * PI * part - PI / 2.0;
-    if count < 6 {
-        return (0..count).map(|i| angle(i as f64 / count as f64)).collect();
-    }
-    let step = |i: usize| {
-        let (from, to) = (
-            angle(i as f64 / STEPS as f64),
-            angle((i + 1) as f64 / STEPS as f64),
-        );
-        let (x, y) = (
-            wide * (to.cos() - from.cos()),
-            high * (to.sin() - from.sin()),
-        );
-        f64::hypot(x, y)
+/// Puts nodes clockwise on an ellipse that is centered in `area`.
+fn ring(area: Rect, nodes: &[u64], labels: LabelSize, radius: f64, aspect: f64) -> Vec<Slot> {
+    let start = match nodes.len() {
+        2 if area.width > 1.5 * area.height => -PI / 2.0,
+        4 => -PI / 4.0,
+        _ => 0.0,
     };
-    let all: f64 = (0..STEPS).map(step).sum();
-    let mut found = Vec::with_capacity(count);
-    let mut way = 0.0;
-    for i in 0..STEPS {
-        let length = step(i);
-        while found.len() < count {
-            let rest = all * found.len() as f64 / count as f64 - way;
-            if rest >= length {
-                break;
-            }
-            found.push(angle((i as f64 + rest / length) / STEPS as f64));
-        }
-        way += length;
-    }
-    found
-}
-
-/// A curve to the right of travel, from one edge to the other.
-fn bowed(a: Point, a_edge: f64, b: Point, b_edge: f64, bow: f64) -> Lane {
-    let along = a.direction(b);
-    let right = Point {
-        x: -along.y,
-        y: along.x,
+    let angle = |at: usize| start + TAU * at as f64 / nodes.len() as f64;
+    let unit = Vec::from_iter((0..nodes.len()).map(|at| (angle(at).sin(), -angle(at).cos())));
+    let extent = |axis: fn(&(f64, f64)) -> f64| {
+        let min = unit.iter().map(axis).fold(f64::MAX, f64::min);
+        let max = unit.iter().map(axis).fold(f64::MIN, f64::max);
+        (min.midpoint(max), (max - min).max(1e-6))
     };
-    let middle = Point {
-        x: (a.x + b.x) / 2.0,
-        y: (a.y + b.y) / 2.0,
+    let ((mid_x, span_x), (mid_y, span_y)) = (extent(|at| at.0), extent(|at| at.1));
+    let room_x = area.width - 2.0 * (radius.max(labels.width() / 2.0) + PADDING);
+    let room_y = area.height - 2.0 * (radius + labels.height() + PADDING);
+    // Few nodes on a large stage stay near each other.
+    let limit = radius * (1.0 + 0.75 * nodes.len() as f64);
+    let (max_x, max_y) = (room_x.max(0.0) / span_x, room_y.max(0.0) / span_y);
+    let ry = max_y.min(limit).min(max_x * 1.5);
+    let rx = max_x.min(ry * aspect);
+    let center = area.center();
+    let slot = |(id, (x, y)): (&u64, &(f64, f64))| Slot {
+        id: *id,
+        at: (center.x + rx * (x - mid_x), center.y + ry * (y - mid_y)).into(),
+        label_above: *y < 0.01,
     };
-    let bend = middle.toward(right, bow * a.distance(b));
-    Lane {
-        start: a.toward(a.direction(bend), a_edge),
-        bend,
-        end: b.toward(b.direction(bend), b_edge),
-    }
+    nodes.iter().zip(&unit).map(slot).collect()
 }
 
-/// As `clamp`, for a stage too small for both limits.
-fn within(value: f64, least: f64, most: f64) -> f64 {
-    value.min(most).max(least)
+/// Whether a ring stays in its area, with no overlap and with room for messages.
+fn fits(ring: &[Slot], area: Rect, labels: LabelSize, radius: f64) -> bool {
+    let label = |slot: &Slot| Rect {
+        x: slot.at.x - labels.width() / 2.0,
+        y: slot.at.y
+            + if slot.label_above {
+                -radius - labels.height()
+            } else {
+                radius
+            },
+        width: labels.width(),
+        height: labels.height(),
+    };
+    let gap = labels.minimums().1.max(1.2 * radius);
+    let is_clear = |a: &Slot, b: &Slot| {
+        let has_label = labels != LabelSize::Hidden;
+        let collides = label(a).intersects(label(b)) || label(a).distance(b.at) < radius + 4.0;
+        a.at.distance(b.at) >= 2.0 * radius + gap && !(has_label && collides)
+    };
+    area.width >= labels.width().max(2.0 * (radius + PADDING))
+        && area.height >= 2.0 * (radius + labels.height() + PADDING)
+        && ring
+            .iter()
+            .all(|a| ring.iter().all(|b| a.id == b.id || is_clear(a, b)))
 }
 
-/// Whether a place lies inside a drawn outline (ray casting).
+/// Whether a point lies inside a polygon (ray casting).
 #[must_use]
 pub fn inside(outline: &[Point], point: Point) -> bool {
-    let mut within = false;
-    let mut before = match outline.last() {
-        Some(last) => *last,
-        None => return false,
-    };
-    for corner in outline {
-        if (corner.y > point.y) != (before.y > point.y) {
-            let part = (point.y - corner.y) / (before.y - corner.y);
-            if point.x < corner.x + part * (before.x - corner.x) {
-                within = !within;
-            }
-        }
-        before = *corner;
-    }
-    within
+    let edges = outline.iter().zip(outline.iter().cycle().skip(1));
+    let crossed = edges.filter(|(a, b)| {
+        (a.y > point.y) != (b.y > point.y)
+            && point.x < a.x + (point.y - a.y) / (b.y - a.y) * (b.x - a.x)
+    });
+    crossed.count() % 2 == 1
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn five(layout: &Layout) -> Geometry {
-        Geometry::new((600.0, 600.0), &[1, 2, 3, 4, 5], &[1, 2], layout)
-    }
-
-    #[test]
-    fn the_two_directions_lie_on_either_side() {
-        let geometry = five(&Layout::default());
-        let (there, back) = (geometry.lane(1, 3).unwrap(), geometry.lane(3, 1).unwrap());
-        let (p, q) = (there.at(0.5), back.at(0.5));
-        assert!((p.x - q.x).hypot(p.y - q.y) > 30.0);
-        assert!(there.at(0.0) == there.start && there.at(1.0) == there.end);
-    }
-
-    #[test]
-    fn nodes_stay_on_the_stage() {
-        for count in 1..=9_u64 {
-            let members: Vec<u64> = (1..=count).collect();
-            let size = (390.0, 390.0);
-            let geometry = Geometry::new(size, &members, &[1], &Layout::default());
-            for (_, point) in geometry.places() {
-                assert!(point.x - geometry.node > 0.0 && point.x + geometry.node < 390.0);
-                assert!(point.y - geometry.node > 0.0 && point.y + geometry.node + 30.0 < 390.0);
-            }
+    /// A cluster whose first `cut_off` nodes are one island.
+    fn contents(nodes: u64, cut_off: u64) -> Contents {
+        let islands = vec![(1..=cut_off).collect(), (cut_off + 1..=nodes).collect()];
+        Contents {
+            nodes: (1..=nodes).collect(),
+            islands: if cut_off == 0 { Vec::new() } else { islands },
+            clients: vec![1],
+            dock_inset: 0.0,
         }
     }
 
     #[test]
-    fn words_below_a_node_do_not_run_into_the_next_one() {
-        // Beside a lesson, on a screen and on a phone; and without one.
+    fn nodes_stay_apart_and_on_the_stage() {
         for size in [
-            (768.0, 236.0),
-            (390.0, 236.0),
-            (768.0, 378.0),
-            (390.0, 350.0),
+            (820.0, 560.0),
+            (760.0, 370.0),
+            (420.0, 300.0),
+            (358.0, 220.0),
         ] {
-            let geometry = Geometry::new(size, &[1, 2, 3, 4, 5], &[], &Layout::default());
-            for (id, at) in geometry.places() {
-                for (other, next) in geometry.places().iter().filter(|(other, _)| other != id) {
-                    for x in [at.x - 12.0, at.x + 12.0] {
-                        let y = at.y + geometry.node + 22.0;
-                        let far = next.distance(Point { x, y });
-                        assert!(far > geometry.node, "{size:?}: S{id} and S{other}");
-                    }
+            for (nodes, cut_off) in
+                (1..=9).flat_map(|nodes| (0..nodes).map(move |cut| (nodes, cut)))
+            {
+                let geometry = Geometry::new(size, &contents(nodes, cut_off), &Layout::default());
+                let (radius, case) = (geometry.radius, (size, nodes, cut_off));
+                for Slot { id, at, .. } in &geometry.slots {
+                    assert!(at.x >= radius && at.x + radius <= size.0, "{case:?}");
+                    assert!(
+                        at.y >= radius && at.y + radius <= geometry.clients[0].1.y,
+                        "{case:?}"
+                    );
+                    let mut others = geometry.slots.iter().filter(|other| other.id != *id);
+                    assert!(
+                        others.all(|other| other.at.distance(*at) > 2.0 * radius),
+                        "{case:?}"
+                    );
                 }
             }
         }
     }
 
     #[test]
-    fn a_lasso_holds_what_is_inside() {
-        let corner = |x: f64, y: f64| Point { x, y };
-        let square = [
-            corner(0.0, 0.0),
-            corner(10.0, 0.0),
-            corner(10.0, 10.0),
-            corner(0.0, 10.0),
-        ];
-        assert!(inside(&square, corner(5.0, 5.0)));
-        assert!(!inside(&square, corner(15.0, 5.0)));
-        assert!(!inside(&[], corner(5.0, 5.0)));
+    fn labels_are_dropped_only_where_room_is_short() {
+        let labels = |size| Geometry::new(size, &contents(5, 2), &Layout::default()).labels;
+        assert_eq!(labels((820.0, 560.0)), LabelSize::Full);
+        assert_eq!(labels((358.0, 220.0)), LabelSize::Hidden);
     }
 
     #[test]
-    fn a_moved_node_takes_its_lanes_along_and_stays_on_the_stage() {
+    fn only_messages_between_islands_cross_the_cut() {
+        let geometry = Geometry::new((820.0, 560.0), &contents(5, 2), &Layout::default());
+        let crossing = |from, to| geometry.crossing(geometry.segment(Way::Link(from, to)).unwrap());
+        assert!(crossing(1, 3).is_some() && crossing(5, 2).is_some());
+        assert!(crossing(1, 2).is_none() && crossing(3, 5).is_none());
+    }
+
+    #[test]
+    fn a_moved_node_stays_on_the_stage() {
         let mut layout = Layout::default();
         layout.put(2, (0.25, 0.75));
         layout.put(4, (0.0, 1.0));
-        let (ring, moved) = (five(&Layout::default()), five(&layout));
-        assert_eq!(moved.place(2), Some(Point { x: 150.0, y: 450.0 }));
-        assert_eq!(moved.place(1), ring.place(1));
-        assert_ne!(moved.lane(1, 2), ring.lane(1, 2));
-        assert_eq!(moved.lane(1, 3), ring.lane(1, 3));
-        let corner = moved.place(4).unwrap();
-        assert!(corner.x > moved.node && corner.y + moved.node < 600.0);
-        assert_eq!(moved.part(Point { x: 150.0, y: 450.0 }), (0.25, 0.75));
+        let geometry = Geometry::new((600.0, 600.0), &contents(5, 0), &layout);
+        assert_eq!(geometry.place(2), Some(Point { x: 150.0, y: 450.0 }));
+        let corner = geometry.place(4).unwrap();
+        assert!(corner.x > geometry.radius && corner.y + geometry.radius < 600.0);
     }
 
     #[test]
-    fn requests_leave_the_dock_and_answers_come_back_beside_them() {
-        let geometry = five(&Layout::default());
-        let dock = geometry.client_place(1).unwrap();
-        assert!(dock.y == 600.0 && dock.x < geometry.client_place(2).unwrap().x);
-        let (ask, answer) = (Way::Request(1, 3), Way::Answer(1, 3));
-        let (ask, answer) = (geometry.way(ask).unwrap(), geometry.way(answer).unwrap());
-        assert_eq!((ask.start, answer.end), (dock, dock));
-        assert!(ask.at(0.5).distance(answer.at(0.5)) > 15.0);
-        let (from, to) = geometry.belief(1, 3).unwrap();
-        let middle = geometry.place(3).unwrap();
-        assert!(from == dock && to.distance(middle) > geometry.node);
-        assert_eq!(geometry.way(Way::Request(9, 3)), None);
+    fn a_lasso_contains_what_is_inside() {
+        let square = [(0.0, 0.0), (10.0, 0.0), (10.0, 10.0), (0.0, 10.0)].map(Point::from);
+        assert!(inside(&square, (5.0, 5.0).into()));
+        assert!(!inside(&square, (15.0, 5.0).into()));
+        assert!(!inside(&[], (5.0, 5.0).into()));
     }
 }

@@ -1,6 +1,6 @@
 //! What a pointer means: a click, a swipe or a lasso from empty ground, a band from node to node.
 
-use super::geometry::{self, Geometry, Point};
+use super::geometry::{self, Geometry, Point, Slot};
 use super::offers::Target;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
@@ -9,7 +9,7 @@ use yew::NodeRef;
 /// A pointer that moves less than this is a click (CSS pixels).
 const CLICK: f64 = 6.0;
 /// A band ends at a node within this many radii.
-const SNAP: f64 = 1.5;
+const SNAP: f64 = 1.3;
 /// Corners of a lasso are this far apart, and at most so many.
 const STEP: f64 = 4.0;
 const MOST_CORNERS: usize = 2_000;
@@ -141,12 +141,12 @@ impl Gesture {
                 if let Some(side) = swiped(&self.path, geometry) {
                     return Outcome::Swipe(side);
                 }
-                let caught: Vec<u64> = geometry
-                    .places()
-                    .iter()
-                    .filter(|(_, point)| geometry::inside(&self.path, *point))
-                    .map(|(id, _)| *id)
-                    .collect();
+                let slots = geometry.slots.iter();
+                let caught = Vec::from_iter(
+                    slots
+                        .filter(|slot| geometry::inside(&self.path, slot.at))
+                        .map(|slot| slot.id),
+                );
                 if caught.is_empty() {
                     Outcome::Nothing
                 } else {
@@ -157,23 +157,23 @@ impl Gesture {
     }
 }
 
-/// The nodes on one side of a stroke, if it is roughly straight and longer than the ring's radius.
+/// The nodes on one side of a stroke, if it is roughly straight and long enough to be meant.
 fn swiped(path: &[Point], geometry: &Geometry) -> Option<Vec<u64>> {
     let (from, to) = (path.first()?, path.last()?);
     let (dx, dy) = (to.x - from.x, to.y - from.y);
     let step = |pair: &[Point]| (pair[1].x - pair[0].x).hypot(pair[1].y - pair[0].y);
     let length: f64 = path.windows(2).map(step).sum();
-    let places = geometry.places().iter();
-    let side = places.filter(|(_, at)| dx * (at.y - from.y) < dy * (at.x - from.x));
-    (dx.hypot(dy) > geometry.ring.max(0.8 * length)).then(|| side.map(|(id, _)| *id).collect())
+    let slots = geometry.slots.iter();
+    let side = slots.filter(|Slot { at, .. }| dx * (at.y - from.y) < dy * (at.x - from.x));
+    let min_length = 0.35 * geometry.width.min(geometry.height);
+    (dx.hypot(dy) > min_length.max(0.8 * length)).then(|| side.map(|slot| slot.id).collect())
 }
 
 fn near(geometry: &Geometry, at: Point) -> Option<u64> {
-    geometry
-        .places()
-        .iter()
-        .find(|(_, p)| f64::hypot(p.x - at.x, p.y - at.y) <= SNAP * geometry.node)
-        .map(|(id, _)| *id)
+    let mut slots = geometry.slots.iter();
+    slots
+        .find(|slot| slot.at.distance(at) <= SNAP * geometry.radius)
+        .map(|slot| slot.id)
 }
 
 fn clamp(at: Point, geometry: &Geometry) -> Point {
@@ -198,6 +198,9 @@ pub fn target_of(target: Option<web_sys::EventTarget>) -> Target {
     };
     if let Some(id) = find("data-flight").and_then(|id| id.parse().ok()) {
         return Target::Message(id);
+    }
+    if let Some(id) = find("data-restart").and_then(|id| id.parse().ok()) {
+        return Target::Restart(id);
     }
     if let Some(id) = find("data-node").and_then(|id| id.parse().ok()) {
         return Target::Node(id);

@@ -1,315 +1,267 @@
-//! What moves between two events: messages and rings, written directly to their elements.
+//! Everything that moves between two events: messages and election timers.
 //!
-//! Yew draws everything that stands still. This layer owns one element per message in flight
-//! and, on every animation frame, writes its place as a pure function of send time, due time
-//! and now. No element is made and nothing is compared while no event happens.
+//! Yew renders once per event. This layer writes positions directly to the DOM on every animation
+//! frame, and creates no elements between events.
 
 use super::geometry::{Geometry, Way};
-use super::lane::place_in_queue;
-use super::sprite::{Manner, Sprite};
+use super::glyph::Glyph;
+use super::links::PLUG;
+use super::offers::condition;
+use super::sprite::{Motion, Route, Sprite};
 use crate::message::{self, Message};
-use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, TimerView};
+use raftwerk_wire::view::{ClusterView, NodeCondition};
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Write;
 use web_sys::Element;
 
-/// At most this many messages are drawn; a cluster in order has far fewer.
-const MOST_SPRITES: usize = 600;
-/// Elements of gone messages that are kept for the next of their kind.
-const MOST_SPARES: usize = 256;
-
-/// With more messages than this they lose their tails, with fewer than that they get them back.
-const CROWD: usize = 90;
-const CALM_AGAIN: usize = 70;
-/// A smaller part of a ring is not seen and not written.
-const RING_STEP: f64 = 0.003;
-
-/// The ring of a real node stays empty until its timer has run this far, as no heartbeat lets it.
+/// A healthy cluster has far fewer messages in flight.
+const MAX_SPRITES: usize = 600;
+/// The number of unused sprites that are kept for reuse.
+const MAX_SPARES: usize = 256;
+/// Smaller changes of a timer are not written.
+const MIN_TIMER_STEP: f64 = 0.003;
+/// A real node's timer is drawn only beyond this fraction, which regular heartbeats prevent.
 const OVERDUE: f64 = 0.5;
+/// With smaller nodes than this, messages are smaller and have short labels.
+const COMPACT_RADIUS: f64 = 30.0;
 
-/// One deadline ring.
-struct Ring {
+/// The ring that shows a node's election timer.
+struct Timer {
     node: u64,
     element: Element,
     set: f64,
     due: f64,
-    /// What to add to the host's now to get the node's own now.
+    /// The node's clock minus the host's.
     offset: f64,
-    /// Where it stands, if it does not run.
-    stands: Option<f64>,
+    /// Its fixed value, if it must not run.
+    fixed: Option<f64>,
     shown: f64,
 }
 
-/// Everything that moves.
 #[derive(Default)]
 pub struct Layer {
     root: Option<Element>,
-    /// Below the messages: the ways of some of them.
-    courses: Option<Element>,
     sprites: BTreeMap<u64, Sprite>,
-    /// The last parked at the end, so that those of kinds that come no more go first.
+    /// Least recently used first.
     spares: VecDeque<Sprite>,
-    rings: Vec<Ring>,
-    geometry: Geometry,
-    manner: Manner,
-    chosen: Option<u64>,
+    timers: Vec<Timer>,
+    is_compact: bool,
+    motion: Motion,
+    selected: Option<u64>,
     hovered: Option<u64>,
-    round: u64,
+    generation: u64,
     now: f64,
-    text: String,
 }
 
 impl Layer {
-    /// Takes over what changed with an event: new messages, gone messages, new deadlines.
+    /// Updates the messages and timers after a render.
     pub fn sync(&mut self, root: &Element, view: &ClusterView, geometry: &Geometry) {
-        if geometry.scale != self.geometry.scale || self.root.as_ref() != Some(root) {
-            self.clear();
-            self.root = Some(root.clone());
-            root.set_inner_html(r#"<g class="courses"/>"#);
-            self.courses = root.first_element_child();
+        let is_compact = geometry.radius < COMPACT_RADIUS;
+        if is_compact != self.is_compact || self.root.as_ref() != Some(root) {
+            (self.root, self.is_compact) = (Some(root.clone()), is_compact);
+            let sprites = std::mem::take(&mut self.sprites).into_values();
+            sprites
+                .chain(self.spares.drain(..))
+                .for_each(Sprite::remove);
         }
-        if *geometry != self.geometry {
-            self.geometry = geometry.clone();
-            for sprite in self.sprites.values_mut() {
-                if let Some(lane) = self.geometry.way(sprite.way()) {
-                    sprite.relocate(lane);
-                }
+        self.generation += 1;
+        let mut queues =
+            BTreeMap::from_iter(view.clogs.iter().map(|clog| ((clog.from, clog.to), 0)));
+        for message in message::all(view).take(MAX_SPRITES) {
+            let glyph = Glyph::of(&message, view, is_compact);
+            if let Some(route) = route(&message, &glyph, view, geometry, &mut queues) {
+                self.sync_message(root, &message, glyph, route);
             }
-        }
-        self.round += 1;
-        let clogs = view.clogs.iter();
-        let mut queues: Vec<Queue> = clogs.map(|clog| (clog.from, clog.to, 0)).collect();
-        for flight in message::all(view).take(MOST_SPRITES) {
-            self.sync_flight(&flight, limit(flight.way, &mut queues));
         }
         for (id, sprite) in std::mem::take(&mut self.sprites) {
-            if sprite.round() == self.round {
+            if sprite.generation == self.generation {
                 self.sprites.insert(id, sprite);
             } else {
-                self.spare(sprite);
+                self.recycle(sprite);
             }
         }
-        self.thin_out(root);
-        self.sync_rings(root, &view.nodes, view.now);
+        self.sync_timers(root, view);
         self.place(self.now);
     }
 
-    /// Takes the tails off when there are too many messages, and gives them back.
-    fn thin_out(&mut self, root: &Element) {
-        let limit = if self.manner.dense { CALM_AGAIN } else { CROWD };
-        let dense = self.sprites.len() > limit;
-        if dense != self.manner.dense {
-            self.manner.dense = dense;
-            let _ = root.class_list().toggle_with_force("dense", dense);
-        }
-    }
-
-    /// The moment at which the next taking over places everything.
+    /// Sets the time at which the next [`Layer::sync`] places everything.
     pub fn set_now(&mut self, now: f64) {
         self.now = now;
     }
 
     /// Whether a real cluster is shown.
     pub fn set_live(&mut self, live: bool) {
-        self.manner.live = live;
+        self.motion.live = live;
     }
 
-    /// With reduced motion, messages advance in four steps and show their lane as an arrow.
-    pub fn set_calm(&mut self, calm: bool) {
-        if calm != self.manner.calm {
-            self.manner.calm = calm;
-            self.show_courses();
-        }
+    pub fn set_reduced_motion(&mut self, reduced: bool) {
+        self.motion.reduced = reduced;
     }
 
-    /// The pointer is on a message, which then says what it is, or on none.
-    pub fn hover(&mut self, flight: Option<&Message>) {
-        let before = std::mem::replace(&mut self.hovered, flight.map(|flight| flight.id));
-        if before == self.hovered {
-            return;
+    /// Gives the message under the pointer a tooltip.
+    pub fn hover(&mut self, message: Option<&Message>) {
+        if let Some(sprite) = self.hovered.and_then(|id| self.sprites.get(&id)) {
+            sprite.set_title(None);
         }
-        if let Some(left) = before.and_then(|id| self.sprites.get(&id)) {
-            left.set_title(None);
-        }
-        if let Some(flight) = flight
-            && let Some(sprite) = self.sprites.get(&flight.id)
-        {
-            sprite.set_title(Some(&flight.line()));
-        }
-        self.show_courses();
-    }
-
-    /// Ways are shown of the chosen message and of the one under the pointer; with reduced
-    /// motion of all.
-    fn show_courses(&mut self) {
-        for (id, sprite) in self.sprites.iter_mut() {
-            let on = self.manner.calm || self.chosen == Some(*id) || self.hovered == Some(*id);
-            sprite.show_course(self.courses.as_ref().filter(|_| on));
+        self.hovered = message.map(|message| message.id);
+        if let Some(sprite) = self.hovered.and_then(|id| self.sprites.get(&id)) {
+            sprite.set_title(message.map(Message::line).as_deref());
         }
     }
 
-    /// Marks one message as the selected one.
-    pub fn choose(&mut self, flight: Option<u64>) {
-        if flight == self.chosen {
-            return;
-        }
-        for (id, on) in [(self.chosen, false), (flight, true)] {
-            if let Some(sprite) = id.and_then(|id| self.sprites.get_mut(&id)) {
-                sprite.choose(on);
+    pub fn select(&mut self, message: Option<u64>) {
+        for (id, on) in [(self.selected, false), (message, true)] {
+            if let Some(sprite) = id.and_then(|id| self.sprites.get(&id)) {
+                sprite.set_class("chosen", on);
             }
         }
-        self.chosen = flight;
-        self.show_courses();
+        self.selected = message;
     }
 
-    /// Removes every message, for another size or another page.
-    fn clear(&mut self) {
-        let all = std::mem::take(&mut self.sprites).into_values();
-        for sprite in all.chain(std::mem::take(&mut self.spares)) {
-            sprite.remove();
-        }
-    }
-
-    fn sync_flight(&mut self, flight: &Message, limit: f64) {
-        if let Some(sprite) = self.sprites.get_mut(&flight.id) {
-            sprite.stop_at(limit);
-            if sprite.shows(flight) {
-                sprite.renew(flight, self.round, self.now);
-                return;
+    fn sync_message(
+        &mut self,
+        root: &Element,
+        message: &Message,
+        glyph: Glyph,
+        route: Route,
+    ) -> Option<()> {
+        let mut sprite = match self.sprites.remove(&message.id) {
+            Some(sprite) if sprite.way == message.way && sprite.glyph == glyph => sprite,
+            // Another branch may use the same ID for a different message.
+            stale => {
+                if let Some(stale) = stale {
+                    self.recycle(stale);
+                }
+                let scale = if self.is_compact { 0.8 } else { 1.0 };
+                let mut sprite = match self.spares.iter().rposition(|spare| spare.glyph == glyph) {
+                    Some(at) => self.spares.remove(at)?,
+                    None => Sprite::new(glyph, route, root, scale)?,
+                };
+                sprite.assign(message);
+                sprite.set_class("chosen", self.selected == Some(message.id));
+                sprite
             }
-            // The same number in another branch, or a message that is lost from now on.
-            if let Some(old) = self.sprites.remove(&flight.id) {
-                self.spare(old);
-            }
-        }
-        let Some(lane) = self.geometry.way(flight.way) else {
-            return;
         };
-        let like = self
-            .spares
-            .iter()
-            .rposition(|spare| spare.looks_like(flight));
-        let sprite = match (like, &self.root) {
-            (Some(at), _) => self.spares.remove(at),
-            (None, Some(root)) => Sprite::draw(flight, root, self.geometry.scale),
-            (None, None) => None,
-        };
-        if let Some(mut sprite) = sprite {
-            let chosen = self.chosen == Some(flight.id);
-            sprite.stop_at(limit);
-            sprite.take_off(flight, lane, self.round, chosen);
-            let on = self.manner.calm || chosen;
-            sprite.show_course(self.courses.as_ref().filter(|_| on));
-            self.sprites.insert(flight.id, sprite);
-        }
+        sprite.generation = self.generation;
+        sprite.update(message, route, self.now);
+        self.sprites.insert(message.id, sprite);
+        Some(())
     }
 
-    /// Keeps the elements of a message that is gone for the next of its kind.
-    fn spare(&mut self, mut sprite: Sprite) {
+    fn recycle(&mut self, mut sprite: Sprite) {
         sprite.park();
         self.spares.push_back(sprite);
-        if self.spares.len() > MOST_SPARES
+        if self.spares.len() > MAX_SPARES
             && let Some(oldest) = self.spares.pop_front()
         {
             oldest.remove();
         }
     }
 
-    fn sync_rings(&mut self, root: &Element, nodes: &[NodeCard], now: u64) {
-        let mut before = std::mem::take(&mut self.rings);
-        for card in nodes {
-            let Some(timer) = running_timer(card) else {
-                continue;
-            };
-            // Yew may have made the element anew since.
-            let known = before.iter().position(|ring| ring.node == card.id);
-            let known = known.map(|at| before.swap_remove(at));
-            let known = known.filter(|ring| ring.element.is_connected());
-            let Some(mut ring) = known.or_else(|| Ring::find(root, card.id)) else {
-                continue;
-            };
-            let clock = card.view.as_ref().map_or(0, |view| view.clock);
-            ring.offset = clock as f64 + card.age as f64 - now as f64;
-            (ring.set, ring.due) = (timer.set as f64, timer.due as f64);
-            // A real timer is set anew many times between two reports, so the page must not run it.
-            let leads = card
+    fn sync_timers(&mut self, root: &Element, view: &ClusterView) {
+        let mut before = std::mem::take(&mut self.timers);
+        // Yew may have replaced an element.
+        before.retain(|timer| timer.element.is_connected());
+        for card in &view.nodes {
+            let Some((clock, deadline)) = card
                 .view
                 .as_ref()
-                .is_some_and(|view| view.heartbeat.is_some());
-            let reported = ring.part(clock as f64);
-            let is_overdue = !leads && reported >= OVERDUE;
-            ring.stands = self
-                .manner
-                .live
-                .then_some(if is_overdue { reported } else { 0.0 });
-            self.rings.push(ring);
+                .and_then(|node| Some((node.clock, node.election?)))
+            else {
+                continue;
+            };
+            let known = before.iter().position(|timer| timer.node == card.id);
+            let known = known.map(|at| before.swap_remove(at));
+            let Some(mut timer) = known.or_else(|| Timer::find(root, card.id)) else {
+                continue;
+            };
+            timer.offset = clock as f64 + card.age as f64 - view.now as f64;
+            (timer.set, timer.due) = (deadline.set as f64, deadline.due as f64);
+            // A real timer is reset many times between two reports, so the UI must not run it.
+            let reported = timer.elapsed(clock as f64);
+            timer.fixed =
+                self.motion
+                    .live
+                    .then_some(if reported >= OVERDUE { reported } else { 0.0 });
+            self.timers.push(timer);
         }
     }
 
-    /// Puts everything where it is at this moment.
+    /// Moves everything to its position at `now`.
     pub fn place(&mut self, now: f64) {
         self.now = now;
-        for ring in &mut self.rings {
-            let part = ring.stands.unwrap_or(ring.part(now + ring.offset));
-            if (part - ring.shown).abs() >= RING_STEP {
-                ring.shown = part;
-                self.text.clear();
-                let _ = write!(self.text, "{:.3}", 1.0 - part);
-                let _ = ring.element.set_attribute("stroke-dashoffset", &self.text);
+        for timer in &mut self.timers {
+            let elapsed = timer.fixed.unwrap_or(timer.elapsed(now + timer.offset));
+            if (elapsed - timer.shown).abs() >= MIN_TIMER_STEP {
+                timer.shown = elapsed;
+                let _ = timer
+                    .element
+                    .set_attribute("stroke-dashoffset", &format!("{:.3}", elapsed));
             }
         }
         for sprite in self.sprites.values_mut() {
-            sprite.place(now, self.manner, &mut self.text);
+            sprite.place(now, self.motion);
         }
     }
 
-    /// Messages drawn at the moment.
+    /// The number of messages on the stage.
     #[must_use]
     pub fn drawn(&self) -> usize {
         self.sprites.len()
     }
 }
 
-/// A clogged direction, as (from, to), and how many messages of it have their place.
-type Queue = (u64, u64, usize);
-
-/// How far a message gets: to its end, or to its place in the queue of a clogged lane.
-fn limit(way: Way, queues: &mut [Queue]) -> f64 {
-    let Way::Link(from, to) = way else { return 1.0 };
-    let mut queues = queues.iter_mut();
-    let queue = queues.find(|queue| (queue.0, queue.1) == (from, to));
-    queue.map_or(1.0, |(_, _, ahead)| {
-        *ahead += 1;
-        place_in_queue(*ahead - 1)
+/// `queues` counts the messages that already wait on each clogged link.
+fn route(
+    message: &Message,
+    glyph: &Glyph,
+    view: &ClusterView,
+    geometry: &Geometry,
+    queues: &mut BTreeMap<(u64, u64), u32>,
+) -> Option<Route> {
+    let segment = geometry.segment(message.way)?;
+    // It stops with its front at the obstacle.
+    let along = segment.start.direction(segment.end);
+    let front = (along.x.abs() * glyph.width() / 2.0).max(10.0) + 3.0;
+    let before = |t: f64| (t - front / segment.length().max(1.0)).max(0.0);
+    let (receiver, queue) = match message.way {
+        Way::Link(from, to) => (Some(to), queues.get_mut(&(from, to))),
+        Way::Request(_, node) => (Some(node), None),
+        Way::Answer(..) | Way::None => (None, None),
+    };
+    let limit = queue.map_or(1.0, |waiting| {
+        *waiting += 1;
+        (before(PLUG) - 0.025 * f64::from(*waiting - 1)).max(0.08)
+    });
+    let dropped_at = if message.lost {
+        Some(before(geometry.crossing(segment).unwrap_or(0.5)))
+    } else {
+        let is_dead = |node: &u64| condition(view, *node) == NodeCondition::Crashed;
+        receiver.filter(is_dead).map(|_| before(1.0))
+    };
+    Some(Route {
+        segment,
+        limit,
+        dropped_at: dropped_at.filter(|_| !message.held),
     })
 }
 
-impl Ring {
-    /// How far the timer has run at a time on the node's clock, 0 to 1.
-    fn part(&self, clock: f64) -> f64 {
+impl Timer {
+    /// The fraction of the timeout that has elapsed, given the node's clock.
+    fn elapsed(&self, clock: f64) -> f64 {
         ((clock - self.set) / (self.due - self.set).max(1.0)).clamp(0.0, 1.0)
     }
 
-    /// The ring of a node on the stage that has this layer; a page may have several stages.
-    fn find(layer: &Element, node: u64) -> Option<Ring> {
-        let board = layer.parent_element()?;
-        Some(Ring {
+    /// Searches only this layer's stage, because the story has several.
+    fn find(layer: &Element, node: u64) -> Option<Timer> {
+        let selector = format!("[data-ring='{node}']");
+        Some(Timer {
             node,
-            element: board
-                .query_selector(&format!("[data-ring='{node}']"))
-                .ok()??,
+            element: layer.parent_element()?.query_selector(&selector).ok()??,
             set: 0.0,
             due: 0.0,
             offset: 0.0,
-            stands: None,
+            fixed: None,
             shown: -1.0,
         })
     }
-}
-
-/// The deadline a node is drawn with: of a leader its heartbeat, of others the election.
-fn running_timer(card: &NodeCard) -> Option<TimerView> {
-    let view = card.view.as_ref()?;
-    let runs = card.condition != NodeCondition::Crashed;
-    view.heartbeat.or(view.election).filter(|_| runs)
 }

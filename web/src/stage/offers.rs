@@ -1,7 +1,7 @@
-//! What the card of a node, a link, a message or the empty stage offers.
+//! What the menu of a node, a link, a message or the empty stage offers.
 
-use super::card::{Content, Item};
-use super::{partition, shapes};
+use super::menu::{Content, Item};
+use super::partition;
 use crate::action::{Action, Selection};
 use crate::cluster::Capabilities;
 use crate::keys::Does;
@@ -18,11 +18,13 @@ use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 pub enum Target {
     /// A node.
     Node(u64),
+    /// The Restart button of a crashed node.
+    Restart(u64),
     /// One direction of a link.
     Link(u64, u64),
     /// A message, by flight id.
     Message(u64),
-    /// The line between the sides of a partition, or the label of one side.
+    /// The line between the sides of a partition.
     Cut,
     /// Nothing.
     Stage,
@@ -33,7 +35,7 @@ impl Target {
     #[must_use]
     pub fn selection(self) -> Selection {
         match self {
-            Target::Node(id) => Selection::Node(id),
+            Target::Node(id) | Target::Restart(id) => Selection::Node(id),
             Target::Link(from, to) => Selection::Link(from, to),
             Target::Message(id) => Selection::Message(id),
             Target::Cut | Target::Stage => Selection::Nothing,
@@ -41,17 +43,17 @@ impl Target {
     }
 }
 
-/// The card for a target; `None` when there is nothing to say any more. `lock` says why nothing can be
+/// The menu for a target; `None` when there is nothing to say any more. `lock` says why nothing can be
 /// done.
 #[must_use]
-pub fn card(
+pub(super) fn menu(
     view: &ClusterView,
     target: Target,
     caps: Capabilities,
     lock: Option<&str>,
 ) -> Option<Content> {
     let mut content = match target {
-        Target::Node(id) => node(view, id, caps)?,
+        Target::Node(id) | Target::Restart(id) => node(view, id, caps)?,
         Target::Link(from, to) => link(view, from, to, caps),
         Target::Message(id) => on_the_way(view, id, caps)?,
         Target::Cut | Target::Stage => stage(view, caps),
@@ -165,17 +167,23 @@ pub fn transfer_to(view: &ClusterView, id: u64) -> Option<I> {
     })
 }
 
-/// The running leader with the highest term.
+/// The running nodes that consider themselves leader, highest term first.
 #[must_use]
-pub fn newest_leader(view: &ClusterView) -> Option<&NodeView> {
-    let up = view
+pub fn leaders(view: &ClusterView) -> Vec<&NodeView> {
+    let running = view
         .nodes
         .iter()
         .filter(|card| card.condition == NodeCondition::Up);
-    let nodes = up.filter_map(|card| card.view.as_ref());
-    nodes
-        .filter(|node| node.role == Role::Leader)
-        .max_by_key(|node| node.term)
+    let nodes = running.filter_map(|card| card.view.as_ref());
+    let mut leaders = Vec::from_iter(nodes.filter(|node| node.role == Role::Leader));
+    leaders.sort_by_key(|node| std::cmp::Reverse(node.term));
+    leaders
+}
+
+/// The running leader with the highest term.
+#[must_use]
+pub fn newest_leader(view: &ClusterView) -> Option<&NodeView> {
+    leaders(view).first().copied()
 }
 
 /// The newest leader, otherwise the first running node, otherwise the first node.
@@ -330,7 +338,7 @@ fn clog_note(view: &ClusterView, from: u64, to: u64) -> Option<String> {
 fn on_the_way(view: &ClusterView, id: u64, caps: Capabilities) -> Option<Content> {
     let flight = message::find(view, id)?;
     let content = flight.content;
-    let (name, route) = (shapes::title(content), flight.route());
+    let (name, route) = (flight.title(), flight.route());
     let title = match (content.reply, content.accepted) {
         (true, Some(true)) => format!("{name}, {}", t!("common.yes")),
         (true, Some(false)) => format!("{name}, {}", t!("common.no")),

@@ -18,14 +18,14 @@ impl Stage {
             return false;
         }
         let target = gesture::target_of(event.target());
-        let at = gesture::place(&self.board, self.unit, event.client_x(), event.client_y());
-        let had_card = self.card.take().is_some();
-        self.card_takes_focus = true;
+        let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
+        let had_menu = self.menu.take().is_some();
+        self.menu_takes_focus = true;
         if let Target::Message(_) = target {
             // A moving thing is gone when the button comes up: take it now.
             ctx.props().act.emit(Action::Play(false));
             ctx.props().act.emit(Action::Select(target.selection()));
-            self.card = Some((target, at));
+            self.menu = Some((target, at));
             return true;
         }
         self.gesture.begin(target, at);
@@ -35,27 +35,27 @@ impl Stage {
         }
         if event.pointer_type() == "touch" {
             let link = ctx.link().clone();
-            self.press = Some(Timeout::new(LONG_PRESS, move || {
-                link.send_message(Msg::Menu(target, at));
+            self.long_press = Some(Timeout::new(LONG_PRESS, move || {
+                link.send_message(Msg::OpenMenu(target, at));
             }));
         }
-        had_card
+        had_menu
     }
 
     pub(super) fn moved(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
         if !self.gesture.is_on() {
             return false;
         }
-        let at = gesture::place(&self.board, self.unit, event.client_x(), event.client_y());
+        let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
         if self.gesture.go_on(at, &self.geometry) {
-            self.press = None;
+            self.long_press = None;
             // From now on the pointer belongs to the stage, even outside of it. Not before: a
             // click must reach what it is on.
             if let Some(board) = self.board.cast::<Element>() {
                 let _ = board.set_pointer_capture(event.pointer_id());
             }
             if let Some((node, to)) = self.gesture.carried(at) {
-                let at = self.geometry.part(to);
+                let at = self.geometry.fraction(to);
                 ctx.props().act.emit(Action::Place { node, at });
                 return false;
             }
@@ -66,13 +66,17 @@ impl Stage {
     }
 
     pub(super) fn up(&mut self, ctx: &Context<Self>, event: &PointerEvent) -> bool {
-        self.press = None;
-        let at = gesture::place(&self.board, self.unit, event.client_x(), event.client_y());
+        self.long_press = None;
+        let at = gesture::place(&self.board, self.scale, event.client_x(), event.client_y());
         self.draw_trail("");
         let (props, act) = (ctx.props(), &ctx.props().act);
         match self.gesture.end(at, &self.geometry) {
             Outcome::Nothing | Outcome::Carried => false,
-            Outcome::Click(Target::Node(id)) => {
+            Outcome::Click(Target::Restart(id)) if props.picked.is_none() => {
+                super::press(props, vec![Action::Do(SimAction::Restart(id))]);
+                false
+            }
+            Outcome::Click(Target::Node(id) | Target::Restart(id)) => {
                 // The focus stays on the node, so that keyboard shortcuts keep working.
                 self.activate(ctx, id, false);
                 true
@@ -85,7 +89,7 @@ impl Stage {
             Outcome::Click(target) => {
                 act.emit(Action::Select(target.selection()));
                 if matches!(target, Target::Link(..)) {
-                    self.card = Some((target, at));
+                    self.menu = Some((target, at));
                 }
                 true
             }
@@ -123,25 +127,24 @@ impl Stage {
         }
         props.act.emit(Action::Select(Selection::Node(id)));
         let at = self.geometry.place(id).unwrap_or_default();
-        self.card = Some((Target::Node(id), (at.x, at.y)));
-        self.card_takes_focus = focus;
+        self.menu = Some((Target::Node(id), (at.x, at.y)));
+        self.menu_takes_focus = focus;
     }
 
-    pub(super) fn menu(&mut self, ctx: &Context<Self>, target: Target, at: (f64, f64)) -> bool {
-        self.card_takes_focus = true;
+    pub(super) fn open_menu(&mut self, ctx: &Context<Self>, target: Target, at: (f64, f64)) {
+        self.menu_takes_focus = true;
         self.gesture.cancel();
-        self.press = None;
+        self.long_press = None;
         if matches!(target, Target::Message(_)) {
             ctx.props().act.emit(Action::Play(false));
         }
         if target != Target::Stage {
             ctx.props().act.emit(Action::Select(target.selection()));
         }
-        self.card = Some((target, at));
-        true
+        self.menu = Some((target, at));
     }
 
-    pub(super) fn double(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
+    pub(super) fn double_click(&mut self, ctx: &Context<Self>, event: &MouseEvent) -> bool {
         let props = ctx.props();
         let actions = match gesture::target_of(event.target()) {
             _ if props.picked.is_some() || props.tap_crashes => return false,
@@ -152,7 +155,7 @@ impl Stage {
             }
             _ => return false,
         };
-        self.card = None;
+        self.menu = None;
         for action in actions {
             props.act.emit(action);
         }
@@ -160,7 +163,7 @@ impl Stage {
     }
 
     /// Enter on a node that has the focus, unless a link or a message is selected.
-    pub(super) fn key(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
+    pub(super) fn key_down(&mut self, ctx: &Context<Self>, event: &KeyboardEvent) -> bool {
         let Target::Node(id) = gesture::target_of(event.target()) else {
             return false;
         };
@@ -169,7 +172,7 @@ impl Stage {
             Selection::Link(..) | Selection::Message(_) | Selection::Client(_)
         );
         if event.key() != "Enter" || other {
-            return self.card.take().is_some();
+            return self.menu.take().is_some();
         }
         event.prevent_default();
         event.stop_propagation();

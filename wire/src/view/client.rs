@@ -21,6 +21,9 @@ pub struct ClientView {
 pub struct OperationView {
     /// What is asked, such as `put x=1` or `get x`.
     pub text: String,
+    /// The label of its log entry, such as `x=1`, or the key of a read.
+    #[serde(default)]
+    pub label: String,
     /// The node asked.
     pub node: u64,
     /// Read mode, for reads.

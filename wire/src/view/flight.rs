@@ -1,5 +1,6 @@
 //! Messages on the way, and what they say.
 
+use super::EntryView;
 use serde::{Deserialize, Serialize};
 
 /// A message on the way. Its place on screen is a pure function of `sent`, `due` and now.
@@ -48,7 +49,7 @@ pub struct ClientFlight {
 }
 
 /// What a message says, for a screen.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MessageView {
     /// Kind, such as `Append` or `VoteReply`; of clients `Put`, `Get` or `Answer` and the like.
     pub kind: String,
@@ -62,4 +63,10 @@ pub struct MessageView {
     pub entries: usize,
     /// Every field, as (name, value).
     pub fields: Vec<(String, String)>,
+    /// The last entry that it carries. Only the simulator reports this.
+    #[serde(skip)]
+    pub last_entry: Option<Box<EntryView>>,
+    /// The matchIndex that it acknowledges. Not serialized.
+    #[serde(skip)]
+    pub match_index: Option<u64>,
 }

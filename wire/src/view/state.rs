@@ -2,7 +2,7 @@
 
 use crate::text::t;
 use raftwerk_core::{Entry, EntryBody, Members, NodeId};
-use raftwerk_kv::Request;
+use raftwerk_kv::{Command, Operation, Request};
 use serde::{Deserialize, Serialize};
 
 /// How many keys a [`StoreView`] shows.
@@ -11,6 +11,8 @@ pub const SHOWN_KEYS: usize = 32;
 pub const SHOWN_ENTRIES: usize = 64;
 /// How many characters of a key or value are shown.
 pub const SHOWN_CHARS: usize = 48;
+/// How many characters the label of a write has at most.
+const LABEL_CHARS: usize = 24;
 /// The longest command that the view of a node describes.
 const DESCRIBED_BYTES: usize = 32 << 10;
 
@@ -28,7 +30,7 @@ pub struct LogView {
 }
 
 /// One entry.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EntryView {
     /// Position.
     pub index: u64,
@@ -38,6 +40,45 @@ pub struct EntryView {
     pub kind: String,
     /// What it says, in short words, such as `put x=1`.
     pub text: String,
+    /// The short form of a simple command. Releases up to 0.4.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<CommandView>,
+}
+
+/// A command that is simple enough to fit in a log cell.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CommandView {
+    /// Changes one key. The label is `x=1`, `x=1?` for a compare-and-set, or `del x`.
+    Write(String),
+    /// Opens or closes a client session.
+    Session,
+    /// Enters joint consensus.
+    JointConfiguration,
+}
+
+impl CommandView {
+    /// Returns `None` for a command that has no short form.
+    #[must_use]
+    pub fn of(command: &Command) -> Option<CommandView> {
+        let pair = |key: &[u8], value: &[u8]| format!("{}={}", show_bytes(key), show_bytes(value));
+        let label = match command {
+            Command::OpenSession | Command::CloseSession { .. } => {
+                return Some(CommandView::Session);
+            }
+            Command::Put { key, value } => pair(key, value),
+            Command::Delete { key } => format!("del {}", show_bytes(key)),
+            Command::CompareAndSet { key, value, .. } => pair(key, value.as_ref()?) + "?",
+            Command::Transaction(transaction) if transaction.compares.is_empty() => {
+                match &transaction.success[..] {
+                    [Operation::Put(put)] => pair(&put.key, put.value.as_ref()?),
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        };
+        Some(CommandView::Write(truncate(label, LABEL_CHARS)))
+    }
 }
 
 /// The state machine of a node.
@@ -72,10 +113,14 @@ pub struct ItemView {
 #[must_use]
 pub fn show_bytes(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4 * SHOWN_CHARS)]).into_owned();
-    if text.chars().count() <= SHOWN_CHARS {
+    truncate(text, SHOWN_CHARS)
+}
+
+fn truncate(text: String, max_chars: usize) -> String {
+    if text.chars().count() <= max_chars {
         return text;
     }
-    text.chars().take(SHOWN_CHARS - 1).chain(['…']).collect()
+    text.chars().take(max_chars - 1).chain(['…']).collect()
 }
 
 /// Who votes, and what else there is to say about the members.
@@ -104,6 +149,7 @@ impl EntryView {
                 term: entry.id.term.0,
                 kind: "command".to_string(),
                 text: t!("view.large_command", size = bytes.len() >> 10),
+                command: None,
             },
             _ => EntryView::from(entry),
         }
@@ -112,16 +158,23 @@ impl EntryView {
 
 impl From<&Entry> for EntryView {
     fn from(entry: &Entry) -> EntryView {
-        let (kind, text) = match &entry.body {
-            EntryBody::Noop => ("noop", t!("view.no_op").to_string()),
-            EntryBody::Command(bytes) => (
-                "command",
-                Request::decode(bytes).map_or_else(
-                    |_| t!("view.unreadable_command").to_string(),
-                    |r| r.describe(),
+        let (kind, text, command) = match &entry.body {
+            EntryBody::Noop => ("noop", t!("view.no_op").to_string(), None),
+            EntryBody::Command(bytes) => match Request::decode(bytes) {
+                Ok(request) => (
+                    "command",
+                    request.describe(),
+                    CommandView::of(&request.command),
                 ),
+                Err(_) => ("command", t!("view.unreadable_command").to_string(), None),
+            },
+            EntryBody::Membership(members) => (
+                "members",
+                described(members),
+                members
+                    .is_joint()
+                    .then_some(CommandView::JointConfiguration),
             ),
-            EntryBody::Membership(members) => ("members", described(members)),
         };
         let (index, term) = (entry.id.index.0, entry.id.term.0);
         EntryView {
@@ -129,6 +182,7 @@ impl From<&Entry> for EntryView {
             term,
             kind: kind.to_string(),
             text,
+            command,
         }
     }
 }
@@ -137,7 +191,22 @@ impl From<&Entry> for EntryView {
 mod tests {
     use super::*;
     use raftwerk_core::LogId;
-    use raftwerk_kv::Command;
+
+    #[test]
+    fn simple_commands_have_a_bounded_label() {
+        let write = |label: &str| Some(CommandView::Write(label.to_string()));
+        assert_eq!(CommandView::of(&Command::put("x", "1")), write("x=1"));
+        assert_eq!(CommandView::of(&Command::delete("x")), write("del x"));
+        assert_eq!(
+            CommandView::of(&Command::OpenSession),
+            Some(CommandView::Session)
+        );
+        let long = Command::put("k", "v".repeat(500));
+        assert_eq!(
+            CommandView::of(&long),
+            write(&format!("k={}…", "v".repeat(21)))
+        );
+    }
 
     #[test]
     fn a_long_command_is_not_decoded_for_the_view_of_a_node() {

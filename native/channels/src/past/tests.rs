@@ -40,6 +40,7 @@ fn state(now: u64) -> Report {
         term: 1,
         kind: "command".into(),
         text: format!("put key-{index}=a value of some length"),
+        command: None,
     };
     view.log.entries = (now..now + 64).map(entry).collect();
     report(ReportKind::View(Box::new(view)))

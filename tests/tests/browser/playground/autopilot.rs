@@ -34,7 +34,7 @@ async fn a_spare_takes_the_place_of_a_dead_voter() -> Result<()> {
     browser.wait_for(replaced).await?;
     browser.press(&leader.to_string()).await?;
     browser
-        .wait_for_text("aside.right", &format!("takes the place of S{dead}"))
+        .wait_for_text("#inspector", &format!("takes the place of S{dead}"))
         .await?;
     browser
         .screenshot(&artifact("playground-autopilot.png"))

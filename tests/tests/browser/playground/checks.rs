@@ -1,8 +1,8 @@
 //! A check that really fails: disks lie about sync, an acknowledged write dies with the power,
 //! and the page names what is broken and leads to the moment.
 
-use super::visit::{answered, faster, leader, opened_with, position, put};
-use anyhow::{Context, Result, ensure};
+use super::visit::{answered, faster, leader, opened_with, position, put, tab};
+use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
 
@@ -61,15 +61,13 @@ async fn a_real_violation_is_named_in_the_banner_and_can_be_jumped_to() -> Resul
     browser.wait_for(calm).await?;
     browser.press(".").await?;
     browser.find("#banner-violation").await?;
-    // The list of checks says the same, and so does the bar above.
+    // The list of checks says the same, and so does its tab.
     browser.click("#tab-checks").await?;
     let broken = "return [...document.querySelectorAll('[data-holds=\"false\"] > b')]\
         .map(b => b.textContent)";
     browser.find("[data-holds='false']").await?;
     ensure!(browser.script(broken).await? == json!(["Leader completeness"]));
-    browser
-        .wait_for_text("#checks-open", "Check violated")
-        .await?;
+    browser.find("#tab-checks.violated").await?;
     browser.must_be_quiet().await
 }
 
@@ -80,10 +78,10 @@ async fn honest_disks_in_the_same_run_keep_every_check() -> Result<()> {
     let term = "const all = [...document.querySelectorAll('[data-role=\"leader\"]')]; \
         return all.some(n => n.dataset.term > 1)";
     browser.wait_for(term).await?;
-    let kept = "return document.getElementById('checks-open').textContent";
-    let text = browser.script(kept).await?;
-    let text = text.as_str().context("the button says something")?;
-    ensure!(text.starts_with("Checks hold"), "{text}");
+    tab(&browser, "checks").await?;
+    browser.find("[data-holds='true']").await?;
+    let violated = "return document.querySelectorAll('[data-holds=false], .violated').length";
+    ensure!(browser.script(violated).await? == 0);
     ensure!(
         browser
             .script("return document.getElementById('banner-violation') === null")

@@ -1,7 +1,7 @@
-//! Clients on the stage: requests fly as pills, answers fly back, and a dotted line shows the
-//! leader that each client knows.
+//! Clients on the stage: requests fly as pills, answers fly back, and each client knows
+//! a leader.
 
-use super::visit::{answered, faster, leader, opened, put};
+use super::visit::{answered, faster, leader, opened, put, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 /// Where a message of clients is seen now: its kind, number, and the middle of it.
 async fn seen(browser: &Browser) -> Result<Vec<(String, u64, f64, f64)>> {
     let script = "return [...document.querySelectorAll('.client-flight[data-flight]')].map(f => { \
-        const r = f.querySelector('.hit').getBoundingClientRect(); \
+        const r = f.querySelector('rect').getBoundingClientRect(); \
         return [f.dataset.kind, +f.dataset.flight, r.left + r.width / 2, r.top + r.height / 2] })";
     Ok(serde_json::from_value(browser.script(script).await?)?)
 }
@@ -51,7 +51,7 @@ async fn requests_and_answers_fly_between_the_dock_and_the_node() -> Result<()> 
     .await?;
     // It has just left: at the client's place in the dock.
     ensure!(
-        (x - dock.0).abs() < 20.0,
+        (x - dock.0).abs() < 40.0,
         "it leaves at {x}, the dock is {dock:?}"
     );
     ensure!(y < dock.1 && dock.1 - y < 60.0, "{y} above {dock:?}");
@@ -92,11 +92,12 @@ async fn requests_and_answers_fly_between_the_dock_and_the_node() -> Result<()> 
 }
 
 #[tokio::test]
-async fn a_dotted_line_shows_whom_a_client_believes() -> Result<()> {
+async fn a_client_says_which_leader_it_knows() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
-    let lines = "return [...document.querySelectorAll('[data-belief]')].map(l => l.dataset.belief)";
+    let lines = "return [...document.querySelectorAll('.client')] \
+        .flatMap(client => client.title.match(/C(\\d) .* S(\\d) /)?.slice(1).join('-') ?? [])";
     ensure!(
         browser.script(lines).await? == json!([]),
         "nobody knows anything"
@@ -104,7 +105,7 @@ async fn a_dotted_line_shows_whom_a_client_believes() -> Result<()> {
     // Asked at a follower, the client is told who leads, and follows.
     put(&browser, 1, leader % 5 + 1, "x", "1").await?;
     answered(&browser, "put x=1", "ok").await?;
-    browser.find(&format!("[data-belief='1-{leader}']")).await?;
+    ensure!(browser.script(lines).await? == json!([format!("1-{leader}")]));
     // The leader crashes: the client believes in it until its own patience ends.
     browser
         .click(&format!("[data-role][data-node='{leader}']"))
@@ -134,6 +135,7 @@ async fn a_request_can_be_looked_at_and_dropped() -> Result<()> {
     // Messages of clients come first among those that J goes through.
     browser.script("document.activeElement.blur()").await?;
     browser.press("j").await?;
+    tab(&browser, "node").await?;
     browser.wait_for_text("#inspector", "open session").await?;
     browser.wait_for_text("#inspector", "C2").await?;
     browser.press("d").await?;

@@ -103,7 +103,6 @@ async fn a_client_writes_compares_deletes_and_reads_in_every_way() -> Result<()>
     ];
     for (done, step) in steps.iter().enumerate() {
         for (id, value) in *step {
-            browser.find(&format!("#{id}")).await?;
             set(&browser, id, value).await?;
         }
         browser.click("#kv-send").await?;

@@ -1,6 +1,6 @@
 //! What is taken out of the page: pictures, events, and paper.
 
-use super::visit::{faster, leader, opened, opened_with};
+use super::visit::{faster, leader, opened, opened_with, share};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::{Value, json};
@@ -19,8 +19,7 @@ async fn with_folder(browser: &Browser) -> Result<TempDir> {
 
 /// Takes one thing from the list and waits for the file.
 async fn take(browser: &Browser, folder: &Path, id: &str, name: &str) -> Result<Vec<u8>> {
-    browser.click("#export > summary").await?;
-    browser.click(id).await?;
+    share(browser, id).await?;
     until(name, async || {
         let saved = std::fs::read(folder.join(name)).ok();
         Ok(saved.filter(|bytes| !bytes.is_empty()))
@@ -34,7 +33,6 @@ async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
     faster(&browser).await?;
     leader(&browser).await?;
     browser.press("Space").await?;
-    browser.click("[data-values='false']").await?;
     browser.screenshot(&artifact("export-page.png")).await?;
     let folder = with_folder(&browser).await?;
     let svg = take(&browser, folder.path(), "#export-svg", "raftwerk.svg").await?;
@@ -50,7 +48,7 @@ async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
         );
     }
     // A browser draws it without a complaint, in the colour of the first term.
-    ensure!(svg.contains("rgb(86, 180, 233)") && svg.contains("#56b4e9"));
+    ensure!(svg.contains("rgb(28, 111, 209)") && svg.contains("#1c6fd1"));
     std::fs::write(artifact("export.svg"), &svg)?;
     let png = take(&browser, folder.path(), "#export-png", "raftwerk.png").await?;
     ensure!(
@@ -136,7 +134,7 @@ async fn paper_shows_the_picture_and_not_the_application() -> Result<()> {
     browser
         .devtools("Emulation.setEmulatedMedia", media)
         .await?;
-    let seen = "return ['.topbar', '.tabs', '.pane', 'aside.right', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
+    let seen = "return ['.topbar', '.tab-rows', '.pane', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
         .filter(s => document.querySelector(s).checkVisibility())";
     let seen = browser.script(seen).await?;
     ensure!(

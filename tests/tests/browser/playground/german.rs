@@ -1,7 +1,7 @@
 //! With German chosen, the workbench of a lesson is German: panels, dialogs, notices and banners.
 
 use super::lessons::GO_ON;
-use super::visit::opened;
+use super::visit::{opened, tab};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 use serde_json::json;
@@ -37,7 +37,7 @@ async fn must_be_german(browser: &Browser) -> Result<()> {
 async fn the_panels_of_every_lesson_are_german() -> Result<()> {
     let (mut browser, _server) = in_german("?lesson=agreement").await?;
     browser.click("#workbench").await?;
-    browser.click("#tab-events").await?;
+    tab(&browser, "events").await?;
     browser.click("#events-routine").await?;
     let mut lessons = 0;
     // The lessons about ranges come last, and have no such panels.
@@ -63,10 +63,7 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
 #[tokio::test]
 async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<()> {
     let (mut browser, _server) = in_german("?mode=playground&lesson=two-leaders").await?;
-    browser.find(".log-name .crown").await?;
-    let whole = "return [...document.querySelectorAll('.log-name small')] \
-        .every(role => role.scrollWidth <= role.clientWidth)";
-    browser.wait_for(whole).await?;
+    browser.find(".log-name svg").await?;
     for (key, shows, text) in [
         ("?", ".dialog", "Tasten und Zeichen"),
         ("p", ".action-bar", "abtrennen"),
@@ -86,8 +83,9 @@ async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<
     for button in [
         "#settings-open",
         "#share-open",
+        "#tab-feed",
         "#tab-checks",
-        "#tab-clients",
+        "#tab-more",
     ] {
         browser.click(button).await?;
         must_be_german(&browser).await?;

@@ -1,7 +1,7 @@
 //! The keyboard: every key of the list does what it says, none while somebody types, and single
 //! characters can be switched off for good.
 
-use super::visit::{answered, faster, leader, opened, opened_with};
+use super::visit::{answered, faster, leader, opened, opened_with, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -83,7 +83,7 @@ async fn a_link_is_clogged_and_lets_go_and_both_are_explained() -> Result<()> {
     browser
         .screenshot(&artifact("playground-clogged.png"))
         .await?;
-    browser.click("#tab-events").await?;
+    tab(&browser, "events").await?;
     browser.wait_for_text(".events", "is clogged.").await?;
     browser
         .wait_for_text(".events", "messages wait instead")
@@ -128,7 +128,7 @@ async fn panels_and_lessons_are_gone_through_by_keys() -> Result<()> {
     browser
         .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
-    for tab in ["events", "checks", "figure2", "clients"] {
+    for tab in ["checks", "clients", "events", "time", "feed", "figure2"] {
         browser.press("v").await?;
         browser
             .find(&format!("#tab-{tab}[aria-selected='true']"))
@@ -197,9 +197,10 @@ async fn switched_off_characters_stay_off_and_are_printed_nowhere() -> Result<()
     browser.press("ArrowRight").await?;
     browser.find(".node.selected").await?;
     let none = "return document.querySelector('[role=dialog]') === null \
-        && document.getElementById('help').title === 'Shortcuts and legend' \
         && document.getElementById('start').title.endsWith('(Home)') \
         && document.querySelector('#inspector .actions kbd') === null";
     browser.wait_for(none).await?;
+    browser.click("#settings-open").await?;
+    browser.find("#help[title='Shortcuts and legend']").await?;
     browser.must_be_quiet().await
 }

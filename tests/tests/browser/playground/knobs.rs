@@ -8,7 +8,7 @@ use serde_json::json;
 /// Clicks a button by its text.
 async fn press_button(browser: &Browser, label: &str) -> Result<()> {
     let script = format!(
-        "const b = [...document.querySelectorAll('#inspector button, .card button')]\
+        "const b = [...document.querySelectorAll('#inspector button, .menu button')]\
          .find(b => b.textContent.trim() === '{label}' && !b.disabled); \
          if (!b) return false; b.click(); return true;"
     );
@@ -35,11 +35,11 @@ async fn elections_without_end_in_four_clicks() -> Result<()> {
     browser
         .wait_for_text("#knobs-advice", "no leader can be elected")
         .await?;
-    browser.wait_for_text("#leader", "No leader").await?;
+    browser.wait_for_text(".situation h2", "No leader").await?;
     let begun = position(&browser).await?;
     until_true("three hundred events without a leader", async || {
-        let text = browser.find("#leader").await?.text().await?;
-        ensure!(text == "No leader", "{text}");
+        let text = browser.find(".situation h2").await?.text().await?;
+        ensure!(text.starts_with("No leader"), "{text}");
         Ok(position(&browser).await? > begun + 300)
     })
     .await?;
@@ -80,7 +80,7 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
     faster(&browser).await?;
     let first = leader(&browser).await?;
     // Before that it refuses to change the members.
-    browser.find(".commit-line[data-committed='2']").await?;
+    browser.find(".commit-index[data-commit='2']").await?;
     browser.click("#knobs-members summary").await?;
     browser.click("#members-add").await?;
     browser.find("[data-role][data-node='6']").await?;
@@ -104,7 +104,7 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
     browser.wait_for(both).await?;
     browser.click("#play").await?;
     browser.screenshot(&artifact("knobs-joint.png")).await?;
-    browser.find(".cell.members").await?;
+    browser.wait_for("return [...document.querySelectorAll('.cell.pending')].some(cell => cell.textContent.includes('old+new'))").await?;
     browser.click("#play").await?;
     for _ in 0..11 {
         browser.press("=").await?;
@@ -140,7 +140,6 @@ async fn members_are_changed_by_hand_and_both_majorities_are_drawn() -> Result<(
 #[tokio::test]
 async fn a_phone_reaches_the_knobs_of_a_link() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
-    browser.click(".handle").await?;
     browser.click("#knobs-network summary").await?;
     browser
         .click(".matrix button[aria-label^='S1 to S3']")
@@ -150,7 +149,6 @@ async fn a_phone_reaches_the_knobs_of_a_link() -> Result<()> {
     browser.screenshot(&artifact("knobs-phone.png")).await?;
     let wide = "return document.documentElement.scrollWidth === 390";
     ensure!(browser.script(wide).await? == json!(true), "nothing is cut");
-    browser.click(".handle").await?;
     browser.find(".link.lossy[data-link='1-3']").await?;
     browser.click("#link-back").await.ok();
     browser.must_be_quiet().await

@@ -1,6 +1,6 @@
 //! Lessons in the page: read, answered, acted in, taken another way.
 
-use super::visit::{opened, opened_at, opened_with};
+use super::visit::{choose_language, opened, opened_at, opened_with, tab};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
@@ -110,9 +110,7 @@ async fn the_other_way_of_a_story_is_taken_from_where_it_leaves() -> Result<()> 
 async fn a_figure_carries_the_names_of_the_paper() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     to_text(&browser, "seven logs of the figure").await?;
-    browser
-        .wait_for_text("[data-row='7'] .log-name", "S7 (f)")
-        .await?;
+    browser.wait_for_text(".log-name:last-child", "(f)").await?;
     browser
         .screenshot(&artifact("playground-figure-7.png"))
         .await?;
@@ -152,10 +150,10 @@ async fn the_reader_acts_and_a_phone_can_read_it() -> Result<()> {
 async fn lessons_are_read_in_german() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser.click("#lessons-open").await?;
-    browser.click("#language").await?;
+    choose_language(&browser, "de").await?;
     browser.wait_for_text("#lessons h2", "Grundlagen").await?;
     browser.click("[data-lesson='cold-start']").await?;
-    browser.find("#play[aria-label='Abspielen']").await?;
+    browser.wait_for_text("#play", "Abspielen").await?;
     to_the_end(&browser).await?;
     browser.wait_for_text("#lesson .said", "Merke: ").await?;
     browser.click("#workbench").await?;
@@ -169,7 +167,7 @@ async fn lessons_are_read_in_german() -> Result<()> {
 #[tokio::test]
 async fn figure_2_highlights_the_rule_with_its_values() -> Result<()> {
     let (mut browser, _server) = opened_at(Viewport::DESK, "?lesson=long-log-high-term").await?;
-    browser.click("#figure2-open").await?;
+    tab(&browser, "figure2").await?;
     to_text(&browser, "S3 has denied").await?;
     browser
         .find(".figure2 [data-name='RequestVote 2'][aria-current]")

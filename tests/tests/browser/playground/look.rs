@@ -29,18 +29,6 @@ async fn must_not_say(browser: &Browser, expression: &str) -> Result<()> {
     Ok(())
 }
 
-/// A word of the sentence has the fill of a shape.
-async fn must_share_colour(browser: &Browser, word: &str, shape: &str) -> Result<()> {
-    let word = format!(".said [data-names='{word}']");
-    let word = each(browser, &word, "getComputedStyle(e).backgroundColor").await?;
-    let fill = each(browser, shape, "getComputedStyle(e).fill").await?;
-    ensure!(
-        word[0].is_string() && word[0] == fill[0],
-        "{word} and {shape}: {fill}"
-    );
-    Ok(())
-}
-
 #[tokio::test]
 async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> {
     let (mut browser, _server) =
@@ -48,15 +36,11 @@ async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> 
     turn_to(&browser, "S1 and S2 have x = 2").await?;
     ensure!(texts(&browser, ".node .value").await? == json!(["x=2", "x=2"]));
     let log = texts(&browser, "[data-row='1'] .cell").await?;
-    ensure!(log == json!(["", "", "", "x=1", "x=2"]), "{log}");
-    let faint = each(&browser, "[data-row='1'] .cell.faint", "e.dataset.entry").await?;
-    ensure!(faint == json!(["1", "2", "3"]), "{faint}");
+    ensure!(log == json!(["no-op", "x=1", "x=2"]), "{log}");
     ensure!(texts(&browser, ".cell.named").await? == json!(["x=2", "x=2"]));
     // What a crashed node has on its disk was agreed on all the same.
-    ensure!(texts(&browser, ".cell.open").await? == json!([]));
-    ensure!(texts(&browser, ".node .term, .of-term").await? == json!([]));
-    must_share_colour(&browser, "value", "[data-node='2'] .body").await?;
-    must_share_colour(&browser, "node", "[data-node='1'] .body").await?;
+    ensure!(texts(&browser, ".cell.pending").await? == json!([]));
+    must_not_say(&browser, "/\\bterm\\b/").await?;
     let cut = each(
         &browser,
         ".cell",
@@ -74,54 +58,57 @@ async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> 
 async fn terms_appear_when_they_are_explained_and_an_index_lights_its_column() -> Result<()> {
     let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     turn_to(&browser, "so S5 is the leader").await?;
-    ensure!(texts(&browser, ".node .term, .of-term").await? == json!([]));
-    ensure!(each(&browser, ".node:has(.glow)", "e.dataset.node").await? == json!(["5"]));
-    ensure!(texts(&browser, ".node:has(.crown) .tag").await? == json!(["leader"]));
-    must_share_colour(&browser, "leader", ".node .crown").await?;
+    ensure!(each(&browser, ".node.named", "e.dataset.node").await? == json!(["5"]));
+    ensure!(texts(&browser, ".node:has(.crown) .label").await? == json!(["leader"]));
     turn_to(&browser, "this is term 1").await?;
-    ensure!(texts(&browser, ".of-term").await? == json!(vec!["term 1"; 5]));
-    must_share_colour(&browser, "term", ".of-term rect").await?;
+    let terms = each(&browser, ".node .label", "e.textContent.endsWith('term 1')").await?;
+    ensure!(terms == json!(vec![true; 5]));
+    let word = each(
+        &browser,
+        ".said [data-names=term]",
+        "getComputedStyle(e).color",
+    )
+    .await?;
+    let fill = each(&browser, ".node.leader .body", "getComputedStyle(e).fill").await?;
+    ensure!(
+        word[0].is_string() && word[0] == fill[0],
+        "{word} and {fill}"
+    );
     browser
         .goto(&format!("{}?lesson=one-write", server.url()))
         .await?;
     turn_to(&browser, "index 5").await?;
-    ensure!(each(&browser, ".column", "e.dataset.index").await? == json!(["5"]));
+    ensure!(texts(&browser, ".tick.named").await? == json!(["5"]));
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn the_playground_shows_values_or_terms_and_no_fractions() -> Result<()> {
+async fn the_playground_shows_values_with_terms_and_no_fractions() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     put(&browser, 1, leader, "x", "<i>7").await?;
     answered(&browser, "put x", "ok").await?;
-    let pale = "getComputedStyle(e).strokeOpacity < 0.3";
-    let pale = each(&browser, ".link .line", pale).await?.to_string();
+    let visible = each(&browser, ".link .line", "getComputedStyle(e).visibility").await?;
     ensure!(
-        pale.matches("false").count() == 8,
-        "only the leader's links are in use: {pale}"
+        visible.to_string().matches("visible").count() == 8,
+        "only the leader's links are in use: {visible}"
     );
-    browser.click("[data-values='true']").await?;
-    let value = format!("[data-node='{leader}'] .value");
     browser
-        .wait_for(&format!(
-            "return document.querySelector(\"{value}\")?.textContent === 'x=<i>7'"
-        ))
+        .wait_for_text(&format!("[data-state='{leader}']"), "x=<i>7")
         .await?;
-    browser.wait_for_text(".cell.command", "x=<i>7").await?;
-    browser.click("[data-values='false']").await?;
-    browser.find(".node .term").await?;
-    ensure!(texts(&browser, ".node .value, .cell.command").await? == json!([]));
+    browser
+        .wait_for_text(".cell.write", "x=<i>7\nterm 1")
+        .await?;
     browser.script("document.activeElement.blur()").await?;
     for key in [&leader.to_string(), "i"] {
         browser.press(key).await?;
     }
     browser.find(".votes").await?;
-    ensure!(texts(&browser, ".hull.quorum text").await? == json!(["4 of 5 \u{2013} majority"]));
+    ensure!(texts(&browser, ".island.quorum text").await? == json!(["4 of 5 nodes, a majority"]));
     must_not_say(&browser, "/quorum/").await?;
-    // Counts must read "4 of 5". A playback speed such as "1/16×" really is a fraction.
-    let fraction = "return document.body.innerText.match(/\\d+\\/\\d+(?![\\d×])/g)";
+    // Counts must read "4 of 5".
+    let fraction = "return document.body.innerText.match(/\\d+\\/\\d+/g)";
     let fractions = browser.script(fraction).await?;
     ensure!(fractions.is_null(), "{fractions}");
     browser.must_be_quiet().await
@@ -137,8 +124,8 @@ async fn the_picture_of_a_german_lesson_is_german() -> Result<()> {
         .await?;
     for (lesson, shows) in [
         ("cold-start", ".votes"),
-        ("two-leaders", ".hull"),
-        ("joint", ".hull.half"),
+        ("two-leaders", ".island"),
+        ("joint", ".hull"),
         ("conflicting-snapshot", ".snapshot"),
     ] {
         browser

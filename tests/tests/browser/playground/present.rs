@@ -1,7 +1,7 @@
 //! What a room sees: stage, logs and one sentence, large enough for the last row, and the keys that a
 //! presenter's remote has.
 
-use super::visit::{faster, opened, opened_with};
+use super::visit::{faster, opened, opened_with, share};
 use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 use serde_json::json;
@@ -68,7 +68,7 @@ async fn seven_logs_are_read_from_the_last_row() -> Result<()> {
         "return parseFloat(getComputedStyle(document.querySelector('#lesson .said')).fontSize)";
     let said = browser.script(said).await?.as_f64();
     ensure!(said >= Some(24.0), "the sentence has {said:?} px");
-    let rest = "return document.querySelector('aside, .topbar, .timeline') === null";
+    let rest = "return document.querySelector('aside, .topbar, #timeline') === null";
     ensure!(
         browser.script(rest).await? == json!(true),
         "nothing else is there"
@@ -85,7 +85,7 @@ async fn seven_logs_are_read_from_the_last_row() -> Result<()> {
 async fn a_remote_turns_pages_and_blanks_the_screen() -> Result<()> {
     let (mut browser, _server) = opened(WALL).await?;
     browser.press("Space").await?;
-    browser.click("#present").await?;
+    share(&browser, "#present").await?;
     browser.find(".wall #told").await?;
     browser
         .wait_for("return location.search.includes('view=present')")
@@ -109,7 +109,7 @@ async fn a_remote_turns_pages_and_blanks_the_screen() -> Result<()> {
         .wait_for(&format!("return window.raftwerk.position() < {here}"))
         .await?;
     browser.press("Escape").await?;
-    browser.find("aside.left").await?;
+    browser.find(".side-card").await?;
     browser
         .wait_for("return !location.search.includes('view=')")
         .await?;

@@ -1,6 +1,6 @@
 //! The screen of ranges over a simulated cluster.
 
-use super::visit::{hash, loaded, opened, position, set, text};
+use super::visit::{choose_language, hash, loaded, opened, position, set, share, text};
 use anyhow::{Result, ensure};
 use raftwerk_lab::runner::Script;
 use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
@@ -40,7 +40,7 @@ async fn earlier_decisions_follow_a_language_switch() -> Result<()> {
     let (mut browser, _server) = super::visit::loaded(Viewport::DESK, "?ranges=scaling").await?;
     browser.click("#lesson-do").await?;
     super::lessons::to_text(&browser, "S4 stays a learner").await?;
-    browser.click("#language").await?;
+    choose_language(&browser, "de").await?;
     browser.find("#lesson[lang=de]").await?;
     browser.click("#workbench").await?;
     let german = "hat 4 Replikate, S4 dagegen 0";
@@ -201,7 +201,9 @@ async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Re
         ))
         .await?;
     let before = position(&browser).await?;
+    browser.click("#speed-menu summary").await?;
     browser.click("#back").await?;
+    browser.click("#speed-menu summary").await?;
     ensure!(position(&browser).await? == before - 1);
     let terms =
         "return document.querySelectorAll('#ranges :is(.t1, .t2, .t3, .t4, .t5, .t6)').length";
@@ -254,7 +256,7 @@ async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()
         .await?;
     browser.press("Escape").await?;
     browser.click("#ranges-join").await?;
-    browser.click("#present").await?;
+    share(&browser, "#present").await?;
     browser.find(".wall #ranges [data-holder='4']").await?;
     browser.press("PageDown").await?;
     browser
@@ -297,7 +299,7 @@ async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
     browser.wait_for("return !window.old").await?;
     browser.wait_for(&staged).await?;
     browser
-        .wait_for_text("#leader", &format!("S{leader} leads"))
+        .wait_for_text(".situation h2", &format!("S{leader} leads"))
         .await?;
     browser.press(&leader).await?;
     // S1 held a replica once, so the log and the timeline may name it.
@@ -317,7 +319,7 @@ async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
 async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result<()> {
     let (mut browser, _server) = at("lesson=partitioned-store").await?;
     browser.find(".figure #lesson").await?;
-    browser.click("#language").await?;
+    choose_language(&browser, "de").await?;
     browser
         .wait_for_text("#lesson-do", "Schreibe den Schlüssel zebra")
         .await?;
@@ -372,6 +374,7 @@ async fn its_lesson_crashes_a_leader_in_the_middle_of_a_split() -> Result<()> {
 #[tokio::test]
 async fn on_a_phone_a_range_is_added_unless_it_overlaps() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
+    browser.tap("#settings-open").await?;
     browser.tap("#ranges-open").await?;
     browser.find("#range-name").await?;
     set(&browser, "range-name", "zoo").await?;

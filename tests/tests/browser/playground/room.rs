@@ -1,8 +1,9 @@
 //! Windows of many sizes: everything that matters is in sight, nothing lies on anything else, and panels
 //! can be resized and closed.
 
+use super::overlap::OVERLAPS;
 use super::present::turn_to;
-use super::visit::{faster, leader, opened, opened_at, opened_with, put};
+use super::visit::{faster, leader, opened, opened_at, opened_with, put, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -17,20 +18,6 @@ const WINDOWS: [(u32, u32); 7] = [
     (720, 450),
     (390, 844),
 ];
-
-/// Words on the stage that lie on other words or on another node, by more than their edges.
-const COVERED: &str = "const box = e => e.getBoundingClientRect(), \
-    words = [...document.querySelectorAll('.node .progress, .node .badge, .node .age, .votes, .hull .sum')]\
-        .filter(e => e.textContent.trim()), \
-    discs = [...document.querySelectorAll('.node .body')], \
-    on = (a, b, slack) => Math.min(a.right, b.right) - Math.max(a.left, b.left) > slack \
-        && Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > slack, found = []; \
-    words.forEach((word, i) => { \
-        words.slice(i + 1).filter(other => on(box(word), box(other), 3)) \
-            .forEach(other => found.push(word.textContent + ' on ' + other.textContent)); \
-        discs.filter(disc => disc.closest('.node') !== word.closest('.node') && on(box(word), box(disc), 8)) \
-            .forEach(disc => found.push(word.textContent + ' on S' + disc.closest('.node').dataset.node)); }); \
-    return found";
 
 /// Whether an element is in the window, and nothing else is above its middle.
 async fn is_seen(browser: &Browser, css: &str) -> Result<bool> {
@@ -61,7 +48,7 @@ async fn seven_nodes_and_a_sentence_fit_into_every_window() -> Result<()> {
         browser.script(laid_out).await?;
         let name = format!("room-{width}x{height}.png");
         browser.screenshot(&artifact(&name)).await?;
-        let covered = browser.script(COVERED).await?;
+        let covered = browser.script(OVERLAPS).await?;
         if covered != json!([]) {
             faults.push(format!("{width}x{height}: {covered}"));
         }
@@ -108,13 +95,13 @@ async fn a_question_and_the_logs_that_it_is_about_are_in_sight() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_partition_in_every_window_has_its_sums_where_nothing_else_is() -> Result<()> {
+async fn a_partition_with_an_election_overlaps_nothing_in_any_window() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;
     let old = leader(&browser).await?;
     browser.press(&old.to_string()).await?;
     browser.press("i").await?;
-    browser.find(".hull .sum").await?;
+    browser.find(".stage:not(.sliding) .island").await?;
     // An election on one side, so that votes are counted, too.
     browser.press("Shift+t").await?;
     browser.find(".votes").await?;
@@ -134,7 +121,7 @@ async fn a_partition_in_every_window_has_its_sums_where_nothing_else_is() -> Res
         browser
             .screenshot(&artifact(&format!("room-parted-{width}x{height}.png")))
             .await?;
-        let covered = browser.script(COVERED).await?;
+        let covered = browser.script(OVERLAPS).await?;
         if covered != json!([]) {
             faults.push(format!("{width}x{height}: {covered}"));
         }
@@ -153,81 +140,71 @@ async fn width(browser: &Browser, css: &str) -> Result<f64> {
 #[tokio::test]
 async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
     let (mut browser, server) = opened(Viewport::DESK).await?;
-    let first = width(&browser, "aside.left").await?;
-    browser.drag((first, 200.0), (first + 80.0, 200.0)).await?;
-    ensure!(
-        (width(&browser, "aside.left").await? - first - 80.0).abs() < 3.0,
-        "dragged"
-    );
-    browser.click(".edge.right .fold").await?;
+    let first = width(&browser, ".side-column").await?;
+    let (x, y) = browser.middle(".edge.right .grip").await?;
+    browser.drag((x, y - 200.0), (x - 80.0, y - 200.0)).await?;
+    let is_wider = async || Ok((width(&browser, ".side-column").await? - first - 80.0).abs() < 3.0);
+    until_true("wider by dragging", is_wider).await?;
     browser.click(".edge.logs .fold").await?;
-    let closed = "return ['aside.right', '.logs-strip'].every(s => !document.querySelector(s).checkVisibility())";
+    browser.click(".edge.right .fold").await?;
+    let closed = "return !document.querySelector('.side-column').checkVisibility()";
     browser.wait_for(closed).await?;
     browser
         .goto(&format!("{}?mode=playground&seed=7", server.url()))
         .await?;
     browser.find("[data-node='1']").await?;
     ensure!(
-        browser.script(closed).await? == json!(true),
+        browser.script(closed).await? == true,
         "closed the next time, too"
     );
-    ensure!(
-        (width(&browser, "aside.left").await? - first - 80.0).abs() < 3.0,
-        "as wide as before"
-    );
     // What is asked for opens its panel.
-    browser.click(".edge.left .fold").await?;
-    browser
-        .wait_for("return !document.querySelector('aside.left').checkVisibility()")
-        .await?;
     browser.press("w").await?;
     browser
         .wait_for("return document.activeElement.id === 'kv-key'")
         .await?;
-    browser.script("document.activeElement.blur()").await?;
+    until_true("as wide as before", is_wider).await?;
+    ensure!(
+        width(&browser, ".logs-card").await? == 0.0,
+        "the logs stay closed"
+    );
     browser
-        .script("document.querySelector('.edge.left .grip').focus()")
+        .script("document.querySelector('.edge.right .grip').focus()")
         .await?;
-    browser.press("ArrowLeft").await?;
+    browser.press("ArrowRight").await?;
     until_true("narrower by a key", async || {
-        Ok(width(&browser, "aside.left").await? < first + 70.0)
+        Ok(width(&browser, ".side-column").await? < first + 70.0)
     })
     .await?;
-    browser.click(".edge.right .fold").await?;
+    browser.click(".edge.logs .fold").await?;
     browser
-        .wait_for("return document.querySelector('aside.right').checkVisibility()")
+        .wait_for("return document.querySelector('.logs-card').checkVisibility()")
         .await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn a_sum_stands_in_no_other_outline() -> Result<()> {
-    let (mut browser, _server) = opened_at(Viewport::DESK, "?lesson=two-leaders").await?;
-    turn_to(&browser, "reach only each other").await?;
-    let astray = "return new Promise(done => setTimeout(() => done( \
-        [...document.querySelectorAll('.hull')].flatMap((hull, _, all) => { \
-            const {e, f} = hull.querySelector('.sum').transform.baseVal[0].matrix; \
-            return all.filter(other => other !== hull \
-                && other.querySelector('path').isPointInFill(new DOMPoint(e, f))).map(() => hull.textContent) })), 150))";
-    for _ in ["as a figure", "on the workbench"] {
-        for (width, height) in WINDOWS {
-            let mobile = width < 500;
-            browser
-                .resize(Viewport {
-                    width,
-                    height,
-                    mobile,
-                })
-                .await?;
-            browser.find(".hull .sum").await?;
-            let found = browser.script(astray).await?;
-            ensure!(found == json!([]), "{width}x{height}: {found}");
-        }
-        browser
-            .script("document.querySelector('#workbench')?.click()")
-            .await?;
+async fn a_lessons_main_button_is_on_a_short_phone_at_every_stop() -> Result<()> {
+    let phone = Viewport {
+        height: 664,
+        ..Viewport::PHONE
+    };
+    for lesson in ["figure-7", "figure-8", "two-leaders"] {
+        let (mut browser, _server) = opened_at(phone, &format!("?lesson={lesson}")).await?;
+        until_true("the end of the lesson", async || {
+            browser.find("#lesson > .row > button").await?;
+            let step = "const button = document.querySelector('#lesson > .row > button'), \
+                    {x, y, width, height} = button.getBoundingClientRect(), \
+                    seen = button.contains(document.elementFromPoint(x + width / 2, y + height - 2)); \
+                document.querySelector('#lesson-do, #lesson-on, #lesson-skip')?.click(); \
+                return [seen, button.id]";
+            let (seen, id): (bool, String) = serde_json::from_value(browser.script(step).await?)?;
+            ensure!(seen, "{lesson}: {id} is off screen");
+            Ok(id == "lesson-next")
+        })
+        .await?;
+        browser.must_be_quiet().await?;
     }
-    browser.must_be_quiet().await
+    Ok(())
 }
 
 #[tokio::test]
@@ -244,7 +221,7 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
             && discs.every(b => a === b || Math.hypot(a.x - b.x, a.y - b.y) >= 1.5 * a.width))";
     browser.wait_for(ring).await?;
     browser.click("#workbench").await?;
-    browser.find("aside.right").await?;
+    browser.find(".playground").await?;
     browser.wait_for(ring).await?;
     browser.screenshot(&artifact("room-figure-7.png")).await?;
     browser.must_be_quiet().await
@@ -256,6 +233,7 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     faster(&browser).await?;
     let leader = leader(&browser).await?;
     browser.press("Space").await?;
+    browser.click(".edge.logs .fold").await?;
     browser.press(&leader.to_string()).await?;
     for part in [".peers", ".store"] {
         browser.find(part).await?;
@@ -266,6 +244,7 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     put(&browser, 1, leader, "x", "1").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press(&follower).await?;
+    tab(&browser, "node").await?;
     let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
     browser.wait_for(writes).await?;
@@ -281,7 +260,7 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     browser.wait_for_text(".why .what", &crash).await?;
     browser.press("s").await?;
     let large = "const r = document.querySelector('.spacetime .sheet')?.getBoundingClientRect(); \
-        return r?.width > 470 && r?.height > 600";
+        return r?.width > 470 && r?.height > 440";
     browser.wait_for(large).await?;
     browser.must_be_quiet().await
 }
@@ -325,12 +304,12 @@ async fn a_low_window_shows_all_deleted_lines_of_a_rule() -> Result<()> {
 }
 
 #[tokio::test]
-async fn on_a_phone_figure_eight_has_whole_logs_in_the_middle_and_names_its_terms() -> Result<()> {
+async fn on_a_phone_figure_eight_has_whole_logs_and_names_its_terms() -> Result<()> {
     let (mut browser, _server) = opened_at(Viewport::PHONE, "?lesson=figure-8").await?;
     let whole = "const logs = document.querySelector('.log-scroll'), \
         cell = document.querySelector('.cell')?.getBoundingClientRect(); \
-        return cell?.height >= 21 && cell.left > 120 && logs.scrollHeight <= logs.clientHeight \
-            && document.querySelectorAll('.node .unit').length === 5";
+        return cell?.height >= 17 && logs.scrollHeight <= logs.clientHeight \
+            && [...document.querySelectorAll('.node > g')].every(node => /term \\d|T\\d/.test(node.textContent))";
     browser.wait_for(whole).await?;
     browser.must_be_quiet().await
 }

@@ -1,7 +1,7 @@
 //! Break a rule: the cards, each run up to its harm, and the same run with the rule.
 
 use super::lessons::{to_text, to_the_end};
-use super::visit::{loaded, text};
+use super::visit::{loaded, share, text};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
@@ -133,7 +133,7 @@ async fn each_side_of_a_partition_is_counted_by_its_own_members() -> Result<()> 
     }
     let clipboard = "navigator.clipboard.writeText = async text => { window.copied = text }";
     browser.script(clipboard).await?;
-    browser.click("#figure-link").await?;
+    share(&browser, "#copy-link").await?;
     let copied = "return !!window.copied?.includes('?break=m4-direct#run=')";
     browser.wait_for(copied).await?;
     browser.must_be_quiet().await

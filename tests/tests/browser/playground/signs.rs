@@ -1,6 +1,6 @@
 //! Every state has a sign that can be seen, and nothing is offered that cannot be done.
 
-use super::visit::{answered, faster, leader, opened, opened_with, set};
+use super::visit::{answered, faster, leader, opened, opened_with, set, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until};
 use serde_json::json;
@@ -29,7 +29,7 @@ async fn a_removed_node_and_a_snapshot_are_drawn_and_explained() -> Result<()> {
     browser.wait_for_text("#inspector", "not a member").await?;
     browser.screenshot(&artifact("signs-removed.png")).await?;
     browser.press("?").await?;
-    for sign in ["not a member", "learner", "a snapshot"] {
+    for sign in ["not a member", "learner", "overwritten"] {
         browser
             .wait_for_text("[role='dialog'] .signs", sign)
             .await?;
@@ -68,12 +68,27 @@ async fn a_long_value_is_read_whole_with_one_click() -> Result<()> {
     browser.press("Space").await?;
     browser.script("document.activeElement.blur()").await?;
     browser.press(&leader.to_string()).await?;
-    for place in ["#kv-answers .answer", "#inspector .store .value"] {
+    for (name, place) in [
+        ("clients", "#kv-answers .answer"),
+        ("node", "#inspector .store .value"),
+    ] {
+        tab(&browser, name).await?;
         let rest = format!("{place} button[aria-expanded='false']");
         browser.find(&rest).await?;
         browser.click(&rest).await?;
         browser.wait_for_text(place, &value).await?;
     }
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_value_that_is_too_long_is_rejected_and_not_cut() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    let field = browser.find(".action-bar [name=value]").await?;
+    field.send_keys(&"7".repeat(300)).await?;
+    browser.click("[data-action=write]").await?;
+    browser.wait_for_text(".toast", "accepts at most").await?;
+    browser.find(".client[data-outcome=idle]").await?;
     browser.must_be_quiet().await
 }
 
@@ -94,11 +109,11 @@ async fn a_crashed_node_is_offered_nothing_that_it_cannot_do() -> Result<()> {
     );
     // The next thing that is selected begins with its name.
     browser
-        .script("document.querySelector('aside.right .pane').scrollTop = 400")
+        .script("document.querySelector('.side-card .pane').scrollTop = 400")
         .await?;
     browser.press(&leader.to_string()).await?;
     browser
-        .wait_for("return document.querySelector('aside.right .pane').scrollTop === 0")
+        .wait_for("return document.querySelector('.side-card .pane').scrollTop === 0")
         .await?;
     browser.must_be_quiet().await
 }
@@ -138,7 +153,7 @@ async fn links_in_use_are_seen_on_a_projector() -> Result<()> {
     leader(&browser).await?;
     for theme in ["light", "dark"] {
         browser.prefer(&[("prefers-color-scheme", theme)]).await?;
-        let colours = "return [getComputedStyle(document.querySelector('.link:not(.idle) .line')).stroke, \
+        let colours = "return [getComputedStyle(document.querySelector('.link.used .line')).stroke, \
             getComputedStyle(document.body).backgroundColor]";
         let colours: Vec<String> = serde_json::from_value(browser.script(colours).await?)?;
         let (line, ground) = (luminance(&colours[0])?, luminance(&colours[1])?);
@@ -149,12 +164,12 @@ async fn links_in_use_are_seen_on_a_projector() -> Result<()> {
 }
 
 #[tokio::test]
-async fn terms_one_and_seven_differ_in_the_lanes() -> Result<()> {
+async fn terms_that_share_a_color_are_told_apart_by_their_number() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
     faster(&browser).await?;
-    until_shown(&browser, ".lanes .striped").await?;
-    let terms = "return [...document.querySelectorAll('.lanes .span.hatched')].length \
-        === document.querySelectorAll('.lanes .striped').length";
-    ensure!(browser.script(terms).await? == json!(true));
+    until_shown(&browser, ".cell[data-term='7']").await?;
+    let numbered = "return [...document.querySelectorAll('.cell[data-term]')] \
+        .every(cell => cell.innerText.endsWith(cell.dataset.term))";
+    ensure!(browser.script(numbered).await? == json!(true));
     browser.must_be_quiet().await.context("quiet")
 }

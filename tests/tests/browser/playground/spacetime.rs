@@ -1,6 +1,6 @@
 //! The space-time diagram: the same messages as on the stage, in a lane for each node.
 
-use super::visit::{faster, leader, opened, position};
+use super::visit::{faster, leader, opened, position, tab};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -36,7 +36,9 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
     go(&browser, "RequestVote: S").await?;
     // Selected here, it is on the way there, and the inspector knows its fields.
     browser.find(".flight.chosen[data-flight]").await?;
+    tab(&browser, "node").await?;
     browser.wait_for_text("#inspector", "lastLogIndex").await?;
+    tab(&browser, "time").await?;
     browser.screenshot(&artifact("spacetime-desk.png")).await?;
     // What is pointed at on the stage is described by the diagram.
     let over = "document.querySelector('.flight.chosen')\
@@ -56,19 +58,9 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
     browser
         .find(&format!(".node.selected[data-node='{leader}']"))
         .await?;
-    // A row of the list of events, from here and from there.
-    browser.click("#tab-events").await?;
-    browser
-        .wait_for(
-            "const all = [...document.querySelectorAll('.events [data-step]')]; \
-             const row = all.find(row => row.textContent.includes('wins term')); \
-             row?.dispatchEvent(new PointerEvent('pointerover', {bubbles: true})); return !!row",
-        )
-        .await?;
-    browser
-        .wait_for_text(".spacetime .about", "wins term")
-        .await?;
-    browser.find(".events .step.lit").await?;
+    // The list of events is at the same moment.
+    tab(&browser, "events").await?;
+    browser.wait_for_text(".events .step", "wins term").await?;
     browser.must_be_quiet().await
 }
 
@@ -105,6 +97,7 @@ async fn a_phone_has_a_tab_and_both_themes() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE).await?;
     faster(&browser).await?;
     leader(&browser).await?;
+    browser.tap("#tab-more").await?;
     browser.tap("#tab-time").await?;
     // Where something happened: heartbeats are not in the list.
     browser.press("[").await?;

@@ -21,17 +21,42 @@ pub async fn opened_at(viewport: Viewport, query: &str) -> Result<(Browser, File
     Ok((browser, server))
 }
 
-/// Any address, without waiting for what it shows. The visitor left the panels open last time.
+/// Any address, without waiting for what it shows. The inspector is open, as if from the last visit.
 pub async fn loaded(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
     let server = FileServer::start(&dist())?;
     let browser = Browser::open(viewport).await?;
-    let details =
-        json!({"source": "if (origin !== 'null') localStorage['raftwerk-details'] = true"});
+    let inspect = "if (origin !== 'null') localStorage['raftwerk-tab'] ??= 'tab-node'";
     browser
-        .devtools("Page.addScriptToEvaluateOnNewDocument", details)
+        .devtools(
+            "Page.addScriptToEvaluateOnNewDocument",
+            json!({"source": inspect}),
+        )
         .await?;
     browser.goto(&(server.url() + query)).await?;
     Ok((browser, server))
+}
+
+/// Opens a tab of the side card, such as `node` or `events`, without moving the focus.
+pub async fn tab(browser: &Browser, name: &str) -> Result<()> {
+    let script = format!(
+        "const tab = document.getElementById('tab-{name}'); \
+         if (tab?.ariaSelected === 'true') return true; \
+         (tab ?? document.getElementById('tab-more'))?.click()"
+    );
+    browser.wait_for(&script).await.map(drop)
+}
+
+/// Selects a language in Settings.
+pub async fn choose_language(browser: &Browser, code: &str) -> Result<()> {
+    browser.click("#settings-open").await?;
+    browser.click(&format!("#language-{code}")).await?;
+    browser.click("#settings-open").await
+}
+
+/// Clicks a button in Share.
+pub async fn share(browser: &Browser, button: &str) -> Result<()> {
+    browser.click("#share-open").await?;
+    browser.click(button).await
 }
 
 pub async fn faster(browser: &Browser) -> Result<()> {
@@ -80,8 +105,12 @@ pub async fn position(browser: &Browser) -> Result<u64> {
     Ok(text(browser, script).await?.parse()?)
 }
 
-/// Sets a field of the key-value form as a person would.
+/// Sets a field as a person would. The fields of the key-value form are in the Clients tab.
 pub async fn set(browser: &Browser, id: &str, value: &str) -> Result<()> {
+    if id.starts_with("kv-") {
+        tab(browser, "clients").await?;
+    }
+    browser.find(&format!("#{id}")).await?;
     let script = format!(
         "const e = document.getElementById('{id}'); \
          const proto = e.tagName === 'SELECT' ? HTMLSelectElement : HTMLInputElement; \
@@ -109,6 +138,7 @@ pub async fn put(browser: &Browser, client: u64, node: u64, key: &str, value: &s
 }
 
 pub async fn answered(browser: &Browser, text: &str, outcome: &str) -> Result<()> {
+    tab(browser, "clients").await?;
     let script = format!(
         "return [...document.querySelectorAll('#kv-answers li[data-outcome=\"{outcome}\"]')]\
          .some(li => li.textContent.includes('{text}'))"
@@ -119,7 +149,7 @@ pub async fn answered(browser: &Browser, text: &str, outcome: &str) -> Result<()
 
 /// Clicks the button of the selected node that crashes it.
 pub async fn press_crash(browser: &Browser) -> Result<()> {
-    let script = "const b = [...document.querySelectorAll('.card button')]\
+    let script = "const b = [...document.querySelectorAll('.menu button')]\
         .find(b => b.textContent.trim().startsWith('Crash')); \
         if (!b) return false; b.click(); return true;";
     browser.wait_for(script).await?;

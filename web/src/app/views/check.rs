@@ -2,37 +2,31 @@
 //!
 //! It has no inspector, because a learner's program reports only part of a node's state.
 
-use crate::app::App;
-use crate::figure::Figure;
+use super::workspace::Cards;
+use crate::app::{App, Tab};
 use crate::text::t;
 use crate::transport::{self, Labels};
 use yew::prelude::*;
 
 impl App {
     pub(super) fn check_view(&self, ctx: &Context<Self>) -> Html {
-        let Some(live) = self
-            .shared
-            .borrow()
-            .live
-            .clone()
-            .filter(|_| !self.router.loading)
-        else {
+        let live = self.shared.borrow().live.clone();
+        let Some(live) = live.filter(|_| !self.router.loading) else {
             return html! { <p class="notice" role="status">{ t!("app.loading") }</p> };
         };
-        let playing = live.runs();
-        let figure = Figure {
-            words: html! { <p class="told" id="caption" role="status">{ live.caption() }</p> },
-            stage: self.stage(),
-            beside: Some(self.large_logs()),
-            nodes: self.feed.view.nodes.len(),
-            playing,
-            inert: false,
+        let (act, labels) = (&self.wires.act, Labels::of_run(live.runs()));
+        let cards = Cards {
+            stage: html! { <><p id="caption" role="status">{ live.caption() }</p>{ self.stage() }</> },
+            lesson: None,
+            logs: Some(self.pane(Tab::Logs)),
+            side: live.check_details(),
+            footer: html! { <>{ transport::buttons(act, live.runs(), &labels) }{ transport::seek_buttons(act, &labels) }</> },
         };
-        let content = html! { <>
-            { live.violation() }
-            <main>{ figure.view() }{ live.check_details() }</main>
-            <footer class="controls">{ transport::buttons(&self.wires.act, playing, &Labels::of_run(playing)) }</footer>
-        </> };
-        self.frame(ctx, classes!("check-run"), content)
+        self.workspace(
+            ctx,
+            "check-run",
+            live.violation().unwrap_or_default(),
+            cards,
+        )
     }
 }

@@ -1,7 +1,6 @@
 //! The pages of Live, and the row of tabs between them: Cluster, Data and Ranges.
 
 use crate::action::{Action, Faults, LivePage};
-use crate::app::feed::RIGHT;
 use crate::app::{App, Tab};
 use crate::console::drill::Drill;
 use crate::console::health::{self, Members};
@@ -26,8 +25,8 @@ impl App {
     /// The tabs below the stage. A production cluster has no demo clients.
     pub fn console_tabs(&self) -> &'static [Tab] {
         match self.faults() {
-            Faults::None => &[Tab::Events, Tab::Node, Tab::Logs],
-            _ => &[Tab::Events, Tab::Node, Tab::Logs, Tab::Kv],
+            Faults::None => &[Tab::Events, Tab::Inspect, Tab::Logs],
+            _ => &[Tab::Events, Tab::Inspect, Tab::Logs, Tab::Clients],
         }
     }
 
@@ -128,7 +127,7 @@ impl App {
             act,
         );
         html! { <>
-            <main class={classes!("console", self.is_recorded().then_some("recorded"), (self.panels.tab == Tab::Kv).then_some("with-clients"))}>
+            <main class={classes!("console", self.is_recorded().then_some("recorded"))}>
                 if !is_opening { { health } }
                 <div class="numbers">
                     if is_demo && status.total > 0 {
@@ -137,8 +136,8 @@ impl App {
                     <Console view={self.feed.view.clone()} reel={self.feed.reel.clone()} {known} {act} />
                 </div>
                 <div class="seen">
-                    <section class="views">{ self.stage() }</section>
-                    <aside aria-label="Panels">{ self.tabs(ctx, self.console_tabs(), RIGHT) }</aside>
+                    { self.stage() }
+                    <aside aria-label="Panels">{ self.tabs(ctx, self.console_tabs()) }</aside>
                 </div>
             </main>
             <footer>{ self.time() }</footer>

@@ -1,15 +1,13 @@
-//! The page that is one figure: stage, logs and one sentence, as large as the window allows.
+//! A presentation or an embed: stage, logs and one sentence, as large as the window allows.
 //!
-//! On a wall nothing else is to be seen; the controls of time appear under the pointer. In an article
-//! and in a lesson they always stand below the picture.
+//! In a presentation, the playback controls appear only under the pointer.
 
 use super::View;
 use crate::action::Action;
 use crate::app::{App, Msg};
-use crate::events::sentence;
 use crate::figure::Figure;
 use crate::keys::{self, Does};
-use crate::page::Page;
+use crate::look::emphasize_names;
 use crate::ranges::Portion;
 use crate::screen::{self, Screen};
 use crate::text::t;
@@ -18,7 +16,7 @@ use raftwerk_wire::explain::explain;
 use yew::prelude::*;
 
 impl App {
-    /// Draws for a room, an article, or the reader of a lesson.
+    /// Draws for a room or an article.
     pub(super) fn figure_view(&self, ctx: &Context<Self>) -> Html {
         let light = ctx.link().callback(|_: MouseEvent| Msg::Dark(false));
         let beside = if self.router.ranges {
@@ -43,10 +41,9 @@ impl App {
         html! {
             <div class={classes!("app", self.router.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
-                    if self.router.screen == Screen::Desk { { self.top() }{ self.sharing() } }
                     if !self.router.ranges { { self.banners() } }
                     { self.notice() }
-                    <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }{ self.figure2_aside() }</main>
+                    <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }</main>
                     { self.controls() }
                 </div>
                 { self.above(ctx) }
@@ -65,31 +62,21 @@ impl App {
                 if let Some(text) = self.newest_of_ranges() {
                     <p>{ text }</p>
                 } else if let Some((what, compared)) = self.newest() {
-                    <p>{ self.look().sentence(&what, &self.feed.slow.view) }</p>
+                    <p>{ emphasize_names(&what) }</p>
                     if let Some(compared) = compared { <p class="soft">{ compared }</p> }
                 }
             </section>
         }
     }
 
-    /// The last fault or event that matters, in words, with what decided it.
+    /// The newest sentence of the narration, with the comparison that decided it.
     pub fn newest(&self) -> Option<(String, Option<String>)> {
-        let mut events = self.feed.slow.events.iter().rev();
-        let newest = events.find(|event| event.event.kind.is_landmark());
-        let since = newest.map_or(0, |event| event.step);
-        match self
-            .feed
-            .slow
-            .faults
-            .last()
-            .filter(|fault| fault.position > since)
-        {
-            Some(fault) => Some((sentence(&fault.text), None)),
-            None => {
-                let words = explain(&newest?.event);
-                Some((words.what, words.compared))
-            }
-        }
+        let line = self.feed.lines.first()?;
+        let compared = line
+            .event
+            .as_ref()
+            .and_then(|view| explain(&view.event).compared);
+        Some((line.text.clone(), compared))
     }
 
     fn controls(&self) -> Html {
@@ -100,12 +87,10 @@ impl App {
         html! {
             <footer class="controls" aria-label={t!("time.name")}>
                 { transport::buttons(act, playing, &labels) }
+                { transport::seek_buttons(act, &labels) }
                 if self.router.screen == Screen::Wall {
                     <button id="present-end" onclick={end} title={keys::tip(t!("bar.end"), Does::Escape)}>
                         { t!("bar.end") }</button>
-                } else if self.router.screen == Screen::Desk {
-                    <button id="workbench" onclick={act.reform(|_: MouseEvent| Action::Visit(Page::Workbench))}>
-                        { t!("bar.workbench") }</button>
                 } else {
                     <a id="whole-page" href={screen::whole_page()} target="_blank" rel="noopener">
                         { t!("bar.yourself") }</a>

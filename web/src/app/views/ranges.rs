@@ -11,7 +11,7 @@ impl App {
             { self.pages() }
             { self.lesson() }
             { self.ranges_part(Portion::All) }
-            <footer>{ self.time() }</footer>
+            <footer class={self.caps().replay.then_some("timebar")}>{ self.time() }</footer>
         </> };
         self.frame(ctx, classes!("with-ranges"), content)
     }

@@ -43,14 +43,14 @@ impl Live {
         }];
         let stream = |title: &str, text: &str| html! { if !text.is_empty() { <h2>{ title }</h2><pre>{ text }</pre> } };
         Some(html! {
-            <aside class="check-details" aria-label="Failure details">
+            <div class="check-details">
                 <Figure2 {marks} />
                 <section class="streams" tabindex="0" lang="en" aria-label="Input and output of this step">
                     { stream("Input", &step.input) }
                     { stream("Standard error", &step.stderr) }
                     { stream("Output", &step.output) }
                 </section>
-            </aside>
+            </div>
         })
     }
 

@@ -1,13 +1,13 @@
-//! The small card beside what was clicked: what it is, its fields, and what can be done.
+//! The menu beside a node, link or message: its name, its fields and its actions.
 
 use crate::action::Action;
 use crate::keys::{self, Does};
 use yew::prelude::*;
 
-/// Maximum width of a card in CSS pixels.
+/// Maximum width of a menu in CSS pixels.
 const WIDTH: f64 = 236.0;
 
-/// Something that can be done from a card.
+/// Something that can be done from a menu.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Item {
     /// What it does.
@@ -30,7 +30,7 @@ impl Item {
     }
 }
 
-/// What a card says.
+/// What a menu says.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Content {
     /// First line.
@@ -45,9 +45,9 @@ pub struct Content {
     pub locked: Option<String>,
 }
 
-/// Props of [`Card`].
+/// Props of [`Menu`].
 #[derive(Properties, PartialEq)]
-pub struct CardProps {
+pub struct MenuProps {
     /// Where the pointer was.
     pub at: (f64, f64),
     /// The horizontal distance to keep from `at`.
@@ -58,20 +58,22 @@ pub struct CardProps {
     pub stage: (f64, f64),
     /// What it says.
     pub content: Content,
+    /// Client requests, which come before the other items.
+    pub requests: Vec<(&'static str, Callback<()>)>,
     /// What to do with a choice.
     pub act: Callback<Action>,
     /// Closing.
     pub close: Callback<()>,
 }
 
-/// A card on the stage. Arrow keys move between its lines, Escape closes it.
+/// A menu on the stage. Arrow keys move between its lines, Escape closes it.
 #[function_component]
-pub fn Card(props: &CardProps) -> Html {
-    let card = use_node_ref();
+pub fn Menu(props: &MenuProps) -> Html {
+    let menu = use_node_ref();
     {
-        let card = card.clone();
+        let menu = menu.clone();
         use_effect_with(props.focus, move |focus| {
-            if let Some(element) = card.cast::<web_sys::HtmlElement>().filter(|_| *focus) {
+            if let Some(element) = menu.cast::<web_sys::HtmlElement>().filter(|_| *focus) {
                 let _ = element.focus();
             }
         });
@@ -85,18 +87,18 @@ pub fn Card(props: &CardProps) -> Html {
     } else {
         before - wide
     };
-    let top = (y - 30.0).min(height - 8.0 - tall(&props.content)).max(8.0);
-    let room = height - top - 8.0;
-    let style = format!("left:{left:.0}px;top:{top:.0}px;width:{wide:.0}px;max-height:{room:.0}px");
+    let needed = tall(&props.content) + 33.0 * props.requests.len() as f64;
+    let top = (y - 30.0).min(height - needed).max(0.0);
+    let style = format!("left:{left:.0}px;top:{top:.0}px;width:{wide:.0}px");
     let onkeydown = {
-        let (card, close) = (card.clone(), props.close.clone());
+        let (menu, close) = (menu.clone(), props.close.clone());
         Callback::from(move |event: KeyboardEvent| match event.key().as_str() {
             "Escape" => {
                 event.stop_propagation();
                 close.emit(());
             }
-            "ArrowDown" => step(&card, &event, 1),
-            "ArrowUp" => step(&card, &event, -1),
+            "ArrowDown" => step(&menu, &event, 1),
+            "ArrowUp" => step(&menu, &event, -1),
             "Enter" | " " => event.stop_propagation(),
             _ => {}
         })
@@ -117,22 +119,31 @@ pub fn Card(props: &CardProps) -> Html {
             </button>
         }
     };
+    let request = |(label, send): &(&'static str, Callback<()>)| {
+        let (send, close) = (send.clone(), props.close.clone());
+        let onclick = move |_| {
+            close.emit(());
+            send.emit(());
+        };
+        html! { <button role="menuitem" {onclick} disabled={content.locked.is_some()}>{ *label }</button> }
+    };
     html! {
-        <div class="card" {style} ref={card} tabindex="-1" role="menu"
+        <div class="menu" {style} ref={menu} tabindex="-1" role="menu"
             aria-label={content.title.clone()} {onkeydown}>
-            <p class="card-title">{ &content.title }</p>
-            if !content.note.is_empty() { <p class="card-note">{ &content.note }</p> }
+            <p class="menu-title">{ &content.title }</p>
+            if !content.note.is_empty() { <p class="menu-note">{ &content.note }</p> }
             if !content.rows.is_empty() {
                 <dl>{ for content.rows.iter().map(|(name, value)| html! {
                     <><dt>{ name }</dt><dd>{ value }</dd></> }) }</dl>
             }
+            { for props.requests.iter().map(request) }
             { for content.items.iter().map(line) }
-            if let Some(why) = &content.locked { <p class="card-note">{ why }</p> }
+            if let Some(why) = &content.locked { <p class="menu-note">{ why }</p> }
         </div>
     }
 }
 
-/// How tall a card is, about: lines of the style sheet, a little too much rather than too little.
+/// How tall a menu is, about: lines of the style sheet, a little too much rather than too little.
 fn tall(content: &Content) -> f64 {
     let rows = content.rows.len() as f64;
     let title = if content.note.is_empty() { 38.0 } else { 64.0 };
@@ -140,12 +151,12 @@ fn tall(content: &Content) -> f64 {
     title + 24.0 * rows + 16.0 * rows.min(1.0) + 33.0 * content.items.len() as f64 + locked
 }
 
-/// Moves the focus between the buttons of the card.
-fn step(card: &NodeRef, event: &KeyboardEvent, by: i32) {
+/// Moves the focus between the buttons of the menu.
+fn step(menu: &NodeRef, event: &KeyboardEvent, by: i32) {
     use wasm_bindgen::JsCast;
     event.prevent_default();
     event.stop_propagation();
-    let Some(root) = card.cast::<web_sys::Element>() else {
+    let Some(root) = menu.cast::<web_sys::Element>() else {
         return;
     };
     let Ok(buttons) = root.query_selector_all("button:not(:disabled)") else {

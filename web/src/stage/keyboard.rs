@@ -1,6 +1,6 @@
-//! What keys do to the selection on the stage: open its card, push a node, give the focus back.
+//! Keyboard commands on the selection: open its menu, nudge a node, restore the focus.
 
-use super::geometry::Point;
+use super::geometry::{Point, Way};
 use super::offers::Target;
 use super::{Stage, StageProps};
 use crate::action::{Action, Selection};
@@ -13,7 +13,7 @@ const PUSH: f64 = 12.0;
 
 impl Stage {
     /// Moves the selected node a step, as the keys say.
-    pub(super) fn push(&self, props: &StageProps) {
+    pub(super) fn nudge(&self, props: &StageProps) {
         let Selection::Node(node) = props.selection else {
             return;
         };
@@ -23,7 +23,7 @@ impl Stage {
                 x: at.x + PUSH * f64::from(right),
                 y: at.y + PUSH * f64::from(down),
             };
-            let at = self.geometry.part(to);
+            let at = self.geometry.fraction(to);
             props.act.emit(Action::Place { node, at });
         }
     }
@@ -33,20 +33,25 @@ impl Stage {
             Selection::Node(id) => (Target::Node(id), self.geometry.place(id)),
             Selection::Link(from, to) => (
                 Target::Link(from, to),
-                self.geometry.lane(from, to).map(|lane| lane.at(0.5)),
+                self.geometry
+                    .segment(Way::Link(from, to))
+                    .map(|segment| segment.at(0.5)),
             ),
             Selection::Message(id) => {
                 let flight = message::find(&props.view, id);
-                let lane = flight.and_then(|flight| self.geometry.way(flight.way));
-                (Target::Message(id), lane.map(|lane| lane.at(0.5)))
+                let segment = flight.and_then(|flight| self.geometry.segment(flight.way));
+                (Target::Message(id), segment.map(|segment| segment.at(0.5)))
             }
-            _ => (Target::Stage, Some(self.geometry.center)),
+            _ => (
+                Target::Stage,
+                Some((self.geometry.width / 2.0, self.geometry.height / 2.0).into()),
+            ),
         };
-        self.card_takes_focus = true;
-        self.card = at.map(|at| (target, (at.x, at.y)));
+        self.menu_takes_focus = true;
+        self.menu = at.map(|at| (target, (at.x, at.y)));
     }
 
-    /// Gives the focus back to the node a card was about.
+    /// Gives the focus back to the node a menu was about.
     pub(super) fn refocus(&self, selection: Selection) {
         let (Selection::Node(id), Some(board)) = (selection, self.board.cast::<Element>()) else {
             return;

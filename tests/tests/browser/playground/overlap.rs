@@ -1,0 +1,117 @@
+//! Nothing on the stage lies on anything else, for every cluster size, window size and partition.
+
+use super::visit::{faster, leader, opened_at};
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, Viewport, artifact};
+use serde_json::json;
+
+const WINDOWS: [(u32, u32); 3] = [(1440, 900), (1366, 650), (390, 664)];
+
+/// Lists the pairs of static elements that overlap, and the elements that leave the stage or the window.
+pub const OVERLAPS: &str = "
+    const parts = [...document.querySelectorAll('.stage :is(.node .halo, .node .label, .island text, .divide .line, '
+            + '.hull text, .client, .situation h2, .situation p, .rule-sets, .action-bar > *)')]
+        .map(element => {
+            const node = element.closest('.node')?.dataset.node, isDisc = element.matches('.halo');
+            // The halo is 4 px outside the node.
+            return { node, isDisc, box: element.getBoundingClientRect(), slack: isDisc ? 4.5 : 0.5,
+                name: isDisc ? 'S' + node : element.textContent || element.getAttribute('class') };
+        })
+        .filter(part => part.box.width && part.box.height);
+    const center = box => [box.x + box.width / 2, box.y + box.height / 2];
+    const distance = ([x, y], box) =>
+        Math.hypot(Math.max(box.left - x, 0, x - box.right), Math.max(box.top - y, 0, y - box.bottom));
+    const depth = (a, b) => {
+        if (b.isDisc && !a.isDisc) return depth(b, a);
+        if (!a.isDisc) return Math.min(a.box.right - b.box.left, b.box.right - a.box.left,
+            a.box.bottom - b.box.top, b.box.bottom - a.box.top);
+        if (!b.isDisc) return a.box.width / 2 - distance(center(a.box), b.box);
+        const [[ax, ay], [bx, by]] = [center(a.box), center(b.box)];
+        return (a.box.width + b.box.width) / 2 - Math.hypot(ax - bx, ay - by);
+    };
+    const stage = document.querySelector('.stage').getBoundingClientRect();
+    return parts.flatMap((a, at) => {
+        const outside = Math.max(stage.left - a.box.left, a.box.right - stage.right, stage.top - a.box.top,
+            a.box.bottom - Math.min(stage.bottom, innerHeight));
+        return [...parts.slice(at + 1).filter(b => depth(a, b) > a.slack + b.slack).map(b => `${a.name} overlaps ${b.name}`),
+            ...outside > a.slack + 1 ? [`${a.name} is outside the stage`] : []];
+    })";
+
+/// Describes what overlaps in each window size.
+async fn overlaps(browser: &Browser, state: &str) -> Result<Vec<String>> {
+    let mut found = Vec::new();
+    for (width, height) in WINDOWS {
+        browser
+            .resize(Viewport {
+                width,
+                height,
+                mobile: width < 500,
+            })
+            .await?;
+        let laid_out = "const drawing = document.querySelector('.stage:not(.sliding) .board > svg'); \
+            if (!drawing) return false; \
+            const box = drawing.getBoundingClientRect(), { width, height } = drawing.viewBox.baseVal; \
+            return Math.abs(box.width * height / width - box.height) < 1";
+        browser.script("return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))").await?;
+        browser.wait_for(laid_out).await?;
+        let overlaps = browser.script(OVERLAPS).await?;
+        if overlaps != json!([]) {
+            let name = format!("overlap-{state}-{width}x{height}");
+            browser
+                .screenshot(&artifact(&format!("{name}.png")))
+                .await?;
+            found.push(format!("{name}: {overlaps}"));
+        }
+    }
+    Ok(found)
+}
+
+async fn nothing_overlaps(nodes: u64) -> Result<()> {
+    let (mut browser, _server) = opened_at(
+        Viewport::DESK,
+        &format!("?mode=playground&nodes={nodes}&seed=7"),
+    )
+    .await?;
+    faster(&browser).await?;
+    let leader = leader(&browser).await?;
+    browser.click("[data-action=write]").await?;
+    browser.find(".client[data-outcome=ok]").await?;
+    browser.press("Space").await?;
+    let mut found = overlaps(&browser, &format!("{nodes}-whole")).await?;
+    // The leader alone, and then with as many nodes as a minority can have.
+    for size in 1..=nodes / 2 {
+        browser.press("h").await?;
+        browser
+            .wait_for("return !document.querySelector('.island')")
+            .await?;
+        let others = (1..size).map(|step| ((leader - 1 + step) % nodes + 1).to_string());
+        for key in ["p".to_string()]
+            .into_iter()
+            .chain(others)
+            .chain(["Enter".to_string()])
+        {
+            browser.press(&key).await?;
+        }
+        browser
+            .wait_for_text(".island:not(.quorum)", &size.to_string())
+            .await?;
+        found.extend(overlaps(&browser, &format!("{nodes}-minority-{size}")).await?);
+    }
+    ensure!(found.is_empty(), "{}", found.join("\n"));
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn three_nodes() -> Result<()> {
+    nothing_overlaps(3).await
+}
+
+#[tokio::test]
+async fn five_nodes() -> Result<()> {
+    nothing_overlaps(5).await
+}
+
+#[tokio::test]
+async fn seven_nodes() -> Result<()> {
+    nothing_overlaps(7).await
+}

@@ -1,0 +1,94 @@
+//! The frame of every view of a run: stage card, logs card, side card and timeline.
+
+use super::View;
+use crate::action::Action;
+use crate::app::{App, Tab};
+use crate::panes::{Edge, Pane};
+use crate::ranges::Portion;
+use crate::settings;
+use crate::text::t;
+use yew::prelude::*;
+
+/// The contents of the frame.
+pub(super) struct Cards {
+    pub stage: Html,
+    /// A lesson's text, in a card below the stage.
+    pub lesson: Option<Html>,
+    pub logs: Option<Html>,
+    pub side: Option<Html>,
+    pub footer: Html,
+}
+
+impl App {
+    /// The playground, a lesson or a challenge.
+    pub(super) fn workspace_view(&self, ctx: &Context<Self>) -> Html {
+        let (lesson, footer) = (self.teaches().then(|| self.lesson()), self.time());
+        let cards = if self.router.ranges {
+            Cards {
+                stage: self.ranges_part(Portion::Ring),
+                logs: None,
+                side: Some(self.ranges_part(Portion::Table)),
+                lesson,
+                footer,
+            }
+        } else {
+            Cards {
+                stage: self.stage(),
+                logs: self.look().logs.then(|| self.pane(Tab::Logs)),
+                side: Some(self.side_tabs(ctx)),
+                lesson,
+                footer,
+            }
+        };
+        let banners = html! { <>if !self.router.ranges { { self.banners() } }{ self.notice() }</> };
+        let scope = if self.current_view() == View::Lesson {
+            "lesson-view"
+        } else {
+            "playground"
+        };
+        self.workspace(ctx, scope, banners, cards)
+    }
+
+    pub(super) fn workspace(
+        &self,
+        ctx: &Context<Self>,
+        scope: &'static str,
+        banners: Html,
+        cards: Cards,
+    ) -> Html {
+        let content = html! { <>
+            { banners }
+            <main style={format!("--nodes:{}", self.feed.view.nodes.len().max(1))}>
+                <h1 class="visually-hidden">{ "Raftwerk" }</h1>
+                <div class="primary-column">
+                    <section class="card stage-card">{ cards.stage }</section>
+                    if let Some(lesson) = cards.lesson { <div class="card lesson-card">{ lesson }</div> }
+                </div>
+                <Edge pane={Pane::Right} />
+                <div class="side-column">
+                    if let Some(logs) = cards.logs {
+                        <div class="card logs-card">{ logs }</div>
+                        <Edge pane={Pane::Logs} />
+                    }
+                    if let Some(side) = cards.side { <aside class="card side-card" aria-label={t!("panel.all")}>{ side }</aside> }
+                </div>
+            </main>
+            <footer class="timebar">{ cards.footer }</footer>
+        </> };
+        self.frame(ctx, classes!("workspace", scope), content)
+    }
+
+    /// The choice of rules, and the way to Ranges. On a phone these are in Settings.
+    pub(in crate::app) fn playground_controls(&self) -> Html {
+        let (shared, act) = (self.shared.borrow(), &self.wires.act);
+        let setup = shared.driver.history().setup();
+        html! {
+            <div class="row rule-sets">
+                if setup.disk.lies > 0 { <b class="lies">{ t!("bar.lying-disks") }</b> }
+                { settings::presets(setup.switches, act) }
+                <button id="ranges-open" class="quiet" title={t!("bar.ranges-hint")}
+                    onclick={act.reform(|_| Action::Ranges(true))}>{ t!("bar.ranges") }</button>
+            </div>
+        }
+    }
+}

@@ -1,0 +1,544 @@
+//! One sentence for each meaningful event, in the reader's language.
+//!
+//! Sentences come from four sources: trace events, faults, client requests and their results. Entries
+//! are named by their label (`x=1`) where it is known. Consecutive events that differ only in their
+//! node, such as three followers storing one entry, share a sentence.
+
+mod feed;
+
+pub use feed::NarrationFeed;
+
+use crate::events::sentence;
+use crate::figure2::{self, Mark};
+use crate::logs::entry;
+use crate::look::cut;
+use crate::text::t;
+use raftwerk_core::LogId;
+use raftwerk_core::trace::{CommitReason, Event, FollowerReason, Kind, Role};
+use raftwerk_sim::{Action as SimAction, Landmark, Op};
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::view::{ClusterView, EntryView, EventView, OperationView};
+use std::collections::{BTreeMap, BTreeSet};
+
+const MAX_LINES: usize = 40;
+/// Longer results are cut. The Clients tab shows all of them.
+const MAX_RESULT_CHARS: usize = 80;
+
+/// One sentence of the feed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Line {
+    /// Where [`Action::Seek`](crate::action::Action::Seek) finds it.
+    pub position: u64,
+    pub time: u64,
+    pub text: String,
+    /// The trace event behind it, for "Why?".
+    pub event: Option<EventView>,
+    /// The rule of Figure 2 that fired.
+    pub rule: Option<Mark>,
+    pub is_fault: bool,
+}
+
+/// What [`narrate`] reads. Lists are ordered oldest first.
+pub struct Sources<'a> {
+    /// The cluster now, with its logs.
+    pub view: &'a ClusterView,
+    pub events: &'a [EventView],
+    /// Faults and client requests.
+    pub actions: &'a [Landmark],
+    /// Recent writes, including those that no log contains any more.
+    pub writes: &'a [EntryView],
+    /// Which events get a sentence.
+    pub is_notable: &'a dyn Fn(&EventView) -> bool,
+    /// The position of the last event at or before a time.
+    pub position_at: &'a dyn Fn(u64) -> u64,
+}
+
+/// Whether a simulated event gets a sentence. Step and Back stop at these.
+#[must_use]
+pub fn is_narrated(kind: &Kind) -> bool {
+    match kind {
+        Kind::AppendedCommand { .. } | Kind::ReadConfirmed { .. } => true,
+        // The initial configuration.
+        Kind::MembershipInForce { id, .. } | Kind::MembershipCommitted { id } => id.term.0 > 0,
+        kind => kind.is_landmark(),
+    }
+}
+
+/// The latest sentences, newest first.
+#[must_use]
+pub fn narrate(sources: &Sources) -> Vec<Line> {
+    let narrator = Narrator::new(sources);
+    let mut items = Vec::new();
+    items.extend(
+        sources
+            .actions
+            .iter()
+            .map(|action| (action.position, Item::Action(action))),
+    );
+    let events = sources
+        .events
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| narrator.has_own_sentence(*at));
+    items.extend(events.map(|(at, event)| (event.step, Item::Event(at))));
+    for client in &sources.view.clients {
+        let results = client.done.iter().filter_map(|op| Some((op, op.ended?)));
+        items.extend(
+            results.map(|(op, ended)| ((sources.position_at)(ended), Item::Result(client.id, op))),
+        );
+    }
+    // Older actions would appear to have had no effect.
+    let oldest = sources.events.first().filter(|event| event.id > 1);
+    items.retain(|(position, _)| {
+        oldest.is_none_or(|event| *position >= event.step) || sources.events.len() < MAX_LINES
+    });
+    items.sort_by_key(|(position, _)| *position);
+    let is_same = |(_, a): &(u64, Item), (_, b): &(u64, Item)| match (a, b) {
+        (Item::Event(a), Item::Event(b)) => {
+            shares_sentence(&sources.events[*a].event, &sources.events[*b].event)
+        }
+        _ => false,
+    };
+    items
+        .chunk_by(is_same)
+        .rev()
+        .take(MAX_LINES)
+        .map(|group| narrator.line(group))
+        .collect()
+}
+
+/// "S1", "S1 and S2", or "S1, S2 and S3".
+#[must_use]
+pub fn node_list(nodes: &[u64]) -> String {
+    join(nodes.iter().map(|node| format!("S{node}")).collect())
+}
+
+fn join(mut names: Vec<String>) -> String {
+    match names.pop() {
+        Some(last) if !names.is_empty() => t!("common.and", first = names.join(", "), last),
+        only => only.unwrap_or_default(),
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Item<'a> {
+    Action(&'a Landmark),
+    /// An index into [`Sources::events`].
+    Event(usize),
+    Result(u64, &'a OperationView),
+}
+
+fn shares_sentence(a: &Event, b: &Event) -> bool {
+    use Kind::{AcceptedAppend, Committed, GrantedVote};
+    let is_alike = match (&a.kind, &b.kind) {
+        (
+            AcceptedAppend { last, new, .. },
+            AcceptedAppend {
+                last: l, new: n, ..
+            },
+        ) => (last, new) == (l, n),
+        (
+            GrantedVote { to, pre: false, .. },
+            GrantedVote {
+                to: other,
+                pre: false,
+                ..
+            },
+        ) => to == other,
+        (
+            Committed {
+                from,
+                to,
+                reason: CommitReason::Leader(_),
+            },
+            Committed {
+                from: f,
+                to: t,
+                reason: CommitReason::Leader(_),
+            },
+        ) => (from, to) == (f, t),
+        _ => false,
+    };
+    is_alike && a.term == b.term && a.node != b.node
+}
+
+struct Narrator<'a> {
+    sources: &'a Sources<'a>,
+    /// Every entry whose label is known, by index and term.
+    labels: BTreeMap<(u64, u64), &'a str>,
+}
+
+impl<'a> Narrator<'a> {
+    fn new(sources: &'a Sources<'a>) -> Narrator<'a> {
+        let logs = sources
+            .view
+            .nodes
+            .iter()
+            .filter_map(|card| card.view.as_ref());
+        let entries = logs
+            .flat_map(|node| &node.log.entries)
+            .chain(sources.writes);
+        let mut labels = BTreeMap::from_iter(
+            entries.map(|entry| ((entry.index, entry.term), entry::label(entry))),
+        );
+        for view in sources.events {
+            if let Kind::AppendedNoop { id } = view.event.kind {
+                labels.insert(key(id), "no-op");
+            }
+        }
+        Narrator { sources, labels }
+    }
+
+    /// The events that one input caused on the same node as the event `at`.
+    fn siblings(&self, at: usize) -> impl Iterator<Item = &'a Kind> {
+        let events = self.sources.events;
+        let is_sibling = move |other: &&EventView| {
+            (other.step, other.event.node) == (events[at].step, events[at].event.node)
+        };
+        let before = events[..at].iter().rev().take_while(is_sibling);
+        before
+            .chain(events[at..].iter().take_while(is_sibling))
+            .map(|view| &view.event.kind)
+    }
+
+    /// False for an event that is routine, or that a sibling's sentence covers.
+    fn has_own_sentence(&self, at: usize) -> bool {
+        let event = &self.sources.events[at];
+        let is_covered = |sibling: &Kind| {
+            matches!(
+                (&event.event.kind, sibling),
+                (Kind::ElectionTimedOut { .. }, Kind::StartedElection { .. })
+                    | (Kind::AcceptedAppend { .. }, Kind::CutLog { .. })
+                    | (
+                        Kind::Committed { .. },
+                        Kind::CutLog { .. } | Kind::AcceptedAppend { new: 1.., .. }
+                    )
+            )
+        };
+        (self.sources.is_notable)(event) && !self.siblings(at).any(is_covered)
+    }
+
+    fn line(&self, group: &[(u64, Item)]) -> Line {
+        let (position, last) = group[group.len() - 1];
+        let line = |time: u64, text: String| Line {
+            position,
+            time,
+            text,
+            event: None,
+            rule: None,
+            is_fault: false,
+        };
+        match last {
+            Item::Action(action) => Line {
+                is_fault: !matches!(action.what, Some(SimAction::Ask { .. })),
+                ..line(action.time, self.action(action))
+            },
+            Item::Result(client, op) => {
+                line(op.ended.unwrap_or(op.started), self.result(client, op))
+            }
+            Item::Event(at) => {
+                let events = self.sources.events;
+                let node = |(_, item): &(u64, Item)| match item {
+                    Item::Event(at) => Some(events[*at].event.node.0),
+                    _ => None,
+                };
+                let nodes = Vec::from_iter(BTreeSet::from_iter(group.iter().filter_map(node)));
+                let text = self
+                    .event(at, &nodes)
+                    .unwrap_or_else(|| explain(&events[at].event).what);
+                Line {
+                    event: Some(events[at].clone()),
+                    rule: figure2::rule_of(&events[at], &events[..at]),
+                    ..line(events[at].event.at.0, text)
+                }
+            }
+        }
+    }
+
+    fn client(&self, id: u64) -> String {
+        let mut others = self
+            .sources
+            .view
+            .clients
+            .iter()
+            .filter(|client| client.id != 1);
+        if id == 1 && others.all(|client| client.current.is_none() && client.done.is_empty()) {
+            t!("narration.the_client").to_string()
+        } else {
+            format!("{} {id}", t!("client.name"))
+        }
+    }
+
+    fn action(&self, action: &Landmark) -> String {
+        match &action.what {
+            Some(SimAction::Ask { client, node, op }) => {
+                let (client, label) = (self.client(*client), op.label());
+                match op {
+                    Op::Get { .. } => t!("narration.read_request", client, label, node),
+                    _ => t!("narration.write_request", client, label, node),
+                }
+            }
+            Some(SimAction::Partition(groups)) => {
+                let listed = groups.concat();
+                let all = self.sources.view.nodes.iter().map(|card| card.id);
+                let rest = Vec::from_iter(all.filter(|id| !listed.contains(id)));
+                let sides = groups.iter().chain([&rest]).filter(|side| !side.is_empty());
+                t!(
+                    "narration.partition",
+                    sides = Vec::from_iter(sides.map(|side| node_list(side))).join(" | ")
+                )
+            }
+            Some(SimAction::Heal) => t!("narration.heal").to_string(),
+            _ => sentence(&action.text),
+        }
+    }
+
+    fn result(&self, client: u64, op: &OperationView) -> String {
+        let (client, label, node) = (self.client(client), &op.label, op.node);
+        let result = cut(
+            op.read
+                .as_ref()
+                .or(op.answer.as_ref())
+                .map_or("", String::as_str),
+            MAX_RESULT_CHARS,
+        );
+        match (op.outcome.as_deref(), op.mode.is_some()) {
+            (Some("ok"), false) => t!("narration.written", client, label, node),
+            (Some("ok"), true) => t!("narration.read", client, result, node),
+            (Some("unknown"), false) => t!("narration.unknown", client, label),
+            _ => t!("narration.failed", client, label, result),
+        }
+    }
+
+    /// The sentence for an event that `nodes` share. `None` uses the general explanation.
+    fn event(&self, at: usize, nodes: &[u64]) -> Option<String> {
+        let Event {
+            node, term, kind, ..
+        } = &self.sources.events[at].event;
+        let (node, term, count, nodes) = (node.0, term.0, nodes.len(), node_list(nodes));
+        Some(match kind {
+            Kind::StartedElection { .. } => {
+                let waited = self.siblings(at).find_map(|kind| match kind {
+                    Kind::ElectionTimedOut { waited, .. } => Some(waited.0 / 1_000),
+                    _ => None,
+                });
+                t!("narration.election", node, ms = waited?, term)
+            }
+            Kind::GrantedVote { to, pre: false, .. } => {
+                t!("narration.vote", nodes, count, to, term)
+            }
+            Kind::BecameLeader { votes } => {
+                let voters = Vec::from_iter(
+                    votes
+                        .iter()
+                        .map(|voter| voter.0)
+                        .filter(|voter| *voter != node),
+                );
+                if voters.is_empty() {
+                    return None;
+                }
+                t!(
+                    "narration.elected",
+                    node,
+                    term,
+                    voters = node_list(&voters),
+                    count = voters.len()
+                )
+            }
+            Kind::BecameFollower {
+                was: Role::Leader,
+                reason: FollowerReason::HigherTerm { from, .. },
+            } => {
+                t!("narration.deposed", node, term, from)
+            }
+            Kind::AppendedCommand { id, .. } => {
+                let (entry, index) = (self.label(id.index.0, id.term.0), id.index);
+                if self.is_retry(at, *id) {
+                    t!("narration.retried", node, entry, index)
+                } else {
+                    t!("narration.appended", node, entry, index)
+                }
+            }
+            Kind::AcceptedAppend { last, new, .. } => {
+                let entries = self.entries(at, (last.0 + 1).saturating_sub(*new as u64), last.0);
+                let stored = t!("narration.stored", nodes, count, entries);
+                self.copies(at, last.0)
+                    .map_or(stored.clone(), |copies| format!("{stored} {copies}"))
+            }
+            Kind::CutLog {
+                at: index,
+                mine,
+                removed,
+                ..
+            } => {
+                let entry = match removed {
+                    0 | 1 => self.label(index.0, mine.0),
+                    _ => t!(
+                        "narration.and_later",
+                        entry = self.label(index.0, mine.0),
+                        count = removed - 1
+                    ),
+                };
+                t!("narration.overwritten", node, entry, index)
+            }
+            Kind::Committed { from, to, reason } => {
+                let (entries, number) = (
+                    self.entries(at, from.0 + 1, to.0),
+                    to.0.saturating_sub(from.0),
+                );
+                match reason {
+                    CommitReason::Quorum { matched } => {
+                        let count = matched.iter().filter(|(_, index)| index >= to).count();
+                        t!(
+                            "narration.committed",
+                            node,
+                            entries,
+                            number,
+                            count,
+                            all = matched.len()
+                        )
+                    }
+                    CommitReason::Leader(_) => {
+                        t!("narration.learned", nodes, count, entries, number)
+                    }
+                    CommitReason::Snapshot(_) => return None,
+                }
+            }
+            _ => return None,
+        })
+    }
+
+    fn label(&self, index: u64, term: u64) -> String {
+        match self.labels.get(&(index, term)) {
+            Some(&"no-op") => t!("narration.no_op").to_string(),
+            Some(label) if *label == t!("entry.session") => t!("narration.session").to_string(),
+            Some(label) => cut(label, MAX_RESULT_CHARS),
+            None => t!("narration.entry", index),
+        }
+    }
+
+    /// The term of the entry that the node of event `at` had at `index` just after that event.
+    fn term_then(&self, at: usize, index: u64) -> Option<u64> {
+        let Event { node, term, .. } = self.sources.events[at].event;
+        let later = self.sources.events[at + 1..]
+            .iter()
+            .filter(|view| view.event.node == node);
+        let truncation = later.into_iter().find_map(|view| match view.event.kind {
+            Kind::CutLog { at, mine, .. } if at.0 <= index => Some((at.0, mine.0)),
+            _ => None,
+        });
+        let card = self
+            .sources
+            .view
+            .nodes
+            .iter()
+            .find(|card| card.id == node.0);
+        let mut log = card
+            .iter()
+            .filter_map(|card| card.view.as_ref())
+            .flat_map(|node| &node.log.entries);
+        let now = log
+            .find(|entry| entry.index == index)
+            .map(|entry| entry.term);
+        match (truncation, now) {
+            (Some((from, mine)), _) if from == index => Some(mine),
+            (None, Some(now)) if now <= term.0 => Some(now),
+            // The entry is gone. It can only be named if no other was ever at its index.
+            _ => {
+                let mut known = self
+                    .labels
+                    .range((index, 0)..=(index, term.0))
+                    .map(|((_, term), _)| *term);
+                known.next().filter(|_| known.next().is_none())
+            }
+        }
+    }
+
+    /// Names the entries `first..=last` of the node of event `at`.
+    fn entries(&self, at: usize, first: u64, last: u64) -> String {
+        let name = |index: u64| match self.term_then(at, index) {
+            Some(term) => self.label(index, term),
+            None => t!("narration.entry", index),
+        };
+        match last.saturating_sub(first) {
+            0..=2 => join((first..=last).map(name).collect()),
+            more => t!("narration.up_to", count = more + 1, entry = name(last)),
+        }
+    }
+
+    /// Says how near an entry is to being committed. `None` if it already is, or its history is unknown.
+    fn copies(&self, at: usize, index: u64) -> Option<String> {
+        let events = self.sources.events;
+        let Event { node, term, .. } = events[at].event;
+        let mut holders = BTreeSet::new();
+        for event in events[..=at]
+            .iter()
+            .rev()
+            .map(|view| &view.event)
+            .filter(|event| event.term == term)
+        {
+            match event.kind {
+                Kind::Committed {
+                    to,
+                    reason: CommitReason::Quorum { .. },
+                    ..
+                } if to.0 >= index => return None,
+                Kind::AcceptedAppend { last, .. } if last.0 >= index => {
+                    _ = holders.insert(event.node)
+                }
+                Kind::AppendedCommand { id, .. } | Kind::AppendedNoop { id }
+                    if id.index.0 == index =>
+                {
+                    let views = self
+                        .sources
+                        .view
+                        .nodes
+                        .iter()
+                        .filter_map(|card| card.view.as_ref());
+                    let known = views
+                        .filter(|view| !view.voters.is_empty())
+                        .max_by_key(|view| view.id == node.0)?;
+                    holders.insert(event.node);
+                    let count = holders
+                        .iter()
+                        .filter(|holder| known.voters.contains(&holder.0))
+                        .count();
+                    let (all, needed) = (known.voters.len(), known.voters.len() / 2 + 1);
+                    return known.outgoing.is_empty().then(|| match count < needed {
+                        true => t!("headline.copies", count, all, needed),
+                        false => t!("narration.majority", count, all),
+                    });
+                }
+                _ => {}
+            }
+        }
+        None
+    }
+
+    /// Whether the same request was appended before, with no new request for it in between.
+    fn is_retry(&self, at: usize, id: LogId) -> bool {
+        let events = self.sources.events;
+        let Some(label) = self.labels.get(&key(id)) else {
+            return false;
+        };
+        let is_request = |action: &&Landmark| {
+            action.position <= events[at].step
+                && matches!(&action.what, Some(SimAction::Ask { op, .. }) if op.label() == *label)
+        };
+        let mut requests = self.sources.actions.iter().filter(is_request);
+        let (Some(request), None) = (requests.next(), requests.next()) else {
+            return false;
+        };
+        events[..at].iter().any(|view| {
+            view.step >= request.position
+                && matches!(view.event.kind, Kind::AppendedCommand { id, .. } if self.labels.get(&key(id)) == Some(label))
+        })
+    }
+}
+
+fn key(id: LogId) -> (u64, u64) {
+    (id.index.0, id.term.0)
+}
+
+#[cfg(test)]
+mod tests;

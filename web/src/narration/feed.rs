@@ -1,0 +1,80 @@
+//! The feed: the narration as a list, newest first.
+
+use super::Line;
+use crate::action::Action;
+use crate::figure2::rule_text;
+use crate::look::emphasize_nodes;
+use crate::panel::PanelProps;
+use crate::text::t;
+use crate::why::Causes;
+use raftwerk_wire::explain::explain;
+use raftwerk_wire::view::EventView;
+use std::rc::Rc;
+use yew::prelude::*;
+
+#[derive(Properties, PartialEq)]
+pub struct FeedProps {
+    pub lines: Rc<Vec<Line>>,
+    pub panel: PanelProps,
+}
+
+/// Clicking a sentence seeks to it. "Why?" shows its rule and the chain of events that led to it.
+#[function_component]
+pub fn NarrationFeed(props: &FeedProps) -> Html {
+    let opened = use_state_eq(|| None::<u64>);
+    let panel = &props.panel;
+    let item = |(at, line): (usize, &Line)| {
+        let is_open = line
+            .event
+            .as_ref()
+            .is_some_and(|event| *opened == Some(event.id));
+        let toggle = line.event.as_ref().map(|event| {
+            let (opened, act, id) = (opened.clone(), panel.act.clone(), event.id);
+            move |_| {
+                // Otherwise the explanation would scroll away while it is being read.
+                act.emit(Action::Play(false));
+                opened.set((!is_open).then_some(id));
+            }
+        });
+        html! {
+            <li class={classes!((at == 0).then_some("newest"), line.is_fault.then_some("fault"))}>
+                <button class="sentence" data-step={line.position.to_string()} title={t!("why.go_moment")}
+                    onclick={panel.does(Action::Seek(line.position))}>
+                    <time>{ panel.caps.timestamp(panel.view.now, line.time) }</time>
+                    <span>{ emphasize_nodes(&line.text) }</span>
+                </button>
+                if let Some(onclick) = toggle {
+                    <button class="ask-why" aria-expanded={is_open.to_string()} {onclick}>{ t!("narration.why") }</button>
+                }
+                if let Some(event) = line.event.as_ref().filter(|_| is_open || at == 0 && line.rule.is_some()) {
+                    <div class={classes!("reason", is_open.then_some("open"))}>
+                        { rule(line, event, is_open) }
+                        if is_open { <div class="panel"><Causes event={event.clone()} panel={panel.clone()} /></div> }
+                    </div>
+                }
+            </li>
+        }
+    };
+    html! {
+        <section class="feed" aria-label={t!("panel.feed")}>
+            if props.lines.is_empty() { <p class="soft">{ t!("events.none") }</p> }
+            <ol>{ for props.lines.iter().enumerate().map(item) }</ol>
+        </section>
+    }
+}
+
+fn rule(line: &Line, event: &EventView, with_values: bool) -> Html {
+    let explanation = explain(&event.event);
+    let figure = line
+        .rule
+        .as_ref()
+        .and_then(|mark| Some((&mark.rule, rule_text(&mark.rule)?)));
+    html! { <>
+        if let Some((name, text)) = figure {
+            <p><b>{ t!("narration.rule", name) }</b>{ " " }{ text }</p>
+        } else {
+            <p>{ explanation.rule }</p>
+        }
+        if let Some(compared) = explanation.compared.filter(|_| with_values) { <p>{ compared }</p> }
+    </> }
+}

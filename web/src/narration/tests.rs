@@ -1,0 +1,98 @@
+use super::*;
+use raftwerk_sim::{History, Setup};
+
+struct Run(History);
+
+impl Run {
+    /// Five nodes with the paper's election rules and a committed `x=1`.
+    fn new() -> Run {
+        let mut setup = Setup::playground(5, 1);
+        setup.switches = crate::settings::preset(setup.switches, false);
+        let mut run = Run(History::new(setup));
+        run.play_until("wins term 1");
+        run.write("1");
+        run.play_until("confirmation from");
+        run
+    }
+
+    fn leader(&self) -> u64 {
+        self.0.world().newest_leader().unwrap()
+    }
+
+    fn act(&mut self, action: SimAction) {
+        self.0.act(action, self.0.now()).unwrap();
+    }
+
+    fn write(&mut self, value: &str) {
+        let (key, value) = ("x".to_string(), value.to_string());
+        let (node, op) = (self.leader(), Op::Put { key, value });
+        self.act(SimAction::Ask {
+            client: 1,
+            node,
+            op,
+        });
+    }
+
+    fn lines(&self) -> Vec<Line> {
+        let history = &self.0;
+        narrate(&Sources {
+            view: &history.view(history.now()),
+            events: &history.recent_events(400),
+            actions: &[
+                history.recent_faults(9),
+                history.requests(history.position(), 9),
+            ]
+            .concat(),
+            writes: &history.recent_writes(),
+            is_notable: &|view| is_narrated(&view.event.kind),
+            position_at: &|time| history.position_of_time(time).min(history.position()),
+        })
+    }
+
+    fn has(&self, text: &str) -> bool {
+        self.lines().iter().any(|line| line.text.contains(text))
+    }
+
+    fn play_until(&mut self, text: &str) {
+        while !self.has(text) {
+            assert!(
+                self.0.forward() && self.0.position() < 3_000,
+                "no {text:?} in {:#?}",
+                self.lines()
+            );
+        }
+    }
+}
+
+#[test]
+fn a_write_is_told_from_request_to_response() {
+    let run = Run::new();
+    for text in [
+        "The client sends x=1 to",
+        "appends x=1 at index",
+        "commits x=1: 3 of 5 nodes have it",
+    ] {
+        assert!(run.has(text), "{text}: {:#?}", run.lines());
+    }
+}
+
+#[test]
+fn an_overwritten_entry_keeps_its_name() {
+    let mut run = Run::new();
+    let old = run.leader();
+    run.act(SimAction::Isolate(old));
+    run.write("2");
+    run.play_until("wins term 2");
+    run.act(SimAction::Heal);
+    run.play_until(&format!("S{old} deletes x=2"));
+    assert!(run.has(&format!("S{old} appends x=2")) && run.has("steps down"));
+}
+
+#[test]
+fn a_retry_is_explained() {
+    let mut run = Run::new();
+    run.write("2");
+    run.play_until("appends x=2");
+    run.act(SimAction::Crash(run.leader()));
+    run.play_until("appends x=2 again");
+}

@@ -1,0 +1,185 @@
+//! What a message in flight looks like.
+
+use super::geometry::Way;
+use crate::export::escape;
+use crate::logs::entry;
+use crate::look::cut;
+use crate::message::Message;
+use crate::text::t;
+use raftwerk_wire::view::{ClusterView, NodeView};
+use std::fmt::Write;
+
+const MAX_LABEL_CHARS: usize = 12;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// A heartbeat, or the response to one.
+    Dot,
+    /// Log entries, drawn like their cell.
+    Entry,
+    /// Any other request: a solid pill.
+    Request,
+    /// Any other response: a hollow pill, with a mark for success or rejection.
+    Response(Option<bool>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Glyph {
+    pub shape: Shape,
+    pub label: String,
+    /// The term that gives it its color.
+    pub term: u64,
+}
+
+impl Glyph {
+    /// `is_compact` selects short labels.
+    #[must_use]
+    pub fn of(message: &Message, view: &ClusterView, is_compact: bool) -> Glyph {
+        let (content, response) = (message.content, Shape::Response(message.content.accepted));
+        let (shape, label) = match (message.way, content.kind.as_str()) {
+            (Way::Request(..), "OpenSession") => (Shape::Request, t!("entry.session").to_string()),
+            (Way::Request(client, _), kind) => (Shape::Request, request_label(view, client, kind)),
+            (_, "Append") if content.entries == 0 => (Shape::Dot, String::new()),
+            (_, "Append") => return Glyph::entries(message),
+            (Way::Link(from, to), "AppendReply")
+                if is_heartbeat_response(message, view, from, to) =>
+            {
+                (Shape::Dot, String::new())
+            }
+            (_, "Vote") if is_compact => (Shape::Request, t!("glyph.vote").to_string() + "?"),
+            (_, "Vote") => (Shape::Request, "RequestVote".to_string()),
+            (_, "VoteReply") => (response, t!("glyph.vote").to_string()),
+            (_, "PreVoteReply") => (response, t!("logs.pre_vote").to_string()),
+            _ if content.reply => (response, String::new()),
+            (_, "SnapshotOffer" | "SnapshotChunk") => (Shape::Request, "Snapshot".to_string()),
+            (_, kind) => (Shape::Request, cut(kind, MAX_LABEL_CHARS)),
+        };
+        Glyph {
+            shape,
+            label,
+            term: content.term,
+        }
+    }
+
+    fn entries(message: &Message) -> Glyph {
+        let count = message.content.entries;
+        let (label, term) = match message.content.last_entry.as_deref() {
+            Some(last) if count == 1 => (cut(entry::label(last), MAX_LABEL_CHARS), last.term),
+            Some(last) => (
+                format!("{} +{}", cut(entry::label(last), 8), count - 1),
+                last.term,
+            ),
+            None => (t!("glyph.entries", count), message.content.term),
+        };
+        Glyph {
+            shape: Shape::Entry,
+            label,
+            term,
+        }
+    }
+
+    /// The width in CSS pixels, estimated from the label.
+    #[must_use]
+    pub fn width(&self) -> f64 {
+        let text = 7.7 * self.label.chars().count() as f64;
+        match self.shape {
+            Shape::Dot => 10.0,
+            Shape::Entry => (text + 14.0).max(46.0),
+            Shape::Request => text + 20.0,
+            Shape::Response(_) if self.label.is_empty() => 26.0,
+            Shape::Response(_) => text + 30.0,
+        }
+    }
+
+    /// The SVG markup, centered on the origin.
+    #[must_use]
+    pub fn markup(&self) -> String {
+        let width = self.width();
+        let (class, corner) = match self.shape {
+            Shape::Dot => {
+                return format!(
+                    r#"<circle class="hit" r="12"/><circle class="beat" r="4.5"/>{}"#,
+                    dropped(0.0)
+                );
+            }
+            Shape::Entry => ("carried", 7),
+            Shape::Request => ("solid", 13),
+            Shape::Response(_) => ("hollow", 13),
+        };
+        let left = -width / 2.0;
+        let mut svg = format!(
+            r#"<rect class="{class}" x="{left:.1}" y="-13" width="{width:.1}" height="26" rx="{corner}"/>"#
+        );
+        let mut text_x = 0.0;
+        if let Shape::Response(accepted) = self.shape {
+            let mark = match accepted {
+                Some(true) => "M-4.5.5-1.5 3.8 4.5-3.8",
+                Some(false) => "M-3.8-3.8 3.8 3.8M3.8-3.8-3.8 3.8",
+                None => "M-4 0H4",
+            };
+            let _ = write!(
+                svg,
+                r#"<path class="verdict" d="{mark}" transform="translate({:.1} 0)"/>"#,
+                left + 13.0
+            );
+            text_x = 7.0;
+        }
+        let _ = write!(svg, r#"<text x="{text_x}" y="4.5">"#);
+        // The label may be a user's key and value.
+        escape(&mut svg, &self.label);
+        svg + "</text>" + &dropped(1.0)
+    }
+}
+
+/// The red cross on a message that has been dropped. `offset` moves it to the upper edge.
+fn dropped(offset: f64) -> String {
+    let y = -13.0 * offset;
+    format!(
+        r#"<g class="drop" transform="translate(0 {y})"><circle r="7"/><path d="M-2.8-2.8 2.8 2.8M2.8-2.8-2.8 2.8"/></g>"#
+    )
+}
+
+fn request_label(view: &ClusterView, client: u64, kind: &str) -> String {
+    let client = view.clients.iter().find(|other| other.id == client);
+    let label = match client.and_then(|client| client.current.as_ref()) {
+        Some(op) if op.mode.is_some() => t!("glyph.read", key = op.label),
+        Some(op) => op.label.clone(),
+        None => kind.to_string(),
+    };
+    cut(&label, MAX_LABEL_CHARS)
+}
+
+/// Whether a successful response tells the leader nothing new.
+fn is_heartbeat_response(
+    message: &Message,
+    view: &ClusterView,
+    follower: u64,
+    leader: u64,
+) -> bool {
+    let node = |id: u64| -> Option<&NodeView> {
+        view.nodes.iter().find(|card| card.id == id)?.view.as_ref()
+    };
+    let peer = node(leader).and_then(|leader| leader.peers.iter().find(|peer| peer.id == follower));
+    let is_old = match (message.content.match_index, peer) {
+        (Some(index), peer) => peer.is_none_or(|peer| index <= peer.matched),
+        // Real nodes do not report the index, so the follower's log stands in for it.
+        (None, Some(peer)) => node(follower).is_some_and(|node| node.log.last <= peer.matched),
+        (None, None) => false,
+    };
+    is_old && message.content.accepted == Some(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_stays_text() {
+        let glyph = Glyph {
+            shape: Shape::Entry,
+            label: "x=<img>".to_string(),
+            term: 1,
+        };
+        assert!(glyph.markup().contains("x=&lt;img&gt;"));
+    }
+}

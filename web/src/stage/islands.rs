@@ -1,0 +1,147 @@
+//! The sides of a partition: which nodes form an island, and how islands are drawn.
+
+use super::geometry::{Geometry, Rect};
+use super::offers::{condition, is_cut};
+use crate::membership;
+use crate::text::t;
+use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
+use yew::prelude::*;
+
+/// The groups that no message passes between, in either direction. Empty if there is only one.
+///
+/// Groups that a one-way link still joins are one island, which counts as its largest group.
+#[must_use]
+pub fn of(view: &ClusterView) -> Vec<Group> {
+    // A real node that is down does not report its cuts.
+    let runs = |id: &&u64| {
+        matches!(
+            condition(view, **id),
+            NodeCondition::Up | NodeCondition::Frozen
+        )
+    };
+    let reaches = |from: &Group, to: &Group| {
+        let mut senders = from.nodes.iter().filter(runs);
+        senders.any(|from| {
+            to.nodes
+                .iter()
+                .filter(runs)
+                .any(|to| !is_cut(view, *from, *to))
+        })
+    };
+    let mut islands: Vec<Group> = Vec::new();
+    for group in membership::sides(view) {
+        let mut joined: Vec<Group>;
+        (joined, islands) = islands
+            .into_iter()
+            .partition(|island| reaches(island, &group) || reaches(&group, island));
+        joined.push(group);
+        let mut nodes = Vec::from_iter(joined.iter().flat_map(|group| group.nodes.clone()));
+        nodes.sort_unstable();
+        let largest = joined
+            .into_iter()
+            .max_by_key(|group| (group.quorum, group.voters));
+        islands.extend(largest.map(|group| Group { nodes, ..group }));
+    }
+    if islands.len() < 2 {
+        islands.clear();
+    }
+    islands
+}
+
+#[derive(Properties, PartialEq)]
+pub struct IslandsProps {
+    pub geometry: Geometry,
+    pub islands: Vec<Group>,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+}
+
+/// Each island with its heading, and the cuts between them. Tapping a cut heals the network.
+#[function_component]
+pub fn Islands(props: &IslandsProps) -> Html {
+    let geometry = &props.geometry;
+    let island = |(at, rect): &(usize, Rect)| {
+        let group = props.islands.get(*at)?;
+        let names: String = group.nodes.iter().map(ToString::to_string).collect();
+        Some(html! {
+            <g class={classes!("island", group.quorum.then_some("quorum"))} data-group={names}
+                data-quorum={group.quorum.to_string()}>
+                <rect x={px(rect.x)} width={px(rect.width)} height={px(rect.height)} rx="18" />
+                <text x={px(rect.center().x)} y={px(0.76 * geometry.heading())}>{ heading(group, rect.width, geometry.is_compact()) }</text>
+            </g>
+        })
+    };
+    let height = geometry
+        .islands
+        .first()
+        .map_or(0.0, |(_, rect)| rect.height);
+    let cut = |x: f64| {
+        let teeth = "l7 12l-7 12".repeat((height / 24.0) as usize);
+        let top = height % 24.0 / 2.0;
+        html! {
+            <g class="divide" data-cut="">
+                <title>{ t!("stage.heal_all_links") }</title>
+                <path class="line" d={format!("M{:.1} {top:.1}{teeth}", x - 3.5)} />
+                <path class="grip" d={format!("M{x:.1} 0V{height:.1}")} />
+            </g>
+        }
+    };
+    html! {
+        <g class="islands">
+            <g>{ for geometry.islands.iter().filter_map(island) }</g>
+            <g>{ for geometry.cuts().map(cut) }</g>
+        </g>
+    }
+}
+
+fn px(value: f64) -> String {
+    format!("{value:.1}")
+}
+
+/// The longest heading that fits, such as "2 of 5, needs 3".
+fn heading(group: &Group, width: f64, is_compact: bool) -> String {
+    let (count, all) = (group.voters, group.of);
+    let size = if count < group.nodes.len() {
+        t!("island.running", count, all)
+    } else {
+        t!("island.size", count, all)
+    };
+    let needs = all / 2 + 1;
+    let full = match (group.quorum, count < needs) {
+        (true, _) => t!("island.majority", size),
+        (false, true) => t!("island.needs", size, needs),
+        // Joint consensus also needs a majority of the old voters.
+        (false, false) => t!("island.no_majority", size),
+    };
+    let letter = if is_compact { 6.3 } else { 8.2 };
+    let mut options = [full, t!("island.size", count, all)].into_iter();
+    let fitting = options.find(|text| text.chars().count() as f64 * letter < width - 6.0);
+    fitting.unwrap_or_else(|| format!("{count}/{all}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_sim::{Action, History, Setup};
+
+    fn islands_after(actions: Vec<Action>) -> Vec<Vec<u64>> {
+        let mut history = History::new(Setup::playground(3, 1));
+        for action in actions {
+            history.act(action, 0).unwrap();
+        }
+        of(&history.view(0))
+            .into_iter()
+            .map(|group| group.nodes)
+            .collect()
+    }
+
+    #[test]
+    fn only_a_full_partition_makes_islands() {
+        assert_eq!(
+            islands_after(vec![Action::Isolate(3)]),
+            [vec![1, 2], vec![3]]
+        );
+        let deaf = [1, 2].map(|from| Action::Cut { from, to: 3 });
+        assert!(islands_after(deaf.to_vec()).is_empty());
+    }
+}

@@ -1,0 +1,43 @@
+//! Outlines around the voters whose majority a membership change still needs.
+
+use super::geometry::{Geometry, Point};
+use super::hull;
+use crate::membership::Half;
+use yew::prelude::*;
+
+#[derive(Properties, PartialEq)]
+pub struct QuorumsProps {
+    pub geometry: Geometry,
+    pub halves: Vec<Half>,
+    /// The current language, so that changing it redraws the text.
+    pub lang: &'static str,
+}
+
+/// One outline per set of voters. Its count is in an upper corner, which the ring leaves empty.
+#[function_component]
+pub fn Quorums(props: &QuorumsProps) -> Html {
+    let geometry = &props.geometry;
+    let outline = |(at, half): (usize, &Half)| {
+        let points: Vec<Point> = half
+            .nodes
+            .iter()
+            .filter_map(|id| geometry.place(*id))
+            .collect();
+        let margin = geometry.radius + 7.0 - 4.0 * at as f64;
+        let (x, sample, anchor) = match at {
+            0 => (2.0, "M0 16H56", "start"),
+            _ => (geometry.width - 2.0, "M0 16H-56", "end"),
+        };
+        html! {
+            <g key={half.name} class={classes!("hull", half.is_reached().then_some("quorum"))}
+                data-half={half.name} data-quorum={half.is_reached().to_string()}>
+                <path class="outline" d={hull::outline(&hull::corners(&points), margin)} />
+                <g class={classes!("sum", anchor)} transform={format!("translate({x:.0} 4)")}>
+                    <text y="9">{ half.to_string() }</text>
+                    <path d={sample} />
+                </g>
+            </g>
+        }
+    };
+    html! { <g>{ for props.halves.iter().enumerate().map(outline) }</g> }
+}

@@ -1,0 +1,103 @@
+//! Reduces each node's history to the cluster's: who led in which term, and the elections in between.
+
+use raftwerk_core::trace::Role;
+use raftwerk_sim::Lane;
+use raftwerk_wire::view::NodeCondition;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    NoLeader,
+    Election,
+    Led { term: u64, leader: u64 },
+}
+
+/// A phase that lasts until the next period starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Period {
+    /// The start in microseconds.
+    pub from: u64,
+    pub phase: Phase,
+}
+
+/// The periods in order. A leader's ends when its successor's campaign starts, even if it does not know.
+#[must_use]
+pub fn periods(lanes: &[Lane]) -> Vec<Period> {
+    let mut times = Vec::from_iter(
+        lanes
+            .iter()
+            .flat_map(|lane| &lane.spans)
+            .map(|span| span.from),
+    );
+    times.sort_unstable();
+    times.dedup();
+    let mut periods: Vec<Period> = Vec::new();
+    for from in times {
+        let claims = lanes.iter().filter_map(|lane| claim(lane, from));
+        let phase = claims.max().map_or(Phase::NoLeader, |(_, phase)| phase);
+        if periods.last().is_none_or(|last| last.phase != phase) {
+            periods.push(Period { from, phase });
+        }
+    }
+    periods
+}
+
+/// The phase that one node's role implies at a time, and its priority.
+fn claim(lane: &Lane, time: u64) -> Option<(u64, Phase)> {
+    let at = lane
+        .spans
+        .partition_point(|span| span.from <= time)
+        .checked_sub(1)?;
+    let span = Some(lane.spans[at]).filter(|span| span.condition == NodeCondition::Up)?;
+    let (term, leader) = (span.term, lane.node);
+    let wins = lane
+        .spans
+        .get(at + 1)
+        .is_some_and(|next| next.role == Role::Leader);
+    match span.role {
+        Role::Leader => Some((term, Phase::Led { term, leader })),
+        Role::Candidate if wins => Some((term, Phase::Election)),
+        Role::Candidate | Role::PreCandidate => Some((0, Phase::Election)),
+        Role::Follower => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_sim::Span;
+
+    fn lane(node: u64, spans: &[(u64, u64, Role)]) -> Lane {
+        let span = |&(from, term, role): &(u64, u64, Role)| Span {
+            from,
+            to: from,
+            position: from,
+            term,
+            role,
+            condition: NodeCondition::Up,
+        };
+        let spans = spans.iter().map(span).collect();
+        Lane { node, spans }
+    }
+
+    #[test]
+    fn only_a_winning_campaign_interrupts_a_term() {
+        use Role::{Candidate, Follower, Leader};
+        let lanes = [
+            lane(1, &[(0, 0, Follower), (1, 1, Candidate), (2, 1, Leader)]),
+            lane(2, &[(0, 0, Follower), (5, 2, Candidate), (6, 2, Leader)]),
+            lane(3, &[(0, 0, Follower), (3, 9, Candidate)]),
+        ];
+        let led = |term, leader| Phase::Led { term, leader };
+        let phases = Vec::from_iter(periods(&lanes).iter().map(|it| (it.from, it.phase)));
+        assert_eq!(
+            phases,
+            [
+                (0, Phase::NoLeader),
+                (1, Phase::Election),
+                (2, led(1, 1)),
+                (5, Phase::Election),
+                (6, led(2, 2))
+            ]
+        );
+    }
+}
