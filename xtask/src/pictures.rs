@@ -4,8 +4,8 @@
 use anyhow::Result;
 
 use crate::setup;
+use crate::steps::browser;
 use crate::steps::suite::BROWSER;
-use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
 
 /// Writes `docs/leader-dies.gif`, `static/social.png` and `docs/images`.
@@ -13,8 +13,8 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     let mut needs = BROWSER.needs(workspace)?;
     needs.push(setup::FFMPEG);
     setup::require(workspace, &needs)?;
-    ui::build(workspace, Profile::Quick)?;
-    must(workspace.cargo().args(["build", "-p", "raftwerk-native"]))?;
-    let mut cargo = workspace.cargo();
-    must(cargo.args("run -p raftwerk-tests --bin pictures".split(' ')))
+    browser::build(workspace)?;
+    // The browser tests' build includes the binary. `cargo run` would resolve other features.
+    BROWSER.build(workspace)?;
+    must(&mut workspace.command(workspace.target.join("debug/pictures")))
 }

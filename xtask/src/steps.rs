@@ -3,7 +3,7 @@
 //! A step passes, fails with an error, or is skipped with a reason. It never passes without having
 //! checked anything. Each step builds what it uses, so any subset can run.
 
-mod browser;
+pub mod browser;
 mod etcd;
 pub mod judges;
 mod mutants;
