@@ -38,7 +38,8 @@ impl Progress {
     pub fn why(self) -> &'static str {
         match self {
             Progress::NoPage => {
-                "The web UI and the server are being built. The playground opens first."
+                "Building the web UI and the server. The first time, this takes several minutes, and \
+                 the playground opens first."
             }
             Progress::Building => "The real nodes are being built.",
             Progress::Failed => "The real nodes could not be built.",
