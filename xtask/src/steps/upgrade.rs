@@ -7,12 +7,17 @@ use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-/// The release that supports a rolling upgrade to this build.
-const PREVIOUS: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
+/// The oldest release that supports a rolling upgrade to this build. Older ones upgrade through it.
+const INTERMEDIATE: &str = "d4c2f89dd7bca64c62f29473169902489c6e8aa5";
 
 /// The released commits, newest first, and the tests for each.
-const RELEASED: [(&str, &[&str]); 3] = [
-    (PREVIOUS, &["upgrade::with_", "ranges::released::"]),
+const RELEASED: [(&str, &[&str]); 4] = [
+    // Version 0.4.0.
+    (
+        "d27f1209ddfda21408ae4d514499547f852a16af",
+        &["upgrade::with_", "ranges::released::"],
+    ),
+    (INTERMEDIATE, &["upgrade::with_", "ranges::released::"]),
     (
         "e3c4c09bea57fccdaaec41e63361d4394ac9f176",
         &["upgrade::older_", "ranges::released::a_stopped_"],
@@ -25,7 +30,7 @@ const RELEASED: [(&str, &[&str]); 3] = [
 
 /// Upgrades a cluster from each release, under load.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    let mut previous = PathBuf::new();
+    let mut intermediate = PathBuf::new();
     for (commit, filters) in RELEASED {
         if !has_commit(workspace, commit)? {
             let why = format!(
@@ -38,12 +43,12 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
             }
         }
         let released = build(workspace, commit)?;
-        if commit == PREVIOUS {
-            previous.clone_from(&released);
+        if commit == INTERMEDIATE {
+            intermediate.clone_from(&released);
         }
         let mut tests = PROCESSES.command(workspace)?;
         tests.arg("--ignored").args(filters);
-        tests.env("RAFTWERK_PREVIOUS", &previous);
+        tests.env("RAFTWERK_PREVIOUS", &intermediate);
         must(tests.env("RAFTWERK_RELEASED", released))?;
     }
     Ok(Outcome::Passed)
