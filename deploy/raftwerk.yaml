@@ -74,7 +74,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: raftwerk }
       containers:
         - name: node
-          image: registry.example/raftwerk:0.4.0
+          image: registry.example/raftwerk:0.5.0
           args:
             - node
             # Use a subdirectory, because the node cannot restrict permissions on the root-owned volume.
