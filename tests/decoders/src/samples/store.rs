@@ -4,8 +4,8 @@ use super::Samples;
 use raftwerk_api::etcd::snapshot::Snapshot;
 use raftwerk_disk::backup::{Copy, Head, Preamble};
 use raftwerk_kv::{
-    Command, Compare, Expect, HandOverStep, ImportStep, Keys, Operation, Order, Put, Range,
-    Relation, Request, Store, Target, Transaction,
+    Command, Compare, Expect, HandOverStep, ImportStep, Keys, MIGRATED_VERSION, Operation, Order,
+    Put, Range, Relation, Request, Store, Target, Transaction,
 };
 
 /// Every request.
@@ -82,6 +82,18 @@ fn expire() -> Command {
 fn with_lease_log() -> Store {
     let mut store = sealed();
     store.apply(store.applied() + 1, 0, &Request::from(expire()).encode());
+    store
+}
+
+/// A store that has kept the history of its other keys through an aborted migration.
+fn migrated() -> Store {
+    let mut store = versions(Store::new());
+    let step = HandOverStep::Keep { revision: 20 };
+    let abort = Command::HandOver { id: 3, step };
+    for command in [seal(), abort, Command::put("a", "4")] {
+        let entry = Request::raised(&Request::from(command).encode(), MIGRATED_VERSION);
+        store.apply(store.applied() + 1, 0, &entry.expect("its format is older"));
+    }
     store
 }
 
@@ -179,6 +191,7 @@ pub fn stores() -> Samples {
         ),
         ("sealed", sealed().encode()),
         ("lease-log", with_lease_log().encode()),
+        ("migrated", migrated().encode()),
         ("empty", empty),
         ("full", store.encode()),
         ("versions", versions(Store::new()).encode()),
